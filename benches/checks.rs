@@ -5,7 +5,7 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
-use ecconfigd_changes::{ConfigStore, Pusher, validate_push};
+use ecconfigd_changes::{ConfigStore, PushPart, Pusher, validate_push};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Actor;
@@ -82,8 +82,13 @@ fn checks(c: &mut Criterion) {
                 force_invalid: None,
                 source: ChangeSource::Push,
             };
-            validate_push(store, &subcluster, None, &[command], pusher, &|| true)
-                .expect("validate the push")
+            let part = PushPart {
+                subcluster: &subcluster,
+                quarantine: None,
+                commands: &[command],
+                pusher,
+            };
+            validate_push(store, &[part], &|| true).expect("validate the push").remove(0)
         };
         let store = open();
         assert!(!push(&store, BOOT).findings.has_errors);

@@ -124,7 +124,7 @@ pub struct ProposalStatus {
     /// The approvals that no longer count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lapsed: Vec<LapsedApproval>,
-    /// Why the proposal cannot be approved by anyone.
+    /// Why the change is blocked. For a scheduled change, this assumes that the earlier ones are deployed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The total number of approvals required.
@@ -153,6 +153,12 @@ pub struct ProposalStatus {
     /// Set if this is a scheduled change, which no approval deploys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduleStatus>,
+    /// What the author has asked for, as for `git push -o`. The digest covers it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<String>,
+    /// Set if this is a proposal that was rejected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejected: Option<ScheduleCancellation>,
 }
 
 /// Starts the line with which the server confirms a push with the option `at`.
@@ -171,7 +177,7 @@ pub struct ScheduleStatus {
     pub cancelled: Option<ScheduleCancellation>,
 }
 
-/// When and why a scheduled change was cancelled.
+/// When and why a scheduled change was cancelled, or a proposal rejected.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ScheduleCancellation {
@@ -182,6 +188,11 @@ pub struct ScheduleCancellation {
 }
 
 impl ProposalStatus {
+    /// Set if the change was rejected or cancelled.
+    pub fn cancellation(&self) -> Option<&ScheduleCancellation> {
+        self.rejected.as_ref().or_else(|| self.schedule.as_ref()?.cancelled.as_ref())
+    }
+
     /// The subclusters that the proposal changes, such as `west` or `west and global`.
     pub fn target(&self) -> String {
         format!("{}{}", self.subcluster, self.global_commit.map_or("", |_| " and global"))

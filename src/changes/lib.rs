@@ -37,10 +37,10 @@ pub use checks::{
 pub use overrides::{SnapshotOverrides, stored_overrides};
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use push_rules::{
-    JointHalf, OtherAuthorRevisions, PushValidation, Pusher, Verdict, authorize_creation,
+    OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict, authorize_creation,
     entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored, measure_running,
-    validate_joint_push, validate_push,
+    validate_push,
 };
 pub use secret_copies::{PossibleCopies, check_existing_links};
-pub use settings::{active_settings, may_change_rules, settings_on_disk};
+pub use settings::{active_settings, has_later_freeze, may_change_rules, settings_on_disk};
 pub use store::ConfigStore;

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::checks::CheckCaches;
 use crate::overrides::{self, from_stored, stored_overrides};
+use crate::proposals::ForecastCache;
 
 /// A [`Store`] that applies the changes in the log, and caches the results of checks.
 pub struct ConfigStore {
@@ -18,6 +19,7 @@ pub struct ConfigStore {
     pub(crate) checks: CheckCaches,
     /// The names of the deleted subclusters, on which rules depend.
     pub(crate) deleted: Mutex<Vec<String>>,
+    pub(crate) forecast: ForecastCache,
 }
 
 impl Deref for ConfigStore {
@@ -46,7 +48,12 @@ impl ConfigStore {
     }
 
     fn new(store: Store) -> Self {
-        Self { store: Arc::new(store), checks: CheckCaches::default(), deleted: Mutex::default() }
+        Self {
+            store: Arc::new(store),
+            checks: CheckCaches::default(),
+            deleted: Mutex::default(),
+            forecast: ForecastCache::default(),
+        }
     }
 
     /// Copies the names of the deleted subclusters from a state, before its repositories are removed.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use ecconfigd_api::{MemberStatus, RolloutPhase, RolloutStatus};
 use ecconfigd_changes::SnapshotOverrides;
-use ecconfigd_changes::proposals::{ProposalRefs, ScheduleRefs};
 use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Error, rollouts};
@@ -97,14 +96,14 @@ impl Visit {
         let stops = states.filter(|it| it.started().is_none()).filter_map(|it| it.stop(&global));
         // A stop that applies to several subclusters counts once.
         let stops = BTreeSet::from_iter(stops.map(|stop| (&stop.subcluster, stop.time)));
-        let proposals = snapshots.iter().map(|(_, snapshot)| {
-            snapshot.proposals().filter(|it| snapshot.schedule(&it.name).is_none()).count()
-        });
+        let state = self.app.log.state();
+        let waiting = state.waiting_changes().into_iter();
+        let proposals = waiting.filter(|record| record.is_open() && record.conditions.at.is_none());
         Sidebar {
             visitor: &self.visitor,
             current: self.section,
             stopped_rollouts: stops.len(),
-            proposals: proposals.sum(),
+            proposals: proposals.count(),
         }
     }
 

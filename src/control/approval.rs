@@ -6,37 +6,38 @@ use std::sync::Arc;
 
 use ecconfigd_api::{
     ApprovalRequest, AuditAction, LapsedApproval, PatchWarning, PreviewedSubcluster, Problem,
-    ProposalStatus, ScheduleStatus,
+    ProposalStatus, ScheduleCancellation, ScheduleStatus,
 };
 use ecconfigd_base::time::utc;
 use ecconfigd_changes as changes;
 use ecconfigd_changes::proposals::{
-    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleRefs, propose_again,
+    ForecastInput, ProposalHalf, Review, no_proposal, option_list, propose_again,
 };
 use ecconfigd_changes::{Findings, active_settings, prepare};
 use ecconfigd_git::diff::Diff;
-use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_policy::ChangeSource;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, People, Reviewed};
-use ecconfigd_policy::schedule::CancelReason;
+use ecconfigd_policy::schedule::{CancelReason, MAX_CANCELLED};
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{Applied, RefUpdate};
 use ecconfigd_settings::Settings;
 use ecconfigd_state::{
-    AuditEvent, Credential, Grant, Operation, RefTransaction, Rejection, State, SubclusterChange,
+    AuditEvent, ChangePart, Credential, Grant, Rejection, State, TransitionStep, WaitingChange,
 };
 use parking_lot::Mutex;
 
 use crate::error::Error;
 use crate::login::token::limits_of;
-use crate::push::{BootMove, JointPush, Push, PushOptions, RolloutNotice};
+use crate::push::{
+    BootMove, ChangeOrigin, NewChange, PartUpdates, PushOptions, RolloutNotice, checked_reason,
+    submit_step,
+};
 use crate::subclusters::Administrator;
 use crate::{App, Caller, scheduled, secrets};
 
-/// How many times an approval is attempted when it races with commits or other approvals.
+/// How many times a step is attempted when it races with commits or other steps.
 const MAX_ATTEMPTS: usize = 6;
 /// Maximum number of shown patches that are remembered per administrator.
 const MAX_SHOWN: usize = 256;
@@ -76,17 +77,53 @@ impl RecentReviews {
 /// # Errors
 /// If the subcluster does not exist, or a repository or the settings cannot be read.
 pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
-    let state = app.log.state();
-    let mut all = Vec::new();
-    for proposal in app.store.get(subcluster)?.snapshot().proposals() {
-        match OpenProposal::find(&app.store, subcluster, &proposal.name) {
-            // It was approved or rejected a moment ago.
-            Err(repository::Error::NotFound(_)) => {}
-            found => all.push(status_of(app, &state, &found?.review()?)?),
-        }
-    }
+    let mut all = list_where(app, subcluster, WaitingChange::is_open)?;
     all.retain(|status| status.required > 0);
     Ok(all)
+}
+
+/// The selected changes that wait, sorted by name, followed by those that were cancelled last.
+pub(crate) fn list_where(
+    app: &App,
+    subcluster: &str,
+    is_selected: impl Fn(&WaitingChange) -> bool,
+) -> Result<Vec<ProposalStatus>, Error> {
+    app.store.get(subcluster)?;
+    let state = app.log.state();
+    let mut records = state.changes.listed_in(subcluster);
+    records.retain(|record| is_selected(record));
+    records.sort_by_key(|record| record.cancellation().map(|end| -end.time));
+    records.truncate(records.partition_point(|record| record.is_open()) + MAX_CANCELLED);
+    let status = |record| status_of(app, &state, &Review::of(&app.store, record)?);
+    records.into_iter().map(status).collect()
+}
+
+/// Compares a proposal or a scheduled change with the live files, even if it was rejected or cancelled. `subcluster`
+/// may have either half of it. Blocks.
+///
+/// # Errors
+/// If it does not exist, or a repository cannot be read.
+pub fn review(app: &App, subcluster: &str, name: &str) -> Result<Review, Error> {
+    Ok(Review::of(&app.store, &find(app, subcluster, name)?)?)
+}
+
+fn find(app: &App, subcluster: &str, name: &str) -> Result<WaitingChange, Error> {
+    app.store.get(subcluster)?;
+    let record = app.log.state().changes.named(subcluster, name).cloned();
+    Ok(record.ok_or_else(|| no_proposal(name))?)
+}
+
+/// Like [`find`], for a change that can still be approved or rejected.
+fn find_open(app: &App, subcluster: &str, name: &str) -> Result<WaitingChange, Error> {
+    let record = find(app, subcluster, name)?;
+    let Some(cancellation) = record.cancellation() else { return Ok(record) };
+    let ended = if record.conditions.at.is_some() { "cancelled" } else { "rejected" };
+    let mut text = format!("change {name} was already {ended}");
+    // The reason of a joint change is not for those who may only read `global`.
+    if record.subcluster() == subcluster {
+        text += &format!("\n  {}", cancellation.reason);
+    }
+    Err(repository::Error::NotFound(text).into())
 }
 
 /// One proposal without its patch. Unlike [`show`], this does not count as a review. Blocks.
@@ -94,8 +131,7 @@ pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
 /// # Errors
 /// If the proposal does not exist, or a repository or the settings cannot be read.
 pub fn status(app: &App, (subcluster, name): (&str, &str)) -> Result<ProposalStatus, Error> {
-    let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
-    status_of(app, &app.log.state(), &review)
+    status_of(app, &app.log.state(), &review(app, subcluster, name)?)
 }
 
 /// A proposal with its patch and its effective changes. `is_masked` hides passwords and private keys in the patch.
@@ -109,8 +145,7 @@ pub fn show(
     (subcluster, name): (&str, &str),
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
-    let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
-    show_review(app, caller, &review, is_masked)
+    show_review(app, caller, &review(app, subcluster, name)?, is_masked)
 }
 
 /// A proposal with everything that helps to review it.
@@ -127,7 +162,7 @@ pub struct ProposalDetails {
     pub rejection: Option<String>,
 }
 
-/// Like [`show`], in more detail, for a proposal or for a pending or cancelled scheduled change. Blocks.
+/// Like [`show`], in more detail. Blocks.
 ///
 /// # Errors
 /// Same as [`show`].
@@ -136,11 +171,7 @@ pub fn details(
     caller: &Caller,
     (subcluster, name): (&str, &str),
 ) -> Result<ProposalDetails, Error> {
-    let found = match OpenProposal::find_scheduled(&app.store, subcluster, name) {
-        Err(repository::Error::NotFound(_)) => OpenProposal::find(&app.store, subcluster, name),
-        found => found,
-    };
-    let review = found?.review()?;
+    let review = review(app, subcluster, name)?;
     let facts = &review.facts;
     let reviewed = Reviewed::Digest(&facts.digest);
     let rejection =
@@ -180,11 +211,14 @@ fn status_with_patch(
     let state = app.log.state();
     let status = status_of(app, &state, review)?;
     let mut warnings = PatchWarning::all_of(diff);
-    // The approval covers the time, so the reviewer has to see it with the patch.
+    // The approval covers the time and the options, so the reviewer has to see them with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();
         let message = format!("this change is scheduled for {}{options}", utc(*at));
         warnings.push(PatchWarning { code: "scheduled".into(), path: None, message });
+    } else if status.schedule.is_none() && !status.options.is_empty() {
+        let message = format!("this change has the options {}", status.options.join(", "));
+        warnings.push(PatchWarning { code: "options".into(), path: None, message });
     }
     let settings = &active_settings(&app.store)?.settings;
     if required_by_rules(settings, review) > 0 && extra_approvals(&state, settings, review) > 0 {
@@ -250,15 +284,11 @@ pub fn approve_now(
 ) -> Result<AcceptedApproval, Error> {
     let options = PushOptions::read(&request.options).map_err(Error::BadRequest)?;
     let attempt = || {
-        for _ in 0..MAX_ATTEMPTS {
-            let review =
-                OpenProposal::find(&administrator.app.store, subcluster, name)?.review()?;
-            match try_approve(administrator, review, request, &options) {
-                Err(error) if error.has_lost_race() => {}
-                result => return result,
-            }
-        }
-        Err(Error::Busy)
+        retry_if_stale(|| {
+            let app = &administrator.app;
+            let review = Review::of(&app.store, &find_open(app, subcluster, name)?)?;
+            try_approve(administrator, review, request, &options)
+        })
     };
     let first = attempt()?;
     if !first.needs_recount {
@@ -270,6 +300,17 @@ pub fn approve_now(
         Err(error) => Err(after_approval(name, &error)),
         recounted => recounted,
     }
+}
+
+/// Repeats a step on a waiting change while it loses races.
+pub(crate) fn retry_if_stale<T>(attempt: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    for _ in 0..MAX_ATTEMPTS {
+        match attempt() {
+            Err(error) if error.has_lost_race() => {}
+            result => return result,
+        }
+    }
+    Err(Error::Busy)
 }
 
 /// The error of a recount, which leaves the approval in place.
@@ -296,19 +337,22 @@ fn try_approve(
     let state = app.log.state();
     let digest = request.digest.clone().map(PatchDigest::received);
     let digest = digest.or_else(|| app.reviews.digest(account, &review, request.commit));
-    let is_scheduled = review.scheduled.is_some();
+    let is_scheduled = review.record.conditions.at.is_some();
     if options.at.is_some() || is_scheduled && !request.options.is_empty() {
         return Err(Error::BadRequest(
             "only the author can set the time and the options of a scheduled change".into(),
         ));
     }
-    // A commit does not identify the time.
-    let by_commit = Reviewed::Commit { may_differ: review.base_moved || is_scheduled };
+    // A commit does not identify the time or the options.
+    let has_conditions = is_scheduled || review.record.change.options != Default::default();
+    let by_commit = Reviewed::Commit { may_differ: review.base_moved || has_conditions };
     let reviewed = digest.as_ref().map_or(by_commit, Reviewed::Digest);
     with_people(&state, &active_settings(&app.store)?.settings, |people| {
         review.facts.authorize_approval(account, request.commit, reviewed, people)
     })?;
-    if let Some(problem) = problem_of(app, &state, &review) {
+    // The conflict of a scheduled change may be gone by its time, when it is too late to approve.
+    let may_recover = is_scheduled && submitter_grant(app, &state, &review.record).is_some();
+    if let Some(problem) = problem_of(app, &state, &review.record)?.filter(|_| !may_recover) {
         return Err(repository::Error::BadRef(problem).into());
     }
     let stamp = app.accounts.unchanged(&caller.account)?.stamp();
@@ -316,31 +360,19 @@ fn try_approve(
     let is_new = !review.facts.approvals.contains(&record);
     review.facts.approvals.push(record.clone());
     let mut status = status_of(app, &state, &review)?;
-    let own = &review.halves[0];
-    let (notice, mut moves) = (RolloutNotice::new(app, own.name()), Vec::new());
+    let notice = RolloutNotice::new(app, review.record.subcluster());
+    let mut moves = Vec::new();
     let is_final = !is_scheduled && status.approved_by.len() >= status.required;
     let mut submission = with_supporters(app, caller, &state, &review, &status.approved_by)?;
     // The approval itself may have been recorded by an earlier attempt.
     let verb = if is_new { "approved" } else { "merged" };
-    submission.intent = describe(verb, &review.halves, Some(&review.facts.digest));
+    submission.intent = describe(verb, &review.record, Some(&review.facts.digest));
     if is_final {
-        let options = PushOptions { submission: Some(submission), ..options.clone() };
-        let committed = commit(administrator, &review, &status.approved_by, &options)?;
-        let revision = |half: usize| Some(committed.get(half)?.1.head?.revision);
-        (status.revision, status.global_revision) = (revision(0), revision(1));
-        for (half, (boot, applied)) in review.halves.iter().zip(&committed) {
-            moves.extend(BootMove::new(&half.subcluster, boot, applied));
-        }
+        let options = options.or_those_of(&review.record.change.options);
+        moves = commit(administrator, &review, &options, submission, &mut status)?;
     } else if is_new {
-        let commands = own.snapshot.approval(&own.proposal, record).into_iter();
-        let updates = commands.map(|RefCommand { name, old, new }| RefUpdate { name, old, new });
-        let change = RefTransaction { updates: updates.collect(), ..Default::default() };
-        let change = SubclusterChange {
-            subcluster: own.name().to_owned(),
-            change: Operation::Move(change),
-            author: caller.submitter(),
-        };
-        app.log.propose(submission, &change, None)?;
+        let step = TransitionStep::Approve { account: record.account, binding: record.binding };
+        submit_step(app, &review.record, step, submission)?;
     }
     Ok(AcceptedApproval { status, notice, moves, needs_recount: is_new && !is_final })
 }
@@ -355,7 +387,7 @@ pub(crate) fn with_supporters(
     approved_by: &[String],
 ) -> Result<Submission, Error> {
     let mut submission = caller.submission();
-    let submitter = submitter_grant(app, state, review);
+    let submitter = submitter_grant(app, state, &review.record);
     let ended = || Error::RejectedCommand(Rejection::SupportingCredentialEnded);
     submission.authority.relies_on.push(submitter.ok_or_else(ended)?);
     for (name, account) in state.accounts.iter().filter(|(name, _)| approved_by.contains(name)) {
@@ -366,123 +398,139 @@ pub(crate) fn with_supporters(
 }
 
 /// The credential that has submitted the change, if it still may change all of its subclusters.
-pub(crate) fn submitter_grant(app: &App, state: &State, review: &Review) -> Option<Grant> {
-    let credential = review.submitter.as_ref()?.credential.clone();
+pub(crate) fn submitter_grant(app: &App, state: &State, record: &WaitingChange) -> Option<Grant> {
+    record.account.as_ref()?;
+    let credential = record.change.credential.clone();
     let rights = state.rights_as_parent(&credential, app.log.time().latest)?;
     let parent = Caller::acting_for(app, &credential, Ipv4Addr::LOCALHOST.into())?;
-    let may_change = |half: &ProposalHalf| {
-        rights.administers(half.name()) && parent.may(app, Action::Push(half.name()))
+    let may_change = |ChangePart { subcluster, .. }: &ChangePart| {
+        rights.administers(subcluster) && parent.may(app, Action::Push(subcluster))
     };
-    review.halves.iter().all(may_change).then_some(Grant { credential, rights })
+    record.change.parts.iter().all(may_change).then_some(Grant { credential, rights })
 }
 
-/// Why the change cannot be committed, with a hint.
-fn problem_of(app: &App, state: &State, review: &Review) -> Option<String> {
-    if review.problem.is_some() || submitter_grant(app, state, review).is_some() {
-        return review.problem.clone();
+/// Why a change that waits cannot be committed when its turn comes, with a hint. Blocks.
+pub(crate) fn problem_of(
+    app: &App,
+    state: &State,
+    record: &WaitingChange,
+) -> Result<Option<String>, Error> {
+    let name = &record.name;
+    if !record.is_open() {
+        return Ok(None);
     }
-    let name = &review.facts.name;
-    Some(match review.scheduled {
+    if record.account.is_none() {
+        return Ok(Some(format!(
+            "change {name} is incomplete: a branch was changed on the server, or one of its halves was deleted\n{}",
+            propose_again(name)
+        )));
+    }
+    let forecast = ForecastInput::of(state, app.now()).forecast(&app.store)?;
+    if let Some(conflict) = forecast.conflict(record) {
+        return Ok(Some(conflict.to_owned()));
+    }
+    if submitter_grant(app, state, record).is_some() {
+        return Ok(None);
+    }
+    Ok(Some(match record.conditions.at {
         Some(_) => CancelReason::Unauthorized.to_string(),
         None => format!(
             "the password or token that pushed proposal {name} is no longer valid for it\n{}",
             propose_again(name)
         ),
-    })
+    }))
 }
 
-/// Commits all halves and deletes the proposal, in one log entry. Returns each half's update of `boot` with its result.
+/// Commits all halves of a change with the approvals in `status`, and adds the revisions and warnings there.
 pub(crate) fn commit(
     administrator: &Administrator,
     review: &Review,
-    approved_by: &[String],
     options: &PushOptions,
-) -> Result<Vec<(RefCommand, Applied)>, Error> {
+    submission: Submission,
+    status: &mut ProposalStatus,
+) -> Result<Vec<BootMove>, Error> {
     let Administrator { app, caller } = administrator;
-    let extra_approvals =
-        extra_approvals(&app.log.state(), &active_settings(&app.store)?.settings, review);
-    let proposer = review.submitter.as_ref().map(|submitter| submitter.credential.clone());
-    let options = &PushOptions { proposer, ..options.clone() };
-    let mut prepared = Vec::new();
+    let settings = &active_settings(&app.store)?.settings;
+    let requires_signatures = settings.cluster.requires_signatures;
+    let extra_approvals = extra_approvals(&app.log.state(), settings, review);
+    let record = &review.record;
+    let mut approved = Vec::new();
+    let mut merges = Vec::new();
     for half in &review.halves {
-        let proposal = ChangeProposal {
-            approved_by: approved_by.to_vec(),
-            extra_approvals,
-            ..half.proposal.clone()
-        };
-        let (boot, quarantine) = prepare::merge(half, &caller.author(), &app.spool_dir)?;
-        prepared.push((proposal, boot, quarantine));
+        let approved_by = status.approved_by.clone();
+        approved.push(ChangeProposal { approved_by, extra_approvals, ..half.proposal.clone() });
+        let committer = caller.author();
+        merges.push(prepare::merge(record, half, requires_signatures, &committer, &app.spool_dir)?);
     }
-    let half = |index: usize| {
-        let (proposal, boot, quarantine) = &prepared[index];
-        (proposal, boot, quarantine.as_ref())
-    };
-    let applied = match &review.halves[..] {
-        [own, global] => {
-            let (own, global) = (push_to(administrator, own), push_to(administrator, global));
-            JointPush { own, global }.commit_approved([half(0), half(1)], options)?
-        }
-        halves => {
-            let (proposal, boot, quarantine) = half(0);
-            let (commands, source) =
-                ([boot.clone(), proposal.deletion()], ChangeSource::Approved(proposal));
-            let push = push_to(administrator, &halves[0]);
-            vec![push.commit_commands(&commands, quarantine, source, options)?]
-        }
-    };
-    Ok(prepared.into_iter().map(|(_, boot, _)| boot).zip(applied).collect())
+    let mut parts = Vec::new();
+    for (half, (boot, quarantine)) in review.halves.iter().zip(&merges) {
+        let commands = std::slice::from_ref(boot);
+        parts.push(PartUpdates {
+            subcluster: &half.subcluster,
+            quarantine: quarantine.as_ref(),
+            commands,
+        });
+    }
+    let origin = ChangeOrigin::Waiting { record, approved: &approved };
+    let change = NewChange { app, caller, parts, options, origin, submission };
+    let accepted = change.commit()?;
+    let revision = |part: usize| Some(accepted.applied.get(part)?.head?.revision);
+    status.revision = revision(0);
+    status.global_revision = revision(1);
+    let warning = |message| PatchWarning { code: "blocks".into(), path: None, message };
+    status.warnings.extend(accepted.blocked.into_iter().map(warning));
+    let committed = change.parts.iter().zip(&accepted.applied);
+    let moves = committed
+        .filter_map(|(part, applied)| BootMove::new(part.subcluster, &part.commands[0], applied));
+    Ok(moves.collect())
 }
 
-/// Deletes a proposal, with both halves if it is a joint one. A scheduled change is cancelled. Blocks.
+/// Rejects a proposal or cancels a scheduled change, with all of its halves. `reason` may be empty. Blocks.
 ///
 /// # Errors
-/// If the proposal does not exist, or the change cannot be committed.
+/// If the change no longer waits, the caller may not push to one of its subclusters, the reason is too long, or the
+/// step cannot be committed.
 pub fn reject(
     administrator: &Administrator,
     (subcluster, name): (&str, &str),
+    reason: &str,
 ) -> Result<(), Error> {
-    let OpenProposal { halves } = OpenProposal::find(&administrator.app.store, subcluster, name)?;
-    if halves[0].snapshot.schedule(name).is_some() {
-        return scheduled::cancel(administrator, (subcluster, name));
-    }
-    for half in &halves {
-        administrator.app.authorize(administrator.caller.actor(), Action::Push(half.name()))?;
-    }
-    let intent = describe("rejected", &halves, None);
-    let submission = Some(Submission { intent, ..administrator.caller.submission() });
-    let options = PushOptions { submission, ..PushOptions::default() };
-    let own = push_to(administrator, &halves[0]);
-    match halves.get(1) {
-        Some(global) => JointPush { own, global: push_to(administrator, global) }
-            .delete_proposal([&halves[0].proposal, &global.proposal], &options)?,
-        None => {
-            let deletion = halves[0].proposal.deletion();
-            own.commit_commands(&[deletion], None, ChangeSource::Server, &options)?;
+    let Administrator { app, caller } = administrator;
+    let reason = checked_reason(reason).map_err(Error::BadRequest)?;
+    let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+    retry_if_stale(|| {
+        let record = find_open(app, subcluster, name)?;
+        for part in &record.change.parts {
+            app.authorize(caller.actor(), Action::Push(&part.subcluster))?;
         }
-    }
-    Ok(())
-}
-
-fn push_to<'a>(
-    Administrator { app, caller }: &'a Administrator,
-    half: &'a ProposalHalf,
-) -> Push<'a> {
-    Push { app, subcluster: &half.subcluster, caller }
+        let who = caller.label();
+        let mut submission = caller.submission();
+        let stored = if record.conditions.at.is_some() {
+            let stored = format!("requested by {who}{reason}");
+            submission.intent = scheduled::describe_cancellation(&record, &stored);
+            stored
+        } else {
+            submission.intent = describe("rejected", &record, None);
+            submission.intent.iter_mut().for_each(|event| event.what += &reason);
+            format!("rejected by {who}{reason}")
+        };
+        let step = TransitionStep::Cancel { reason: stored, is_deployed: false };
+        submit_step(app, &record, step, submission)
+    })
 }
 
 /// One audit event for each half of a proposal.
-fn describe(verb: &str, halves: &[ProposalHalf], digest: Option<&PatchDigest>) -> Vec<AuditEvent> {
-    let by = halves[0].proposal.proposed_by.join(" and ");
+fn describe(verb: &str, record: &WaitingChange, digest: Option<&PatchDigest>) -> Vec<AuditEvent> {
+    let name = &record.name;
+    let by = record.proposed_by().join(" and ");
     let digest = digest.map(|digest| format!(", digest {digest:.12}")).unwrap_or_default();
-    let event = |half: &ProposalHalf| {
-        let ChangeProposal { name, commit, .. } = &half.proposal;
-        let subcluster = half.name();
+    let event = |ChangePart { subcluster, commit, .. }: &ChangePart| {
         let what = format!(
             "{verb} proposal {name} for {subcluster} (commit {commit:.12}{digest}, pushed by {by})"
         );
         AuditEvent::in_subcluster(AuditAction::Proposal, subcluster, what)
     };
-    halves.iter().map(event).collect()
+    record.change.parts.iter().map(event).collect()
 }
 
 fn with_people<T>(state: &State, settings: &Settings, decide: impl FnOnce(People<'_>) -> T) -> T {
@@ -490,8 +538,7 @@ fn with_people<T>(state: &State, settings: &Settings, decide: impl FnOnce(People
 }
 
 fn extra_approvals(state: &State, settings: &Settings, review: &Review) -> usize {
-    let token =
-        review.submitter.as_ref().and_then(|submitter| state.api_token_of(&submitter.credential));
+    let token = state.api_token_of(&review.record.change.credential);
     with_people(state, settings, |people| {
         review.facts.extra_approvals(token.map(limits_of), people)
     })
@@ -513,13 +560,17 @@ pub(crate) fn status_of(
     review: &Review,
 ) -> Result<ProposalStatus, Error> {
     let settings = &active_settings(&app.store)?.settings;
-    let facts = &review.facts;
+    let Review { facts, record, .. } = review;
+    let at = record.conditions.at;
     let required = approval::required_for_proposal(
         required_by_rules(settings, review),
         extra_approvals(state, settings, review),
-        review.scheduled.is_some(),
+        at.is_some(),
     );
-    let is_cancelled = review.scheduled.as_ref().is_some_and(|entry| entry.cancelled.is_some());
+    let options = option_list(&record.change.options);
+    let cancelled = record
+        .cancellation()
+        .map(|end| ScheduleCancellation { time: end.time, reason: end.reason.clone() });
     let tally = with_people(state, settings, |people| facts.tally(people));
     let lapsed = tally.lapsed.into_iter();
     let lapsed =
@@ -537,7 +588,7 @@ pub(crate) fn status_of(
         proposed_by: facts.proposed_by.clone(),
         approved_by: tally.approved_by,
         lapsed: lapsed.collect(),
-        problem: problem_of(app, state, review).filter(|_| !is_cancelled),
+        problem: problem_of(app, state, record)?,
         required,
         revision: None,
         global_revision: None,
@@ -546,10 +597,8 @@ pub(crate) fn status_of(
         patch_is_whole: None,
         warnings: Vec::new(),
         effective_changes: Vec::new(),
-        schedule: review.scheduled.clone().map(|entry| ScheduleStatus {
-            at: entry.schedule.at,
-            options: entry.schedule.options,
-            cancelled: entry.cancelled,
-        }),
+        rejected: cancelled.clone().filter(|_| at.is_none()),
+        schedule: at.map(|at| ScheduleStatus { at, options: options.clone(), cancelled }),
+        options,
     })
 }

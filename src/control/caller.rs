@@ -11,7 +11,7 @@ use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_replication::Submission;
 use ecconfigd_repository::Author;
 use ecconfigd_settings::ActiveSettings;
-use ecconfigd_state::{AuditEvent, Authority, Command, Credential, Submitter};
+use ecconfigd_state::{AuditEvent, Authority, Command, Credential};
 
 use crate::app::App;
 use crate::error::Error;
@@ -189,11 +189,6 @@ impl Caller {
         let authority = Authority::new(self.label(), self.client.to_string(), self.credential());
         let account = self.node.is_none().then(|| self.account.name.clone());
         Authority { account, rights: Some(self.rights()), rules: self.rules, ..authority }.into()
-    }
-
-    /// The caller as the parent of a proposal or a scheduled change.
-    pub(crate) fn as_parent(&self) -> Submitter {
-        Submitter { account: self.account.name.clone(), credential: self.credential() }
     }
 
     /// Appends a command that needs no pack, and returns when this member has applied it.

@@ -1,7 +1,7 @@
 //! Scheduled changes: proposals that the leader deploys at a set time, as their authors.
-//! [`ecconfigd_policy::schedule`] decides whether it does.
+//! [`ecconfigd_policy::schedule`] decides whether it does. The same task removes old cancelled and rejected changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,62 +9,46 @@ use std::time::Duration;
 use ecconfigd_api::{AuditAction, ErrorCode, Problem, ProposalStatus};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::utc;
-use ecconfigd_changes as changes;
-use ecconfigd_changes::active_settings;
-use ecconfigd_changes::proposals::{
-    OpenProposal, ProposalHalf, ProposalRefs, Review, ScheduleEntry, ScheduleRefs,
-};
-use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_base::tunable::Tunable;
+use ecconfigd_changes::proposals::{MergeOutcome, Review};
+use ecconfigd_changes::{active_settings, has_later_freeze};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_policy::PolicyRejection;
 use ecconfigd_policy::access::{self, Action};
-use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::{
-    CancelReason, CancelledChange, MAX_CANCELLED, Schedule, ScheduleDecision, ScheduleFacts,
-    check_time, expiry_times,
+    CancelReason, CancelledChange, RolloutFacts, ScheduleDecision, ScheduleFacts, expiry_times,
 };
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{Author, RefUpdate, Subcluster};
-use ecconfigd_state::{AuditEvent, Operation, RefTransaction, State, SubclusterChange};
+use ecconfigd_repository::Subcluster;
+use ecconfigd_state::{AuditEvent, ChangePart, Predecessor, State, TransitionStep, WaitingChange};
 use tokio::task;
 use tokio::time::sleep;
 
-use crate::changes::ChangeListener;
-use crate::push::{Push, PushOptions};
+use crate::push::{PushOptions, submit_step};
 use crate::subclusters::Administrator;
-use crate::{App, Caller, Error, approval};
+use crate::{App, Caller, Error, approval, rollouts};
 
-/// How many times a deployment or a cancellation is attempted at once when it races with other changes.
-const MAX_ATTEMPTS: usize = 6;
 /// The longest sleep, in seconds, so that a step of the system clock is noticed.
 const MAX_SLEEP: i64 = 10;
 /// The backoff after a failure that may be temporary.
 const BACKOFF: Duration = Duration::from_secs(2);
+/// Maximum length of the reason that the server gives for a cancellation, in bytes.
+const MAX_REASON: usize = 500;
+/// How far the scheduler is ahead of the clock.
+static HEAD_START: Tunable = Tunable::new("SCHEDULE_HEAD_START", Duration::ZERO);
 
 /// The pending changes of a subcluster, the next one first, followed by the most recently cancelled ones. Blocks.
 ///
 /// # Errors
 /// If the subcluster does not exist, or a repository or the settings cannot be read.
 pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
-    let snapshot = app.store.get(subcluster)?.snapshot();
-    let is_listed =
-        |entry: &ScheduleEntry| snapshot.joint_with(&entry.name).is_none_or(|it| it == GLOBAL);
-    let mut entries: Vec<_> = snapshot.schedules().filter(is_listed).collect();
-    entries.sort_by_key(|it| (it.cancelled.as_ref().map(|end| -end.time), it.schedule.at));
-    let pending = entries.iter().filter(|entry| entry.cancelled.is_none()).count();
-    let mut all = Vec::new();
-    for entry in entries.iter().take(pending + MAX_CANCELLED) {
-        match OpenProposal::find_scheduled(&app.store, subcluster, &entry.name) {
-            // It was deployed a moment ago.
-            Err(repository::Error::NotFound(_)) => {}
-            found => all.push(approval::status_of(app, &app.log.state(), &found?.review()?)?),
-        }
-    }
+    let mut all = approval::list_where(app, subcluster, |record| record.conditions.at.is_some())?;
+    let pending = all.partition_point(|status| status.cancellation().is_none());
+    all[..pending].sort_by_key(|status| status.schedule.as_ref().map(|schedule| schedule.at));
     Ok(all)
 }
 
-/// Like [`approval::show`], for a pending or cancelled change. Blocks.
+/// Like [`approval::show`], but only for a scheduled change. Blocks.
 ///
 /// # Errors
 /// If the change does not exist, or a repository or the settings cannot be read.
@@ -74,96 +58,64 @@ pub fn show(
     (subcluster, name): (&str, &str),
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
-    let review = OpenProposal::find_scheduled(&app.store, subcluster, name)?.review()?;
-    approval::show_review(app, caller, &review, is_masked)
+    require_scheduled(app, subcluster, name)?;
+    approval::show(app, caller, (subcluster, name), is_masked)
 }
 
-/// Cancels a pending change, whoever scheduled it. Blocks.
+/// Like [`approval::reject`], but only for a scheduled change. Blocks.
 ///
 /// # Errors
-/// If the change does not exist or has already been deployed or cancelled, the caller may not push to one of its
-/// subclusters, or the cancellation cannot be committed.
+/// Same as [`approval::reject`].
 pub fn cancel(
-    Administrator { app, caller }: &Administrator,
+    administrator: &Administrator,
     (subcluster, name): (&str, &str),
+    reason: &str,
 ) -> Result<(), Error> {
-    retry_if_stale(|| {
-        let OpenProposal { halves } = OpenProposal::find_scheduled(&app.store, subcluster, name)?;
-        for half in &halves {
-            app.authorize(caller.actor(), Action::Push(half.name()))?;
-        }
-        if halves[0].snapshot.proposal(name).is_none() {
-            let message = format!("scheduled change {name} was already cancelled");
-            return Err(repository::Error::BadRef(message).into());
-        }
-        let reason = CancelReason::Requested(caller.label());
-        record_cancellation(app, &halves, &reason, caller.submission())
+    if !require_scheduled(&administrator.app, subcluster, name)?.is_open() {
+        let message = format!("scheduled change {name} was already cancelled");
+        return Err(repository::Error::BadRef(message).into());
+    }
+    approval::reject(administrator, (subcluster, name), reason)
+}
+
+fn require_scheduled(app: &App, subcluster: &str, name: &str) -> Result<WaitingChange, Error> {
+    app.store.get(subcluster)?;
+    let record = app.log.state().changes.named(subcluster, name).cloned();
+    record.filter(|record| record.conditions.at.is_some()).ok_or_else(|| {
+        let text = format!(
+            "scheduled change {name:?} does not exist, or has been deployed\n\
+             hint: to list the scheduled changes, run `eccfg scheduled`"
+        );
+        repository::Error::NotFound(text).into()
     })
 }
 
 /// Rejects deleting a subcluster with a pending change, which would otherwise vanish without a notification, and
 /// return with the subcluster. In CONFLICT nothing can be cancelled, so that is no obstacle.
-pub(crate) fn require_none_pending(subcluster: &Subcluster) -> Result<(), Error> {
-    let (name, snapshot) = (subcluster.name(), subcluster.snapshot());
-    let pending = snapshot.schedules().find(|entry| entry.cancelled.is_none());
-    let Some(entry) = pending.filter(|_| subcluster.check_not_in_conflict().is_ok()) else {
+pub(crate) fn require_none_pending(app: &App, subcluster: &Subcluster) -> Result<(), Error> {
+    let name = subcluster.name();
+    let state = app.log.state();
+    let open =
+        state.changes.with_part_in(name.as_str()).into_iter().filter(|record| record.is_open());
+    let pending = open.filter_map(|record| Some((record.conditions.at?, &record.name))).min();
+    let Some((at, change)) = pending.filter(|_| subcluster.check_not_in_conflict().is_ok()) else {
         return Ok(());
     };
-    let (change, at) = (entry.name, utc(entry.schedule.at));
     let text = format!(
-        "cannot delete subcluster {name}: change {change} is scheduled for {at}\n\
-         hint: to cancel it, run `eccfg scheduled cancel {change} --subcluster {name}`"
+        "cannot delete subcluster {name}: change {change} is scheduled for {}\n\
+         hint: to cancel it, run `eccfg scheduled cancel {change} --subcluster {name}`",
+        utc(at)
     );
     Err(Problem::new(ErrorCode::Rejected, text).into())
 }
 
-/// The schedule for a push with the option `at`. The push itself is validated and authorized like a proposal. Blocks.
-pub(crate) fn admit(
-    Push { app, subcluster, caller }: &Push<'_>,
-    commands: &[RefCommand],
-    quarantine: Option<&repository::Quarantine>,
-    at: i64,
-    options: &PushOptions,
-) -> Result<Schedule, repository::Error> {
-    let reject = |reason: &dyn std::fmt::Display| {
-        repository::Error::BadRef(format!("cannot schedule a change for {}: {reason}", utc(at)))
-    };
-    options.check_commands(commands).map_err(repository::Error::BadRef)?;
-    check_time(at, app.now()).map_err(|error| reject(&error))?;
-    let deadline = caller.token.as_ref().and_then(|token| token.deadline());
-    if let Some(expires) = deadline.filter(|deadline| *deadline <= at) {
-        return Err(reject(&format_args!(
-            "the token expires earlier, at {}\nhint: use a token that is valid for longer",
-            utc(expires)
-        )));
-    }
-    let (name, snapshot) = (subcluster.name().as_str(), subcluster.snapshot());
-    let settings = &active_settings(&app.store)?.settings;
-    if let Some(plan) = &options.plan {
-        plan.validate(settings, name).map_err(|error| reject(&error))?;
-    }
-    // No approver has to look at it, so this is as good as a push to `boot`.
-    let commit = commands[0].new;
-    // An ordinary proposal of this name does not count, because it can be deleted before this push is applied.
-    let earlier = snapshot.schedule(commands[0].name.trim_start_matches(PROPOSALS));
-    let is_retry = earlier
-        .is_some_and(|it| it.cancelled.is_none() && (it.commit, it.schedule.at) == (commit, at));
-    if settings.cluster.requires_signatures
-        && !is_retry
-        && changes::is_signed_payload_stored(&app.store, subcluster, quarantine, commit)?
-    {
-        let rejection = PolicyRejection::ReusedSignature { commit };
-        return Err(repository::Error::BadRef(rejection.to_string()));
-    }
-    Ok(Schedule { at, options: options.for_rollout() })
-}
-
 /// Deploys, cancels and expires changes while this member is the leader. It is idle while there are none.
 pub(crate) async fn run(app: Arc<App>) {
+    let mut records = app.log.watch_waiting_changes();
     let mut logged = BTreeSet::new();
     loop {
-        let mut changes = ChangeListener::new(&app, &[]);
-        let next = agenda(&app).first().map(|(time, ..)| time - app.now());
+        records.mark_unchanged();
+        let next = agenda(&app.log.state()).first().map(|item| item.time - now(&app));
         // A new or partitioned leader may not have the latest cancellations, accounts and rules.
         if next.is_some_and(|seconds| seconds <= 0)
             && app.log.is_leader()
@@ -180,51 +132,49 @@ pub(crate) async fn run(app: Arc<App>) {
         }
         let seconds = next.unwrap_or_default().clamp(1, MAX_SLEEP).unsigned_abs();
         tokio::select! {
-            () = changes.changed() => {}
+            _ = records.changed() => {}
             () = sleep(Duration::from_secs(seconds)), if next.is_some() => {}
         }
     }
 }
 
-/// When each change of a subcluster is due, or expires if it was cancelled.
-fn deadlines(app: &App, subcluster: &Subcluster) -> BTreeMap<String, i64> {
-    let entries = Vec::from_iter(subcluster.snapshot().schedules());
-    let mut deadlines =
-        BTreeMap::from_iter(entries.iter().map(|entry| (entry.name.clone(), entry.schedule.at)));
-    if entries.iter().all(|entry| entry.cancelled.is_none()) {
-        return deadlines;
-    }
-    let changes = app.log.state().waiting_changes(subcluster.name().as_str());
-    let accounts = BTreeMap::from_iter(
-        changes.iter().map(|change| (&change.name, change.submitter.account.as_str())),
-    );
-    let cancelled = entries.iter().filter_map(|entry| {
-        let account = accounts.get(&entry.name).copied().unwrap_or_default();
-        Some(CancelledChange { time: entry.cancelled.as_ref()?.time, name: &entry.name, account })
-    });
-    deadlines.extend(
-        expiry_times(cancelled.collect()).into_iter().map(|(name, time)| (name.to_owned(), time)),
-    );
-    deadlines
+fn now(app: &App) -> i64 {
+    app.now().saturating_add_unsigned(HEAD_START.get().as_secs())
 }
 
-/// When each change is due or expires, with its subcluster and name, in order.
-fn agenda(app: &App) -> Vec<(i64, String, String)> {
-    let mut all = Vec::new();
-    for name in app.store.names() {
-        let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
-        let deadlines = deadlines(app, &subcluster).into_iter();
-        all.extend(deadlines.map(|(change, time)| (time, name.to_string(), change)));
+/// A change that will be due, or a cancelled one that will expire.
+struct AgendaItem<'a> {
+    time: i64,
+    record: &'a WaitingChange,
+}
+
+/// In the order of their times. The forecast of conflicts assumes the same order.
+fn agenda(state: &State) -> Vec<AgendaItem<'_>> {
+    let mut items = Vec::new();
+    for subcluster in state.subcluster_names() {
+        let records = state.changes.listed_in(subcluster);
+        let cancelled = records.iter().filter_map(|record| {
+            let account = record.account.as_deref().unwrap_or_default();
+            Some(CancelledChange { time: record.cancellation()?.time, name: &record.name, account })
+        });
+        let expiry = expiry_times(cancelled.collect());
+        for record in &records {
+            let time = expiry.get(record.name.as_str()).copied().or(record.conditions.at);
+            items.extend(time.map(|time| AgendaItem { time, record }));
+        }
     }
-    all.sort_unstable();
-    all
+    items.sort_by_key(|item| (item.time, item.record.version));
+    items
 }
 
 /// Returns a message for each change that has to be retried. Blocks.
 fn process_due(app: &Arc<App>) -> BTreeSet<String> {
-    let due = agenda(app).into_iter().take_while(|(time, ..)| *time <= app.now());
-    let failure = |(_, subcluster, name): (i64, String, String)| {
-        let cause = retry_if_stale(|| process(app, &subcluster, &name)).err()?.chain();
+    let state = app.log.state();
+    let due = agenda(&state).into_iter().take_while(|item| item.time <= now(app));
+    let failure = |AgendaItem { record, .. }| {
+        let cause = approval::retry_if_stale(|| process(app, record)).err()?.chain();
+        let name = &record.name;
+        let subcluster = record.subcluster();
         Some(format!(
             "cannot process scheduled change {name} for {subcluster}, will retry: {cause}"
         ))
@@ -232,91 +182,119 @@ fn process_due(app: &Arc<App>) -> BTreeSet<String> {
     due.filter_map(failure).collect()
 }
 
-fn retry_if_stale(attempt: impl Fn() -> Result<(), Error>) -> Result<(), Error> {
-    for _ in 0..MAX_ATTEMPTS {
-        match attempt() {
-            Err(error) if error.has_lost_race() => {}
-            result => return result,
-        }
-    }
-    Err(Error::Busy)
-}
-
-fn process(app: &Arc<App>, subcluster: &str, name: &str) -> Result<(), Error> {
+fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
     if !app.log.time().is_confirmed {
         return Err(Error::Unavailable(
             "no majority of the servers agrees on the time (see `ecconfigd members`)".into(),
         ));
     }
-    let repository = app.store.get(subcluster)?;
-    let snapshot = repository.snapshot();
-    let Some(entry) = snapshot.schedule(name) else { return Ok(()) };
-    if snapshot.proposal(name).is_none() {
-        let expires = deadlines(app, &repository).remove(name);
-        let is_kept = entry.cancelled.is_some() && expires.is_none_or(|time| app.now() < time);
-        if is_kept {
-            return Ok(());
-        }
-        return propose(app, vec![(subcluster, snapshot.expiry(name))], Submission::by_server());
-    }
-    let review = match OpenProposal::find(&app.store, subcluster, name) {
-        Err(repository::Error::NotFound(_)) => return Ok(()),
-        found => found?.review()?,
-    };
-    let Some(ScheduleEntry { schedule, .. }) = &review.scheduled else { return Ok(()) };
     let state = app.log.state();
-    let status = approval::status_of(app, &state, &review)?;
-    let active = active_settings(&app.store)?;
-    let grant = approval::submitter_grant(app, &state, &review);
-    let author = grant
-        .and_then(|grant| Caller::acting_for(app, &grant.credential, Ipv4Addr::LOCALHOST.into()));
-    let author = author.filter(|author| {
-        let pushes = review.halves.iter().map(|half| Action::Push(half.name()));
-        let mut actions = pushes.chain([Action::Commit]);
-        actions.all(|action| access::authorize(author.actor(), action, &active).is_ok())
-    });
+    let record = state.changes.named(due.subcluster(), &due.name);
+    let is_same = |record: &&WaitingChange| {
+        record.version == due.version && record.is_open() == due.is_open()
+    };
+    let Some(record) = record.filter(is_same) else { return Ok(()) };
+    let Some(at) = record.conditions.at.filter(|_| record.is_open()) else {
+        return submit_step(app, record, TransitionStep::Expire, Submission::by_server());
+    };
+    let author = authorized_author(app, &state, record)?;
+    let review = Review::of(&app.store, record)?;
+    let mut status = approval::status_of(app, &state, &review)?;
+    let requires_signatures = active_settings(&app.store)?.settings.cluster.requires_signatures;
+    let outcome = review.merge_outcome(requires_signatures)?;
+    let is_pending = |earlier: &Predecessor| {
+        let current = state.changes.named(&earlier.subcluster, &earlier.name);
+        current.is_some_and(|current| current.version == earlier.version && current.is_open())
+    };
     let facts = ScheduleFacts {
-        at: schedule.at,
+        at,
         is_authorized: author.is_some(),
-        conflict: review.problem.as_ref().map(|problem| Message::new(problem).one_line()),
-        files: status.files,
+        has_pending_predecessor: record.conditions.builds_on.iter().any(is_pending),
+        is_deployed: outcome == MergeOutcome::Unchanged,
+        conflict: match outcome {
+            MergeOutcome::Conflict(conflict) => Some(Message::new(&conflict).one_line()),
+            MergeOutcome::Changed | MergeOutcome::Unchanged => None,
+        },
         approvals: status.approved_by.len(),
         required: status.required,
     };
-    let reason = match (facts.decide(app.now()), author) {
+    let reason = match (facts.decide(now(app)), author) {
         (ScheduleDecision::Cancel(reason), _) => reason,
         (ScheduleDecision::Deploy, Some(author)) => {
-            match deploy(&Administrator::new(app, &author), &state, &review, schedule, &status) {
+            match deploy(&Administrator::new(app, &author), &state, &review, at, &mut status) {
                 Err(error) if is_final(&error) => CancelReason::Rejected(error.chain()),
                 result => return result,
             }
         }
         _ => return Ok(()),
     };
-    record_cancellation(app, &review.halves, &reason, Submission::by_server())
+    record_cancellation(app, record, &reason, facts.is_deployed)
+}
+
+/// The author as a caller, if the credential that has scheduled the change may still commit it.
+fn authorized_author(
+    app: &App,
+    state: &State,
+    record: &WaitingChange,
+) -> Result<Option<Caller>, Error> {
+    let grant = approval::submitter_grant(app, state, record);
+    let author = grant
+        .and_then(|grant| Caller::acting_for(app, &grant.credential, Ipv4Addr::LOCALHOST.into()));
+    let active = active_settings(&app.store)?;
+    Ok(author.filter(|author| {
+        let pushes = record.change.parts.iter().map(|part| Action::Push(&part.subcluster));
+        let mut actions = pushes.chain([Action::Commit]);
+        actions.all(|action| access::authorize(author.actor(), action, &active).is_ok())
+    }))
 }
 
 fn deploy(
     author: &Administrator,
     state: &State,
     review: &Review,
-    schedule: &Schedule,
-    status: &ProposalStatus,
+    at: i64,
+    status: &mut ProposalStatus,
 ) -> Result<(), Error> {
-    let options = PushOptions::read(&schedule.options).map_err(Error::BadRequest)?;
+    let Administrator { app, caller } = author;
+    let record = &review.record;
     let mut submission =
-        approval::with_supporters(&author.app, &author.caller, state, review, &status.approved_by)?;
-    for subcluster in review.halves.iter().map(ProposalHalf::name) {
-        let what = format!(
-            "deployed change {} to {subcluster}, as scheduled for {}",
-            status.name,
-            utc(schedule.at)
-        );
-        submission.intent.push(AuditEvent::in_subcluster(AuditAction::Schedule, subcluster, what));
+        approval::with_supporters(app, caller, state, review, &status.approved_by)?;
+    submission.intent = events(record, |subcluster| {
+        format!("deployed change {} to {subcluster}, as scheduled for {}", record.name, utc(at))
+    });
+    let mut options = PushOptions::default().or_those_of(&record.change.options);
+    if options.now
+        && let Some(reason) = rollout_facts(app, record)?.lost_now()
+    {
+        options.now = false;
+        submission.intent.extend(events(record, |subcluster| {
+            format!("did not skip the waves for change {} to {subcluster}: {reason}", record.name)
+        }));
     }
-    let options =
-        PushOptions { deploys: Some(schedule.clone()), submission: Some(submission), ..options };
-    approval::commit(author, review, &status.approved_by, &options).map(drop)
+    approval::commit(author, review, &options, submission, status).map(drop)
+}
+
+/// Blocks.
+fn rollout_facts(app: &App, record: &WaitingChange) -> Result<RolloutFacts, Error> {
+    let options = &record.change.options;
+    let mut waiting = rollouts::waiting(app, record.subcluster());
+    waiting.retain(|change| !change.is_among(&options.reverts));
+    let state = app.log.state();
+    let reached = reached_subclusters(&state, record);
+    Ok(RolloutFacts {
+        has_unconfirmed_changes: waiting
+            .last()
+            .is_some_and(|newest| Some(newest.id()) != options.includes),
+        has_later_freeze: has_later_freeze(&app.store, &reached, record.settings)?,
+    })
+}
+
+fn reached_subclusters<'a>(state: &'a State, record: &'a WaitingChange) -> Vec<&'a str> {
+    if record.change.part(GLOBAL).is_some() {
+        state.subcluster_names().map(String::as_str).collect()
+    } else {
+        vec![record.subcluster()]
+    }
 }
 
 /// Whether the change itself was rejected. Anything else, such as a lost quorum, is retried during the grace period.
@@ -332,47 +310,41 @@ fn is_final(error: &Error) -> bool {
 
 fn record_cancellation(
     app: &App,
-    halves: &[ProposalHalf],
+    record: &WaitingChange,
     reason: &CancelReason,
-    mut submission: Submission,
+    is_deployed: bool,
 ) -> Result<(), Error> {
-    let (text, own) = (reason.to_string(), halves[0].name());
-    let changes = halves.iter().map(|half| {
-        // The reason can quote files of the subcluster, and every node can read `global`.
-        let text = if half.name() == own { &text } else { "see the other half" };
-        (half.name(), half.snapshot.cancellation(&half.proposal, app.now(), text))
-    });
-    let (name, by) = (&halves[0].proposal.name, halves[0].proposal.proposed_by.join(" and "));
-    for subcluster in halves.iter().map(ProposalHalf::name) {
-        let what = format!("cancelled scheduled change {name} for {subcluster} by {by}: {reason}");
-        submission.intent.push(AuditEvent::in_subcluster(AuditAction::Schedule, subcluster, what));
+    let mut reason = reason.to_string();
+    if reason.len() > MAX_REASON {
+        let limit = reason.floor_char_boundary(MAX_REASON);
+        reason.truncate(reason[..limit].rfind(' ').unwrap_or(limit));
+        reason.push('…');
     }
-    propose(app, changes.collect(), submission)?;
-    let target = Vec::from_iter(halves.iter().map(ProposalHalf::name)).join(" and ");
-    if !matches!(reason, CancelReason::Requested(_)) {
-        tracing::warn!(
-            subcluster = own,
-            "scheduled change {name} for {target} was not deployed: {reason}; to see it, run `eccfg scheduled {name}`"
-        );
-    }
+    let intent = describe_cancellation(record, &reason);
+    let step = TransitionStep::Cancel { reason: reason.clone(), is_deployed };
+    submit_step(app, record, step, Submission { intent, ..Submission::by_server() })?;
+    let name = &record.name;
+    let subclusters: Vec<&str> =
+        record.change.parts.iter().map(|part| part.subcluster.as_str()).collect();
+    tracing::warn!(
+        subcluster = record.subcluster(),
+        "scheduled change {name} for {} was not deployed: {reason}; to see it, run `eccfg scheduled {name}`",
+        subclusters.join(" and ")
+    );
     Ok(())
 }
 
-/// Updates the records of several subclusters in one log entry.
-fn propose(
-    app: &App,
-    changes: Vec<(&str, Vec<RefCommand>)>,
-    submission: Submission,
-) -> Result<(), Error> {
-    let sender = &submission.authority;
-    let author = Author { who: sender.who.clone(), from: sender.from.clone(), when: app.now() };
-    let entry = |(subcluster, commands): (&str, Vec<RefCommand>)| {
-        let update = |RefCommand { name, old, new }| RefUpdate { name, old, new };
-        let updates = commands.into_iter().map(update).collect();
-        let change = Operation::Move(RefTransaction { updates, ..Default::default() });
-        SubclusterChange { subcluster: subcluster.to_owned(), change, author: author.clone() }
+pub(crate) fn describe_cancellation(record: &WaitingChange, reason: &str) -> Vec<AuditEvent> {
+    let by = record.proposed_by().join(" and ");
+    events(record, |subcluster| {
+        format!("cancelled scheduled change {} for {subcluster} by {by}: {reason}", record.name)
+    })
+}
+
+/// One audit event for each subcluster of a change.
+fn events(record: &WaitingChange, what: impl Fn(&str) -> String) -> Vec<AuditEvent> {
+    let event = |ChangePart { subcluster, .. }: &ChangePart| {
+        AuditEvent::in_subcluster(AuditAction::Schedule, subcluster, what(subcluster))
     };
-    let entries: Vec<_> = changes.into_iter().map(entry).collect();
-    app.log.propose_all(submission, &Vec::from_iter(entries.iter().map(|entry| (entry, None))))?;
-    Ok(())
+    record.change.parts.iter().map(event).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::{RulePattern, SETTINGS_FILE, Settings};
 
 use crate::{ChangeSource, ConfigChange, PolicyRejection};
@@ -113,13 +113,6 @@ pub struct ChangeProposal {
     /// How many approvals a protected file needs [besides](crate::proposal::ProposalFacts::extra_approvals) those of
     /// its rule.
     pub extra_approvals: usize,
-}
-
-impl ChangeProposal {
-    /// The command that deletes the branch, provided that its tip has not moved.
-    pub fn deletion(&self) -> RefCommand {
-        RefCommand { name: format!("{PROPOSALS}{}", self.name), old: self.commit, new: Id::ZERO }
-    }
 }
 
 #[cfg(test)]

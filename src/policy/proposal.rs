@@ -14,7 +14,6 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::Settings;
 use sha2::{Digest, Sha256};
 
-use crate::schedule::Schedule;
 use crate::tokens::TokenLimits;
 use crate::{PolicyRejection, signatures};
 
@@ -37,9 +36,13 @@ impl PatchDigest {
         })))
     }
 
-    /// The digest of these changes at a set time, so that an approval covers the time and the rollout options too.
-    pub fn with_schedule(self, Schedule { at, options }: &Schedule) -> Self {
-        Self(hash([self.0, at.to_string()].iter().chain(options)))
+    /// The digest of these changes with their time and push options, so that an approval covers those too.
+    pub fn with_conditions(self, at: Option<i64>, options: &[String]) -> Self {
+        if at.is_none() && options.is_empty() {
+            return self;
+        }
+        let at = at.map(|at| at.to_string()).unwrap_or_default();
+        Self(hash([self.0, at].iter().chain(options)))
     }
 
     /// A digest that a client has sent back. It is only ever compared, so it is not validated.
@@ -69,7 +72,7 @@ fn hash(fields: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
 pub struct ApprovalRecord {
     /// The approver.
     pub account: String,
-    /// What the approval is bound to, in a form that is valid in a ref name.
+    /// What the approval is bound to.
     pub binding: String,
 }
 
@@ -397,7 +400,8 @@ mod tests {
         assert_eq!(both, PatchDigest::of([("global", one), ("west", one)]));
         for other in [
             both,
-            digest("west", entry()).with_schedule(&Schedule { at: 1, options: Vec::new() }),
+            digest("west", entry()).with_conditions(Some(1), &[]),
+            digest("west", entry()).with_conditions(None, &["now".into()]),
             digest("east", entry()),
             digest("wes", PatchEntry { path: "ta".into(), ..entry() }),
             digest("west", PatchEntry { path: "b".into(), ..entry() }),

@@ -1,6 +1,6 @@
 //! Decides when a scheduled change is deployed, and when it is cancelled instead.
 //!
-//! A scheduled change is a proposal with a [`Schedule`]. It needs only the approvals that the rules require, and no
+//! A scheduled change is a proposal with a time. It needs only the approvals that the rules require, and no
 //! approval deploys it. Times are in Unix seconds.
 
 use std::collections::BTreeMap;
@@ -15,15 +15,6 @@ const DAY: i64 = 24 * 60 * 60;
 const CANCELLED_RETENTION: i64 = 30 * DAY;
 /// Maximum number of cancelled changes that are kept for each account in a subcluster.
 pub const MAX_CANCELLED: usize = 100;
-
-/// When and how a proposal is deployed. It cannot be changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Schedule {
-    /// When the change is due.
-    pub at: i64,
-    /// The push options for its rollout, sorted.
-    pub options: Vec<String>,
-}
 
 /// Why a change cannot be scheduled for a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,10 +45,12 @@ pub struct ScheduleFacts {
     pub at: i64,
     /// Whether the author's credential is still valid, and may still commit to the subclusters.
     pub is_authorized: bool,
+    /// Whether a change that it builds on is still pending.
+    pub has_pending_predecessor: bool,
     /// Why the change cannot be merged, on one line.
     pub conflict: Option<String>,
-    /// The number of files that it would change.
-    pub files: usize,
+    /// Whether the live files have all of its changes.
+    pub is_deployed: bool,
     /// The number of approvals that count.
     pub approvals: usize,
     /// The number of approvals that the rules require now.
@@ -67,7 +60,7 @@ pub struct ScheduleFacts {
 /// What to do with a scheduled change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScheduleDecision {
-    /// It is not due yet.
+    /// It is not due yet, or must follow another change.
     Wait,
     /// Push it as its author. That can still be rejected, like any push.
     Deploy,
@@ -91,8 +84,6 @@ pub enum CancelReason {
     Unapproved { given: usize, required: usize },
     #[error("it was rejected: {0}")]
     Rejected(String),
-    #[error("requested by {0}")]
-    Requested(String),
 }
 
 impl ScheduleFacts {
@@ -103,11 +94,42 @@ impl ScheduleFacts {
             _ if now < self.at => return ScheduleDecision::Wait,
             _ if now.saturating_sub(self.at) > GRACE_PERIOD => CancelReason::Missed,
             _ if !self.is_authorized => CancelReason::Unauthorized,
+            _ if self.has_pending_predecessor => return ScheduleDecision::Wait,
             Some(conflict) => CancelReason::Conflict(conflict.clone()),
-            None if self.files == 0 => CancelReason::Empty,
+            None if self.is_deployed => CancelReason::Empty,
             None if given < required => CancelReason::Unapproved { given, required },
             None => return ScheduleDecision::Deploy,
         })
+    }
+}
+
+/// What has happened since a change was scheduled, as far as its rollout options are concerned.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RolloutFacts {
+    /// Whether changes that its author has not confirmed have yet to reach all nodes.
+    pub has_unconfirmed_changes: bool,
+    /// Whether a freeze applies that has not been in force ever since.
+    pub has_later_freeze: bool,
+}
+
+/// Why a scheduled change loses its `--now`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the message of each variant documents it")]
+pub enum LostNow {
+    #[error("it would take other changes along")]
+    OtherChanges,
+    #[error("a freeze was set after it was scheduled")]
+    LaterFreeze,
+}
+
+impl RolloutFacts {
+    /// `--now` overrides only what its author could know.
+    pub fn lost_now(self) -> Option<LostNow> {
+        if self.has_later_freeze {
+            Some(LostNow::LaterFreeze)
+        } else {
+            self.has_unconfirmed_changes.then_some(LostNow::OtherChanges)
+        }
     }
 }
 
@@ -160,8 +182,9 @@ mod tests {
         ScheduleFacts {
             at: AT,
             is_authorized: true,
+            has_pending_predecessor: false,
             conflict: None,
-            files: 1,
+            is_deployed: false,
             approvals: 1,
             required: 1,
         }
@@ -183,7 +206,7 @@ mod tests {
                 ScheduleFacts { conflict: Some("a".into()), ..ready() },
                 CancelReason::Conflict("a".into()),
             ),
-            (ScheduleFacts { files: 0, ..ready() }, CancelReason::Empty),
+            (ScheduleFacts { is_deployed: true, ..ready() }, CancelReason::Empty),
             (
                 ScheduleFacts { required: 2, ..ready() },
                 CancelReason::Unapproved { given: 1, required: 2 },
@@ -191,6 +214,24 @@ mod tests {
         ] {
             assert_eq!((facts.decide(AT - 1), facts.decide(AT)), (Wait, Cancel(reason)));
         }
+    }
+
+    #[test]
+    fn change_waits_for_the_one_that_it_builds_on() {
+        let facts =
+            ScheduleFacts { has_pending_predecessor: true, conflict: Some("a".into()), ..ready() };
+        assert_eq!(facts.decide(AT), Wait);
+        assert_eq!(facts.decide(AT + GRACE_PERIOD + 1), Cancel(CancelReason::Missed));
+    }
+
+    #[test]
+    fn now_overrides_only_what_its_author_could_know() {
+        let unchanged = RolloutFacts::default();
+        assert_eq!(unchanged.lost_now(), None);
+        let busy = RolloutFacts { has_unconfirmed_changes: true, ..unchanged };
+        assert_eq!(busy.lost_now(), Some(LostNow::OtherChanges));
+        let frozen = RolloutFacts { has_later_freeze: true, ..unchanged };
+        assert_eq!(frozen.lost_now(), Some(LostNow::LaterFreeze));
     }
 
     #[test]

@@ -172,6 +172,11 @@ impl Log {
         self.member.machine.state.watch_node_keys()
     }
 
+    /// Returns a receiver that is notified when the record of a proposal or a scheduled change changes.
+    pub fn watch_waiting_changes(&self) -> watch::Receiver<()> {
+        self.member.machine.state.watch_waiting_changes()
+    }
+
     /// Changes the outbox, and returns when this member has applied the change.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use ecconfigd_accounts::REALM;
 use ecconfigd_api::{IndexEntry, IndexKind, PROBLEM_JSON};
 use ecconfigd_base::message::{Label, Message};
-use ecconfigd_changes::proposals::{ProposalRefs, no_proposal};
+use ecconfigd_changes::proposals::no_proposal;
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, limits};
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
@@ -297,8 +297,12 @@ async fn require_existing(
         Route::Subclusters(SubclustersRoute::One(name, SubclusterResource::Proposal(proposal)))
             if caller.node.is_some() =>
         {
-            let snapshot = app.subcluster(caller, name).await?.snapshot();
-            snapshot.proposal(&proposal).ok_or_else(|| no_proposal(&proposal))?;
+            let subcluster = app.subcluster(caller, name).await?;
+            let state = app.log.state();
+            state
+                .changes
+                .named(subcluster.name().as_str(), &proposal)
+                .ok_or_else(|| no_proposal(&proposal))?;
         }
         _ => {}
     }

@@ -8,7 +8,8 @@ use ecconfigd_momentum::{GLOBAL, is_same_node};
 use crate::audit::rate;
 use crate::changes::record_commit;
 use crate::credentials::changes::{self as credentials, release_subcluster_name};
-use crate::credentials::{api_tokens, join_tokens, node_keys, waiting};
+use crate::credentials::{api_tokens, join_tokens, node_keys};
+use crate::waiting::{adopt_branches, apply_transitions, split_joint_changes};
 use crate::{
     AuditAppend, Authority, ClusterTime, Command, DeletedSubcluster, LogRequest, Notification,
     Operation, Origin, Outcome, Overrides, RefTransaction, Refs, Rejection, State,
@@ -99,7 +100,7 @@ fn change(
     command: &Command,
 ) -> Result<Vec<Effect>, Rejection> {
     match command {
-        Command::ChangeSubclusters { changes, member, changes_rules, options } => {
+        Command::ChangeSubclusters { changes, member, changes_rules, options, transitions } => {
             let mut names = BTreeSet::new();
             if let Some(second) = changes.iter().find(|change| !names.insert(&change.subcluster)) {
                 return Err(Rejection::RepeatedSubcluster(second.subcluster.clone()));
@@ -108,7 +109,8 @@ fn change(
                 change_subcluster(state, change, member, time)?;
             }
             let options = options.as_deref().cloned().unwrap_or_default();
-            record_commit(state, changes, sender, &options);
+            let waited = apply_transitions(state, changes, transitions, sender, time)?;
+            record_commit(state, changes, sender, &options, waited);
             if *changes_rules {
                 state.begin_rules_generation();
             }
@@ -122,6 +124,7 @@ fn change(
                     DeletedSubcluster { when, refs, overrides: state.overrides_of(subcluster) };
                 state.deleted.insert(subcluster.clone(), deleted);
             }
+            split_joint_changes(state, subcluster);
             // The pushers of the subcluster's revisions are retained, because it may be undeleted.
             state.set_subcluster(subcluster, &Refs::new(), Overrides::default());
             state.subclusters.remove(subcluster);
@@ -140,6 +143,7 @@ fn change(
                 release_subcluster_name(state, subcluster, time);
             }
             state.set_subcluster(subcluster, refs, overrides.clone());
+            adopt_branches(state, subcluster, time);
         }
         Command::ChangeAccount(change) => credentials::change_account(state, change, time)?,
         Command::ChangeNodeKeys(change) => node_keys::apply(state, change, sender, time)?,
@@ -235,8 +239,8 @@ fn change_subcluster(
     })?;
     state.subclusters.insert(name.clone(), ());
     transaction.updates.iter().for_each(|update| state.set_ref(name, &update.name, update.new));
-    if matches!(change.change, Operation::Move(_)) {
-        waiting::check_budget(state, name, transaction)?;
+    if matches!(change.change, Operation::Create(_)) {
+        adopt_branches(state, name, time);
     }
     if let Some(origin) = &transaction.origin {
         state.pushers.record(name, &change.author, origin);
@@ -313,6 +317,7 @@ mod tests {
             member: "m0".into(),
             changes_rules: false,
             options: None,
+            transitions: Vec::new(),
         }
     }
 

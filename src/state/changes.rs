@@ -5,7 +5,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
-use crate::{Authority, Credential, Operation, State, StateTable, SubclusterChange};
+use crate::{Authority, Credential, Operation, State, StateTable, SubclusterChange, WaitingChange};
 
 /// How many committed changes are remembered for each repository. An older revision counts as a change of its own.
 pub const MAX_COMMITTED_CHANGES: usize = 5_000;
@@ -15,7 +15,8 @@ const EVICTION_INTERVAL: u64 = 250;
 /// Commits to a subcluster, to `global` or to both, which were submitted together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// One part, or that of a subcluster followed by that of `global`.
+    /// One part, or that of a subcluster followed by that of `global`. Until the change is committed, the parent of a
+    /// part is the revision that was the newest when it was pushed.
     pub parts: Vec<ChangePart>,
     /// The submitter's name in the audit log.
     pub author: String,
@@ -31,6 +32,10 @@ pub struct Change {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ChangeStatus {
+    /// It waits for its [conditions](crate::Conditions).
+    Waiting,
+    /// It was rejected or cancelled, and will never be committed.
+    Cancelled(Cancellation),
     /// Its commits are on `boot`.
     Committed {
         /// Orders the changes of all subclusters.
@@ -38,11 +43,22 @@ pub enum ChangeStatus {
     },
 }
 
+/// When and why a change was rejected or cancelled.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cancellation {
+    /// The time in Unix seconds.
+    pub time: i64,
+    /// The reason, for people.
+    pub reason: String,
+}
+
 /// The records of changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
     /// Keyed by `SUBCLUSTER/COMMIT`, once for each part.
     pub(crate) committed: StateTable<Change>,
+    /// Keyed by `SUBCLUSTER/NAME`, once for each part.
+    pub(crate) waiting: StateTable<WaitingChange>,
 }
 
 impl Change {
@@ -54,6 +70,7 @@ impl Change {
     fn number(&self) -> u64 {
         match self.status {
             ChangeStatus::Committed { number } => number,
+            ChangeStatus::Waiting | ChangeStatus::Cancelled(_) => 0,
         }
     }
 }
@@ -97,6 +114,7 @@ impl Changes {
     pub(crate) fn remove_subcluster(&mut self, subcluster: &str) {
         let prefix = format!("{subcluster}/");
         self.committed.retain_keys(|key| !key.starts_with(&prefix));
+        self.waiting.retain_keys(|key| !key.starts_with(&prefix));
     }
 
     fn evict_oldest(&mut self, subcluster: &str) {
@@ -119,6 +137,7 @@ pub(crate) fn record_commit(
     operations: &[SubclusterChange],
     sender: &Authority,
     options: &ChangeOptions,
+    waited: Option<Change>,
 ) {
     let mut parts: Vec<ChangePart> = operations.iter().filter_map(moved_part).collect();
     if parts.is_empty() {
@@ -126,10 +145,14 @@ pub(crate) fn record_commit(
     }
     parts.sort_by_key(|part| part.subcluster == GLOBAL);
     let number = state.next_change_number();
+    let (author, credential) = match waited {
+        Some(change) => (change.author, change.credential),
+        None => (sender.who.clone(), sender.credential.clone()),
+    };
     let change = Change {
         parts,
-        author: sender.who.clone(),
-        credential: sender.credential.clone(),
+        author,
+        credential,
         options: options.clone(),
         status: ChangeStatus::Committed { number },
     };

@@ -7,10 +7,10 @@ use ecconfigd_fleet::rollout::{ChangeOptions, TrafficSeries};
 use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
 
-use crate::credentials::waiting::{MAX_RETAINED, MAX_WAITING};
+use crate::waiting::{MAX_CONTRIBUTIONS, MAX_RETAINED, MAX_WAITING};
 use crate::{
-    ApiTokenChange, JoinTokenChange, NodeKeyChange, NodeKeyRejection, OutboxChange, Overrides,
-    Refs, SubclusterChange,
+    ApiTokenChange, ChangeTransition, JoinTokenChange, NodeKeyChange, NodeKeyRejection,
+    OutboxChange, Overrides, Refs, SubclusterChange,
 };
 
 /// A change that every member applies.
@@ -27,6 +27,9 @@ pub enum Command {
         /// What the author has asked for, if the command moves `boot`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         options: Option<Box<ChangeOptions>>,
+        /// What happens to the proposals and scheduled changes whose branches the command moves.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        transitions: Vec<ChangeTransition>,
     },
     /// Deletes a subcluster.
     DeleteSubcluster {
@@ -93,6 +96,14 @@ impl Command {
     pub fn subcluster_changes(&self) -> &[SubclusterChange] {
         match self {
             Self::ChangeSubclusters { changes, .. } => changes,
+            _ => &[],
+        }
+    }
+
+    /// The transitions of a [`Command::ChangeSubclusters`]; empty for other commands.
+    pub fn transitions(&self) -> &[ChangeTransition] {
+        match self {
+            Self::ChangeSubclusters { transitions, .. } => transitions,
             _ => &[],
         }
     }
@@ -195,14 +206,15 @@ pub enum Rejection {
          hint: to add another one first, run `eccfg account add --role administrator NAME`"
     )]
     LastAdministrator(String),
-    /// A new token names another parent than its sender, or one that cannot create it.
-    #[error("internal error: the credential of this request cannot be the parent of the new token")]
+    /// A new token names another parent than its sender, or the sender cannot create a token or a proposal.
+    #[error(
+        "internal error: the credential of this request cannot be the parent of what it creates"
+    )]
     WrongParent,
     /// The account has used up its budget of proposals and scheduled changes.
     #[error(
         "{account} has reached its limit of {MAX_WAITING} proposals and scheduled changes in {subcluster}\n\
-         hint: to find one to reject, run `eccfg proposals`\n\
-         hint: to find one to cancel, run `eccfg scheduled`"
+         hint: to find one to reject or cancel, run `eccfg proposals`"
     )]
     TooManyWaiting {
         /// The submitter's account.
@@ -221,6 +233,35 @@ pub enum Rejection {
         /// The subcluster of the changes.
         subcluster: String,
     },
+    /// A push would move or delete the branch of this scheduled change.
+    #[error(
+        "{0} is a scheduled change, which cannot be updated or deleted\n\
+         hint: to cancel it, run `eccfg scheduled cancel {0}`"
+    )]
+    ImmutableSchedule(String),
+    /// A push would move or delete one half of a joint proposal.
+    #[error(
+        "proposal {name} also changes {other}, so one half cannot be updated or deleted\n\
+         hint: to delete both halves, run `eccfg reject {name}`"
+    )]
+    JointProposal {
+        /// The name of the proposal.
+        name: String,
+        /// The subcluster of the other half.
+        other: String,
+    },
+    /// A new scheduled change builds on this one, which no longer waits.
+    #[error(
+        "the change builds on scheduled change {0}, which has just been deployed or cancelled\n\
+         hint: pull, then schedule the change again"
+    )]
+    PredecessorEnded(String),
+    /// The record of this proposal would grow too large.
+    #[error(
+        "proposal {0} shares more than {MAX_CONTRIBUTIONS} commits with other pushes\n\
+         hint: squash its commits, and push them under a new name"
+    )]
+    TooManyContributions(String),
     /// The current key is not the expected one, or a key that a commit needs has been destroyed.
     #[error(
         "the secret keys of subcluster {0} were changed concurrently\n\

@@ -10,6 +10,7 @@
 //! | `command` | the commands in the log, and the reasons for rejecting one |
 //! | `subcluster_change` | the operations on one subcluster, and its overrides |
 //! | `changes` | the record of each change |
+//! | `waiting` | proposals and scheduled changes, and what can happen to them |
 //! | `apply` | what each command does |
 //! | `state`, `table` | the state, and the rows in which it is stored |
 //! | the other files | parts of the state with their own rules |
@@ -39,12 +40,13 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod waiting;
 
 pub use admissions::{Admission, Admissions};
 pub use apply::{Effect, apply, apply_command, has_effect};
 pub use audit::{AuditAppend, AuditEvent, AuditFile, AuditIndex, describe};
 pub use authority::{Authority, Grant};
-pub use changes::{Change, ChangeStatus, Changes, MAX_COMMITTED_CHANGES};
+pub use changes::{Cancellation, Change, ChangeStatus, Changes, MAX_COMMITTED_CHANGES};
 pub use clock::{ClockReadings, ClusterTime, ExpiryClock};
 pub use command::{Command, Outcome, Rejection};
 pub use credentials::api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
@@ -52,7 +54,6 @@ pub use credentials::join_tokens::{JoinToken, JoinTokenChange, JoinTokens};
 pub use credentials::node_keys::{
     ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, NodeRegistration,
 };
-pub use credentials::waiting::{Submitter, WaitingChange};
 pub use credentials::{Creator, Credential};
 pub use deleted::{DeletedSubcluster, RETENTION_DAYS};
 pub use ecconfigd_fleet::rollout::{ChangeOptions, ChangePart};
@@ -64,3 +65,7 @@ pub use state::{Refs, State, SubclusterState};
 pub use subcluster_change::{Operation, Origin, Overrides, RefTransaction, SubclusterChange};
 pub use table::{StateRow, StateTable};
 pub use traffic::TrafficTable;
+pub use waiting::{
+    CANCELLED, ChangeTransition, Conditions, Contribution, Predecessor, ProposalPush,
+    TransitionStep, WaitingChange, is_proposal_name,
+};

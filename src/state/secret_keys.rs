@@ -6,7 +6,7 @@
 use ecconfigd_git::refs::{Author, BOOT};
 use serde::{Deserialize, Serialize};
 
-use crate::credentials::waiting::PROPOSALS;
+use crate::waiting::PROPOSALS;
 use crate::{Refs, Rejection, State, StateTable};
 
 /// The keys of all subclusters, keyed by `SUBCLUSTER/RECIPIENT`. They outlive their subcluster, which may be undeleted.
@@ -168,6 +168,8 @@ mod tests {
     use ecconfigd_git::refs::RefUpdate;
 
     use super::*;
+    use crate::tests::fixtures::{password, send, with_accounts};
+    use crate::{ChangeTransition, ProposalPush};
     use crate::{Command, Operation, Outcome, RefTransaction, SubclusterChange};
 
     fn author() -> Author {
@@ -206,6 +208,7 @@ mod tests {
             member: "m0".into(),
             changes_rules: false,
             options: None,
+            transitions: Vec::new(),
         }
     }
 
@@ -221,8 +224,7 @@ mod tests {
     }
 
     fn rotated() -> State {
-        let mut state = State::default();
-        state.set_subcluster("west", &Refs::new(), Default::default());
+        let state = with_accounts(&["admin"]);
         after(&after(&state, &create("old", None)), &create("new", Some("old")))
     }
 
@@ -245,10 +247,19 @@ mod tests {
     #[test]
     fn push_and_destruction_of_its_key_cannot_both_succeed() {
         let state = rotated();
-        for reference in [BOOT, "refs/heads/proposals/a"] {
-            let (push, destroy) = (push(reference, "old"), destroy("old", &state));
-            assert!(is_rejected(&after(&state, &push), &destroy));
-            assert!(is_rejected(&after(&state, &destroy), &push));
+        let sender = password(&state, "admin");
+        let mut proposal = push("refs/heads/proposals/a", "old");
+        if let Command::ChangeSubclusters { transitions, .. } = &mut proposal {
+            let pushed = ProposalPush { name: "a".into(), ..ProposalPush::default() };
+            transitions.push(ChangeTransition::Push(pushed.into()));
+        }
+        for push in [push(BOOT, "old"), proposal] {
+            let destroy = destroy("old", &state);
+            for [first, second] in [[&push, &destroy], [&destroy, &push]] {
+                let state = &mut state.clone();
+                send(state, &sender, first.clone(), 0).unwrap();
+                send(state, &sender, second.clone(), 0).unwrap_err();
+            }
         }
         after(&after(&state, &push("refs/heads/running", "new")), &destroy("old", &state));
     }

@@ -19,6 +19,7 @@ use crate::{
 const EPOCH: &str = "epoch";
 const RULES: &str = "rules";
 const CHANGES: &str = "changes";
+const PROPOSALS: &str = "proposals";
 const EXPIRED_HOUR: &str = "expired_hour";
 const HOUR: i64 = 60 * 60;
 
@@ -82,6 +83,8 @@ pub struct SubclusterState {
 }
 
 impl State {
+    /// The on-disk name of the table of subclusters.
+    pub const SUBCLUSTERS: &str = "subclusters";
     /// The on-disk name of the accounts table.
     pub const ACCOUNTS: &str = "accounts";
     /// The on-disk name of the admissions table.
@@ -92,14 +95,17 @@ impl State {
     pub const API_TOKENS: &str = "api_tokens";
     /// The on-disk name of the table of keys for secrets.
     pub const SECRET_KEYS: &str = "secret_keys";
+    /// The on-disk name of the table of proposals and scheduled changes.
+    pub const WAITING_CHANGES: &str = "waiting_changes";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 22] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 23] {
         [
-            ("subclusters", &mut self.subclusters),
+            (Self::SUBCLUSTERS, &mut self.subclusters),
             ("refs", &mut self.refs),
             ("overrides", &mut self.overrides),
             ("committed_changes", &mut self.changes.committed),
+            (Self::WAITING_CHANGES, &mut self.changes.waiting),
             ("deleted", &mut self.deleted),
             (Self::ACCOUNTS, &mut self.accounts),
             (Self::ADMISSIONS, &mut self.admissions.0),
@@ -184,6 +190,10 @@ impl State {
 
     pub(crate) fn next_change_number(&mut self) -> u64 {
         self.count(CHANGES)
+    }
+
+    pub(crate) fn next_proposal_version(&mut self) -> u64 {
+        self.count(PROPOSALS)
     }
 
     fn count(&mut self, counter: &str) -> u64 {

@@ -83,6 +83,12 @@ impl<V> StateTable<V> {
         rows.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
     }
 
+    /// The values of the rows whose keys have this prefix.
+    pub(crate) fn starting_with<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a V> {
+        let rows = self.rows.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        rows.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, value)| value)
+    }
+
     /// The first key that is not less than this one.
     pub(crate) fn first_key_from(&self, key: &str) -> Option<&str> {
         let mut rows = self.rows.range::<str, _>((Bound::Included(key), Bound::Unbounded));

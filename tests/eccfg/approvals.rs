@@ -106,7 +106,7 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     clone.write("a.txt", "two\n");
     clone.commit("Two");
     succeeds(clone.git(&["push", "origin", &format!("HEAD:proposals/{name}")]));
-    let forged = format!("HEAD:refs/heads/approvals/{name}/approved/second/any");
+    let forged = format!("HEAD:refs/heads/cancelled/{name}");
     assert!(fails(clone.git(&["push", "origin", &forged])).contains("is reserved for the server"));
     assert!(node.fails(1, &format!("{SECOND} approve {name} --commit {first}")).contains("again"));
     let late = server.curl_anonymous(&format!("/subclusters/default/proposals/{name}"));
@@ -166,6 +166,19 @@ fn approval_is_for_the_patch_that_was_shown() {
 }
 
 #[test]
+fn approval_covers_the_options_of_the_author() {
+    let (server, node) = site("approval { }");
+    let clone = server.git().clone_of("default");
+    clone.write("a.txt", "new\n");
+    let commit = clone.commit("Urgent");
+    succeeds(clone.git(&["push", "-o", "now", "origin", "HEAD:refs/heads/proposals/urgent"]));
+    let unseen = approve_as(&server, "second", "urgent", json!({ "commit": commit }));
+    assert!(unseen.contains("changed since you reviewed"), "{unseen}");
+    assert!(node.ok(&format!("{SECOND} approve urgent")).contains("Rollout options: now\n"));
+    server.wait_for_log("second skipped the waves");
+}
+
+#[test]
 fn approval_does_not_return_with_its_account() {
     let (server, node) = site("approval { required = 2 }");
     node.write("a.txt", "new\n");
@@ -216,8 +229,10 @@ fn change_to_a_subcluster_and_global_is_one_proposal() {
         name
     };
     let branches = || ["default", "global"].map(|name| server.bare(name, &["branch"]));
-    node.ok(&format!("reject global/{}", propose_both("rejected\n")));
-    assert_eq!(branches(), ["* boot\n"; 2]);
+    let rejected = propose_both("rejected\n");
+    node.ok(&format!("reject global/{rejected}"));
+    let left = format!("* boot\n  cancelled/{rejected}\n");
+    assert_eq!(branches(), [left.as_str(); 2]);
 
     let name = propose_both("new\n");
     let listed = checked_json("eccfg proposals", &node.ok("proposals --format json"));
@@ -236,7 +251,7 @@ fn change_to_a_subcluster_and_global_is_one_proposal() {
         printed.ends_with("revision 3 of default.\nCommitted revision 3 of global.\n"),
         "{printed}"
     );
-    assert_eq!(branches(), ["* boot\n"; 2]);
+    assert_eq!(branches(), [left.as_str(); 2]);
 }
 
 #[test]
@@ -253,7 +268,10 @@ fn approval_preserves_concurrent_commits() {
     let clone = server.git().clone_of("default");
     assert_eq!([clone.read("a.txt"), clone.read("b.txt")], ["proposed\n", "other\n"]);
     node.ok(&format!("reject default/{}", names[1]));
+    assert_eq!(server.bare("default", &["branch"]), format!("* boot\n  cancelled/{}\n", names[1]));
+    succeeds(clone.git(&["push", "origin", &format!(":refs/heads/cancelled/{}", names[1])]));
     assert_eq!(server.bare("default", &["branch"]), "* boot\n");
+    node.fails(1, &format!("proposals {}", names[1]));
 }
 
 #[test]

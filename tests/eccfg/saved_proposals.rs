@@ -77,7 +77,10 @@ fn interrupted_proposal_is_reverted_before_an_update_except_for_later_edits() {
     let restore = format!("proposals restore {name}");
     assert!(node.fails(1, &restore).contains("untracked file b would be overwritten"));
     node.remove("b");
-    node.commit_file("a", "conflicting\n");
+    node.write("a", "conflicting\n");
+    assert!(
+        node.warns("commit -m Conflicting").contains(&format!("proposal {name} is out of date"))
+    );
     assert!(node.fails(1, &restore).contains("restore --manual"));
     node.assert_clean();
     node.fails(1, &format!("{restore} --manual"));

@@ -3,7 +3,7 @@
 use ecconfigd_base::time::{format_utc, unix_now};
 use serde_json::{Value, json};
 
-use crate::fixture::{Server, checked_json, eventually, fails, scratch_dir, succeeds};
+use crate::fixture::{Options, Server, checked_json, eventually, fails, scratch_dir, succeeds};
 use crate::machine::Machine;
 
 const SECOND: &str = "-u second -p secret";
@@ -34,18 +34,12 @@ fn schedule(node: &Machine, options: &str, file: &str) -> String {
     name_in(&node.ok(&format!("commit --add-all --at +24h -m {file} {options}")))
 }
 
-/// Stops the server, and restarts it when each pending change is overdue by `late(name)` seconds.
-fn restart_when_due(mut server: Server, late: impl Fn(&str) -> i64) -> Server {
+/// Restarts the server with a scheduler that is this many minutes ahead.
+fn restart_later(mut server: Server, minutes: u64) -> Server {
     server.stop();
-    for subcluster in ["default", "global"] {
-        let listed = server.bare(subcluster, &["branch", "--list", "approvals/*/due/*"]);
-        for old in listed.split_whitespace() {
-            let mut parts: Vec<String> = old.split('/').map(str::to_owned).collect();
-            parts[3] = (unix_now() - late(&parts[1])).to_string();
-            server.bare(subcluster, &["branch", "--move", old, &parts.join("/")]);
-        }
-    }
-    server.start_again(Default::default())
+    let variable = "ECCONFIGD_TEST_SCHEDULE_HEAD_START_MS".to_owned();
+    let environment = vec![(variable, (minutes * 60_000).to_string())];
+    server.start_again(Options { environment, ..Options::default() })
 }
 
 fn list(server: &Server) -> Vec<Value> {
@@ -73,8 +67,9 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     node.write("global/joint.txt", "scheduled\n");
     let joint = schedule(&node, "--now", "joint.txt");
     node.assert_clean();
-    let (conflict, missed) =
-        (schedule(&node, "", "conflict.txt"), schedule(&node, "", "missed.txt"));
+    let conflict = schedule(&node, "", "conflict.txt");
+    node.write("missed.txt", "scheduled\n");
+    let missed = name_in(&node.ok("commit --add-all --at +23h -m missed.txt"));
     let (unwanted, locked) =
         (schedule(&node, "", "unwanted.txt"), schedule(&node, "", "locked.txt"));
     let reset = schedule(&node, SECOND, "reset.txt");
@@ -86,7 +81,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     clone.commit("By a token");
 
     // git gets a hint that works, and cannot touch a schedule.
-    let at = format!("at={}", format_utc("%FT%TZ", unix_now() + 3600));
+    let at = format!("at={}", format_utc("%FT%TZ", unix_now() + 24 * 3600));
     let printed = fails(clone.git(&["push", "-o", &at]));
     let hinted = printed.split_once("run `git ").unwrap().1.split('`').next().unwrap();
     let pushed = clone.git(&Vec::from_iter(hinted.split(' ')));
@@ -98,7 +93,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
         ("now", format!("HEAD:{branch}"), "cannot be updated or deleted"),
         ("now", format!(":{branch}"), "cannot be updated or deleted"),
         (&at, format!("HEAD:{branch}"), "one new branch"),
-        ("now", format!("HEAD:refs/heads/approvals/{revoked}/due/1/token/a"), "is reserved"),
+        ("now", format!("HEAD:refs/heads/cancelled/{revoked}"), "is reserved"),
         ("at=02:00", format!("HEAD:{branch}2"), "with an offset"),
         ("at=2001-01-01T00:00:00Z", format!("HEAD:{branch}2"), "in the past"),
     ] {
@@ -111,7 +106,12 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     assert_eq!(node.ok("proposals"), "No proposals are awaiting approval.\n");
     assert_eq!(server.revision("default"), 1);
 
-    node.commit_file("conflict.txt", "other\n");
+    node.write("conflict.txt", "other\n");
+    let warning = node.warns("commit --add-all -m Other");
+    assert!(warning.contains(&format!("scheduled change {conflict} is out of date")), "{warning}");
+    let notified = |server: &Server, text: &str| {
+        eventually(text, || server.curl("/console/notifications").send().text().contains(text));
+    };
     assert!(node.ok("scheduled").contains(&format!("{conflict} will be cancelled")));
     let rules = format!("{receiver}\nwriters \"locked.txt\" {{ accounts = ( second ) }}\n");
     server.git().clone_of("global").push_file("ecconfigd.conf", rules);
@@ -124,7 +124,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
         200
     );
     set_second_password(&server, &[], "other\n");
-    let server = restart_when_due(server, |name| if name == missed { 3600 } else { 1 });
+    let server = restart_later(server, 24 * 60);
     wait_until_none_is_pending(&server);
     assert_cancelled(&server, &conflict, "conflict.txt has changed");
     assert_cancelled(&server, &missed, "within 15 minutes");
@@ -141,9 +141,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
         server.wait_for_log(&format!("admin deployed change {joint} to {subcluster}"));
     }
     server.wait_for_log(&format!("cancelled scheduled change {missed} for default"));
-    eventually("the notification is queued", || {
-        server.curl("/console/notifications").send().text().contains("conflict.txt has changed")
-    });
+    notified(&server, "was cancelled: scheduled change");
     let shown = server.curl(&format!("/subclusters/default/scheduled/{missed}")).send().json();
     assert!(shown["patch"].as_str().unwrap().contains("+scheduled"));
     node.ok(&format!("proposals restore {missed}"));
@@ -188,7 +186,7 @@ fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
     assert!(
         node.fails(1, &format!("{SECOND} approve --now {approved}")).contains("only the author")
     );
-    let printed = node.ok(&format!("{SECOND} approve {approved}"));
+    let printed = succeeds(node.run(&format!("{SECOND} approve {approved}")));
     assert!(
         printed.contains("Scheduled for: ") && printed.contains("It stays scheduled"),
         "{printed}"
@@ -204,18 +202,23 @@ fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
     let option = format!("at={}", format_utc("%FT%TZ", unix_now() + 3600));
     let stolen = server.git().clone_of("default").git(&["push", "-o", &option, "origin", &refspec]);
     assert!(fails(stolen).contains("was already pushed"));
-    node.write("free.txt", "new\n");
-    node.ok(&commit(""));
 
     std::thread::sleep(std::time::Duration::from_secs(10));
     wait_until_none_is_pending(&server);
     assert_cancelled(&server, &unapproved, "0 of 1 required approvals");
     assert_eq!(server.bare("default", &["ls-tree", "--name-only", "boot:relay"]), "approved.txt\n");
 
-    let undo = format!("revert-revision --yes --signing-key {key} --at +1h 2");
+    // Nobody would have signed the result of a merge.
+    node.write("free.txt", "new\n");
+    node.ok(&commit(""));
+    let undo = format!("revert-revision --yes --signing-key {key} --at +1h 3");
+    let outdated = name_in(&node.ok(&undo));
+    node.write("other.txt", "new\n");
+    assert!(node.warns(&commit("")).contains("because signatures are required"));
     name_in(&node.ok(&undo));
-    assert_eq!(server.revision("default"), 3);
-    let server = restart_when_due(server, |_| 1);
+    assert_eq!(server.revision("default"), 4);
+    let server = restart_later(server, 60);
     wait_until_none_is_pending(&server);
+    assert_cancelled(&server, &outdated, "because signatures are required");
     assert!(!server.bare("default", &["ls-tree", "boot"]).contains("free.txt"));
 }

@@ -94,7 +94,7 @@ class Review(TestCase):
         page = propose(self.server, {MAIN: RAISED})
         browser = self.browser().open(page).press("Reject").press("Keep it")
         self.assertEqual(len(self.proposals()), 1)
-        self.assertRegex(browser.press("Reject").press("Reject proposal").text, "(?s)was rejected.*No proposals")
+        self.assertRegex(browser.press("Reject").press("Reject proposal").text, "will not be deployed: rejected by")
 
         page = schedule(self.server, {MAIN: RAISED})
         self.assertIn("You have approved", browser.open(page).press("Approve").text)

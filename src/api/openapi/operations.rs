@@ -157,13 +157,15 @@ fn changes(api: &mut Document) {
         .body::<ApprovalRequest>(json!({ "commit": COMMIT }))
         .returns::<ProposalStatus>(200, "The proposal, with `revision` if it is now live.");
     api.add("rejectProposal", "DELETE /subclusters/{subcluster}/proposals/{proposal}", "Reject a proposal")
-        .returns::<Done>(200, "The proposal is deleted.");
+        .query::<String>("reason", "Why, in at most 200 characters. It is shown, audited and notified.")
+        .returns::<Done>(200, "The proposal is rejected.");
     api.add("listScheduled", "GET /subclusters/{subcluster}/scheduled", "List the scheduled changes")
         .returns::<Vec<ProposalStatus>>(200, "The changes, without patches.");
     api.add("getScheduled", "GET /subclusters/{subcluster}/scheduled/{change}", "Show a scheduled change")
         .returns::<ProposalStatus>(200, "The change with its patch.");
     api.add("cancelScheduled", "DELETE /subclusters/{subcluster}/scheduled/{change}", "Cancel a scheduled change")
-        .returns::<Done>(200, "The change is deleted.");
+        .query::<String>("reason", "Why, in at most 200 characters. It is shown, audited and notified.")
+        .returns::<Done>(200, "The change is cancelled.");
     api.add("explainAccess", "GET /subclusters/{subcluster}/access", "Explain whether an account may change a file")
         .required_query::<String>("account", "Only administrators can name another account.", json!("admin"))
         .required_query::<String>("path", "The file.", json!("default/ecelerity.conf"))

@@ -51,7 +51,7 @@ impl<'a> RepositoryChange<'a> {
         let halves = review.halves.iter().zip(&review.entries).map(|(half, entries)| Self {
             subcluster: &half.subcluster,
             quarantined: None,
-            base: half.head().into(),
+            base: half.head.into(),
             source: half.proposal.commit,
             paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
         });

@@ -6,7 +6,7 @@ use git2::Repository;
 
 use super::effective::MAX_WAIT;
 use super::{ClusterFacts, Findings, LiveChange, OtherHalf};
-use crate::proposals::{Review, base_of};
+use crate::proposals::Review;
 use crate::{ConfigStore, active_settings};
 
 /// The problems that a proposal introduces, under the current settings. `actor` receives them. Blocks.
@@ -29,7 +29,7 @@ pub fn check_proposal(
     let mut halves = Vec::new();
     for (half, repository) in review.halves.iter().zip(&repositories) {
         let (subcluster, new) = (&*half.subcluster, half.proposal.commit);
-        let old = base_of(subcluster, repository, &half.snapshot, new.into())?.into();
+        let old = half.base.into();
         halves.push(OtherHalf { subcluster, repository, old, new });
     }
     let mut findings = Findings::default();

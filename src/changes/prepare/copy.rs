@@ -6,10 +6,9 @@ use std::path::Path;
 use ecconfigd_git::protocol::{FetchRequest, Id};
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository::{Error, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster};
-use ecconfigd_state::Origin;
+use ecconfigd_state::{CANCELLED, Origin};
 
 use crate::PreparedChange;
-use crate::proposals::APPROVALS;
 
 /// Prepares a new subcluster with the branches and tags of `source`. Proposals are left out, and so is `running`, which
 /// describes nodes that do not belong to the new subcluster. A large pack is spooled to `spool_dir`.
@@ -20,7 +19,7 @@ pub fn copy(store: &Store, source: &Subcluster, spool_dir: &Path) -> Result<Prep
     source.check_not_in_conflict()?;
     source.head()?;
     prepare_with_refs(store, source, spool_dir, |RefValue { name, .. }| {
-        name != RUNNING && !name.starts_with(PROPOSALS) && !name.starts_with(APPROVALS)
+        name != RUNNING && !name.starts_with(PROPOSALS) && !name.starts_with(CANCELLED)
     })
 }
 

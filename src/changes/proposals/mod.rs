@@ -1,21 +1,26 @@
-//! Proposals: changes to the live configuration that await approval by other administrators.
+//! Proposals and scheduled changes: what their commits would do to the live configuration.
 //!
-//! A proposal is the branch `proposals/NAME`. A *joint* proposal is that branch in both a subcluster and `global`.
-//! [`ecconfigd_policy::approval`] decides which changes need approval, and [`ecconfigd_policy::proposal`] which
-//! approvals count.
+//! Their records are [`ecconfigd_state::WaitingChange`]s. [`ecconfigd_policy::approval`] decides which changes need
+//! approval, and [`ecconfigd_policy::proposal`] which approvals count.
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `records` | the refs that record who pushed and who approved |
-//! | `schedule` | the refs that record when a scheduled change is due, or why it was cancelled |
-//! | `review` | what a proposal would change now |
+//! | `ancestry` | what a pushed commit has in common with other waiting changes |
+//! | `review` | what a change would change now |
+//! | `merge` | whether and how it applies to files that have changed since |
+//! | `forecast` | which changes will conflict when their turn comes |
 
-mod records;
+mod ancestry;
+mod forecast;
+mod merge;
 mod review;
-mod schedule;
+#[cfg(test)]
+mod tests;
 
-pub(crate) use self::records::{APPROVALS, is_proposal_name};
-pub use self::records::{ProposalRefs, approved_by, records};
-pub use self::review::{OpenProposal, ProposalHalf, Review, no_proposal, propose_again};
-pub(crate) use self::review::{base_of, outdated};
-pub use self::schedule::{ScheduleEntry, ScheduleRefs, pending_changes};
+pub use self::ancestry::ProposalAncestry;
+pub(crate) use self::forecast::ForecastCache;
+pub use self::forecast::{ConflictForecast, ForecastInput};
+pub use self::merge::MergeOutcome;
+pub(crate) use self::merge::MergedFiles;
+pub(crate) use self::review::base_of;
+pub use self::review::{ProposalHalf, Review, no_proposal, option_list, propose_again};

@@ -4,12 +4,12 @@
 use ecconfigd_momentum::checkout_obstacle;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository::{Error, Snapshot, ref_names};
+use ecconfigd_state::CANCELLED;
 use git2::{FileMode, Repository};
 
 use super::attributes;
 use super::content::{MAX_CHECKED_FILE, PushedContent};
 use crate::ImportedHistory;
-use crate::proposals::APPROVALS;
 
 /// Returns why this entry cannot be committed, as a phrase that follows the path. `content` is used only for symlinks
 /// and `.gitattributes`.
@@ -32,7 +32,7 @@ pub fn entry_rejection_reason(
 /// Whether this is a valid branch or tag name that has no special meaning.
 pub fn is_ordinary_ref(name: &str) -> bool {
     let is_reserved =
-        [APPROVALS, PROPOSALS].iter().any(|prefix| format!("{name}/").starts_with(prefix));
+        [CANCELLED, PROPOSALS].iter().any(|prefix| format!("{name}/").starts_with(prefix));
     ref_names::is_valid(name)
         && !ref_names::is_ambiguous(name)
         && !ref_names::is_protected(name)

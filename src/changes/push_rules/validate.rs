@@ -14,6 +14,7 @@ use ecconfigd_repository::{
     BOOT, Error, Quarantine, RUNNING, Subcluster, changed_between, ref_names,
 };
 use ecconfigd_settings::ActiveSettings;
+use ecconfigd_state::{CANCELLED, is_proposal_name};
 use git2::{ErrorClass, ObjectType, Oid, Repository};
 
 use super::commit_rules;
@@ -21,7 +22,7 @@ use super::content::PushedContent;
 use super::fast_forward;
 use super::other_authors::OtherAuthorRevisions;
 use crate::checks::{LiveChange, OtherHalf};
-use crate::proposals::{APPROVALS, ProposalRefs, base_of, is_proposal_name};
+use crate::proposals::base_of;
 use crate::{ClusterFacts, ConfigStore, Findings, active_settings};
 
 /// Maximum number of changed paths that are listed for the log.
@@ -60,7 +61,15 @@ pub struct PushValidation {
 impl PushValidation {
     /// Whether any command is rejected.
     pub fn has_rejection(&self) -> bool {
-        self.verdicts.iter().any(|verdict| matches!(verdict, Verdict::Rejected(_)))
+        self.rejection().is_some()
+    }
+
+    /// Why the first rejected command is rejected.
+    pub fn rejection(&self) -> Option<&Problem> {
+        self.verdicts.iter().find_map(|verdict| match verdict {
+            Verdict::Rejected(problem) => Some(problem),
+            Verdict::Allowed { .. } => None,
+        })
     }
 }
 
@@ -80,113 +89,79 @@ pub enum Verdict {
     Rejected(Problem),
 }
 
-/// Authorizes and validates each command of a push, using the quarantined objects. `should_continue` returns false once
-/// the client has disconnected.
-///
-/// # Errors
-/// [`Error::Cancelled`] if the client disconnects, or another error if the repository cannot be read.
-pub fn validate_push(
-    store: &ConfigStore,
-    subcluster: &Subcluster,
-    quarantine: Option<&Quarantine>,
-    commands: &[RefCommand],
-    pusher: Pusher<'_>,
-    should_continue: &dyn Fn() -> bool,
-) -> Result<PushValidation, Error> {
-    let snapshot = subcluster.snapshot();
-    let rules = pusher
-        .cluster
-        .filter(|_| commands.iter().any(targets_live_config))
-        .map(ClusterFacts::rules_generation);
-    let active = &if commands.iter().any(targets_live_config) {
-        active_settings(store)?
-    } else {
-        Arc::default()
-    };
-    let validate_commands = |repository: &Repository| {
-        let name = subcluster.name().as_str();
-        let content =
-            PushedContent { repository, snapshot: &snapshot, subcluster: name, should_continue };
-        let checked = match pusher.rights {
-            PushRights::All => content.check_batch(commands),
-            _ => HashSet::new(),
-        };
-        let validator =
-            PushValidator { store, repository, subcluster, content, checked, pusher, active };
-        let mut names = HashSet::new();
-        let verdicts = commands.iter().map(|command| match names.insert(&command.name) {
-            true => validator.validate_command(command),
-            false => reject("duplicate ref in push"),
-        });
-        let verdicts = verdicts.collect::<Result<_, _>>()?;
-        let mut validation = PushValidation { verdicts, rules, ..Default::default() };
-        validator.check_files(commands, None, &mut validation)?;
-        Ok(validation)
-    };
-    match quarantine {
-        Some(quarantine) => validate_commands(&quarantine.repository(subcluster)?),
-        None => subcluster.read(validate_commands),
-    }
-}
-
-/// The update of `boot` or a proposal in a subcluster or in `global`, as one of two that are committed together.
+/// The updates of one repository. A change has one part, or that of a subcluster followed by that of `global`.
 #[derive(Clone, Copy)]
-pub struct JointHalf<'a> {
+pub struct PushPart<'a> {
     /// The subcluster to update.
     pub subcluster: &'a Subcluster,
     /// The new objects, if there are any.
     pub quarantine: Option<&'a Quarantine>,
-    /// The update.
-    pub command: &'a RefCommand,
-    /// Who pushes it.
+    /// The updates. In a change with two parts, the first is that of `boot` or a proposal.
+    pub commands: &'a [RefCommand],
+    /// Who pushes them.
     pub pusher: Pusher<'a>,
 }
 
-/// Like [`validate_push`] for a subcluster and `global` together. The files of each half are validated with the new
-/// files of the other. The current settings apply to both.
+/// Authorizes and validates each command of each part, using the quarantined objects. The files of one part are
+/// validated with the new files of the other, and the current settings apply to both. `should_continue` returns false
+/// once the client has disconnected.
 ///
 /// # Errors
-/// Same as [`validate_push`].
-pub fn validate_joint_push(
+/// [`Error::Cancelled`] if the client disconnects, or another error if a repository cannot be read.
+pub fn validate_push(
     store: &ConfigStore,
-    halves: [JointHalf<'_>; 2],
+    parts: &[PushPart<'_>],
     should_continue: &dyn Fn() -> bool,
-) -> Result<[PushValidation; 2], Error> {
-    let rules = halves[0].pusher.cluster.map(ClusterFacts::rules_generation);
-    let active = &*active_settings(store)?;
-    let snapshots = halves.map(|half| half.subcluster.snapshot());
-    let [first, second] = halves.map(|half| match half.quarantine {
-        Some(quarantine) => quarantine.repository(half.subcluster),
-        None => Ok(Repository::open_bare(half.subcluster.path())?),
-    });
-    let repositories = [first?, second?];
-    let validators = [0, 1].map(|half| {
-        let JointHalf { subcluster, pusher, .. } = halves[half];
-        let (repository, snapshot) = (&repositories[half], &*snapshots[half]);
-        let name = subcluster.name().as_str();
-        let content = PushedContent { repository, snapshot, subcluster: name, should_continue };
-        let checked = HashSet::new();
-        PushValidator { store, repository, subcluster, content, checked, pusher, active }
-    });
-    let [first, second] =
-        [0, 1].map(|half| validators[half].validate_command(halves[half].command));
-    let mut validations = [first?, second?].map(|verdict| PushValidation {
-        verdicts: vec![verdict],
-        rules,
-        ..Default::default()
-    });
-    // The trees of a rejected half may be unsafe to read.
-    if validations.iter().any(PushValidation::has_rejection) {
-        return Ok(validations);
+) -> Result<Vec<PushValidation>, Error> {
+    let snapshots: Vec<_> = parts.iter().map(|part| part.subcluster.snapshot()).collect();
+    let live_part = parts.iter().find(|part| part.commands.iter().any(targets_live_config));
+    let rules = live_part.and_then(|part| part.pusher.cluster).map(ClusterFacts::rules_generation);
+    let active = if live_part.is_some() { active_settings(store)? } else { Arc::default() };
+    with_repositories(parts, &[], &|repositories| {
+        let mut validators = Vec::new();
+        let mut validations = Vec::new();
+        for ((part, &repository), snapshot) in parts.iter().zip(repositories).zip(&snapshots) {
+            let PushPart { subcluster, commands, pusher, .. } = *part;
+            let name = subcluster.name().as_str();
+            let content = PushedContent { repository, snapshot, subcluster: name, should_continue };
+            let checked = match pusher.rights {
+                PushRights::All => content.check_batch(commands),
+                _ => HashSet::new(),
+            };
+            let active = &*active;
+            let validator =
+                PushValidator { store, repository, subcluster, content, checked, pusher, active };
+            let verdicts = validator.validate_commands(commands)?;
+            validations.push(PushValidation { verdicts, rules, ..Default::default() });
+            validators.push(validator);
+        }
+        // The trees of a rejected part may be unsafe to read.
+        if parts.len() > 1 && validations.iter().any(PushValidation::has_rejection) {
+            return Ok(validations);
+        }
+        for (index, validation) in validations.iter_mut().enumerate() {
+            let other = (0..parts.len()).find(|other| *other != index);
+            let other =
+                other.map(|other| validators[other].as_other_half(&parts[other].commands[0]));
+            validators[index].check_files(parts[index].commands, other.transpose()?, validation)?;
+        }
+        Ok(validations)
+    })
+}
+
+/// Calls `work` with the repository of each part, after those that are `open` already.
+fn with_repositories<T>(
+    parts: &[PushPart<'_>],
+    open: &[&Repository],
+    work: &dyn Fn(&[&Repository]) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let Some((part, others)) = parts.split_first() else { return work(open) };
+    let next =
+        |repository: &Repository| with_repositories(others, &[open, &[repository]].concat(), work);
+    match part.quarantine {
+        Some(quarantine) => next(&quarantine.repository(part.subcluster)?),
+        None => part.subcluster.read(next),
     }
-    for (half, other) in [(0, 1), (1, 0)] {
-        let JointHalf { subcluster, command, .. } = halves[other];
-        let (old, new) = (validators[other].before(command)?.into(), command.new);
-        let other = OtherHalf { subcluster, repository: &repositories[other], old, new };
-        let commands = std::slice::from_ref(halves[half].command);
-        validators[half].check_files(commands, Some(other), &mut validations[half])?;
-    }
-    Ok(validations)
 }
 
 /// Whether a command changes the live configuration or proposes a change to it.
@@ -217,6 +192,28 @@ fn reject(reason: impl Into<String>) -> Result<Verdict, Error> {
 }
 
 impl PushValidator<'_> {
+    fn validate_commands(&self, commands: &[RefCommand]) -> Result<Vec<Verdict>, Error> {
+        let mut names = HashSet::new();
+        let verdicts = commands.iter().map(|command| {
+            if names.insert(&command.name) {
+                self.validate_command(command)
+            } else {
+                reject("duplicate ref in push")
+            }
+        });
+        verdicts.collect()
+    }
+
+    fn as_other_half(&self, command: &RefCommand) -> Result<OtherHalf<'_>, Error> {
+        let Self { subcluster, repository, .. } = *self;
+        Ok(OtherHalf {
+            subcluster,
+            repository,
+            old: self.before(command)?.into(),
+            new: command.new,
+        })
+    }
+
     fn validate_command(&self, command: &RefCommand) -> Result<Verdict, Error> {
         let name = command.name.as_str();
         if !ref_names::is_allowed(name) {
@@ -232,19 +229,8 @@ impl PushValidator<'_> {
         if let Err(rejection) = self.pusher.rights.check_ref(name) {
             return reject(rejection.to_string());
         }
-        if name.starts_with(APPROVALS) {
-            return reject(
-                "approvals/ is reserved for the server\nhint: to approve a proposal, run `eccfg approve NAME`",
-            );
-        }
-        if let Some(proposal) = name.strip_prefix(PROPOSALS).filter(|_| !command.old.is_zero())
-            && let Some(other) = self.content.snapshot.joint_with(proposal)
-            && matches!(self.pusher.source, ChangeSource::Push)
-        {
-            return reject(format!(
-                "proposal {proposal} also changes {other}, so one half cannot be updated or deleted\n\
-                 hint: to delete both halves, run `eccfg reject {proposal}`"
-            ));
+        if name.starts_with(CANCELLED) && !command.new.is_zero() {
+            return reject("cancelled/ is reserved for the server");
         }
         if command.new.is_zero() {
             return match ref_names::is_protected(name) {
@@ -266,7 +252,7 @@ impl PushValidator<'_> {
                  hint: use at most 100 letters, digits, '.', '-' and '_', starting with a letter or digit",
             );
         }
-        if [APPROVALS, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
+        if [CANCELLED, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
             return reject("branch name is reserved for proposals");
         }
         match self.validate_objects(command) {

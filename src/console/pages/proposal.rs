@@ -3,7 +3,6 @@
 use ecconfigd_api::{ApprovalRequest, ErrorCode, PatchWarning, Problem, ProposalStatus};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::utc;
-use ecconfigd_changes::proposals::OpenProposal;
 use ecconfigd_control::Error;
 use ecconfigd_control::approval::{self, ProposalDetails};
 use ecconfigd_control::secrets;
@@ -26,13 +25,14 @@ use crate::parameters::url;
 use crate::visit::Visit;
 
 /// The codes of the warnings that do not mean that the page hides content. No reviewer can read a secret anywhere.
-const NOTHING_HIDDEN: [&str; 11] = [
+const NOTHING_HIDDEN: [&str; 12] = [
     "attributes",
     "control",
     "encoding",
     "mode",
     "name",
     "nul",
+    "options",
     "scheduled",
     "secret",
     "secret-changed",
@@ -91,7 +91,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 }
 
 fn add_state(visit: &Visit, page: &mut Page, status: &ProposalStatus) {
-    if let Some(end) = status.schedule.as_ref().and_then(|it| it.cancelled.as_ref()) {
+    if let Some(end) = status.cancellation() {
         let text = format!("This change will not be deployed: {}", mask(&end.reason));
         page.add(Notice::new(Tone::Neutral, text));
     } else if let Some(problem) = &status.problem {
@@ -115,7 +115,7 @@ fn facts_of(status: &ProposalStatus) -> FactList {
         ("Approved by", status.approved_by.join(", ").into()),
         ("Lapsed approvals", Vec::from_iter(lapsed).join(", ").into()),
         ("Scheduled for", time.unwrap_or_default()),
-        ("Rollout options", schedule.map(|it| it.options.join(", ")).unwrap_or_default().into()),
+        ("Rollout options", status.options.join(", ").into()),
         ("Commit", Phrase::typed(status.commit)),
         ("Commit in global", typed(status.global_commit.map(|commit| commit.to_string()))),
         ("Digest", typed(status.digest.clone())),
@@ -127,7 +127,7 @@ fn with_decision(card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
     let (status, caller) = (&details.status, &visit.visitor.caller);
     let missing = status.required.saturating_sub(status.approved_by.len());
     let is_scheduled = status.schedule.is_some();
-    let is_settled = status.problem.is_some()
+    let is_settled = status.problem.is_some() && !is_scheduled
         || missing == 0 && is_scheduled
         || missing > 0 && status.approved_by.contains(&caller.account.name);
     let invalid = (details.findings.has_errors && missing <= 1 && !is_scheduled).then(|| {
@@ -175,8 +175,9 @@ fn confirmation(visit: &Visit, status: &ProposalStatus) -> Card {
         Some(_) => ("Cancel this scheduled change?", "Cancel change"),
         None => ("Reject this proposal?", "Reject proposal"),
     };
+    let form = form(visit, status).field("text", "reason", "Reason (optional)", "").growing();
     let buttons = vec![
-        Phrase::of(form(visit, status).button(ButtonStyle::Destructive, "reject", label)),
+        Phrase::of(form.button(ButtonStyle::Destructive, "reject", label)),
         Phrase::button(ButtonStyle::Plain, "Keep it", url_of(&status.subcluster, &status.name)),
     ];
     let text = "The change below will not be deployed, and its approvals are discarded. This cannot be undone.";
@@ -206,7 +207,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let Visit { app, parameters, .. } = visit;
     let administrator = Administrator::new(app, &visit.visitor.caller);
     let wanted @ (subcluster, name) = (parameters.get("s"), parameters.get("name"));
-    let review = OpenProposal::find(&app.store, subcluster, name)?.review()?;
+    let review = approval::review(app, subcluster, name)?;
     let commit = Id::from_hex(parameters.get("commit").as_bytes()).ok_or(Error::BadUrl)?;
     let digest = parameters.get("digest");
     if review.facts.commits[0] != commit || review.facts.digest.to_string() != digest {
@@ -219,11 +220,8 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     }
     match parameters.get("do") {
         "reject" => {
-            approval::reject(&administrator, wanted)?;
-            Ok(see_other(&match review.scheduled {
-                Some(_) => url_of(subcluster, name),
-                None => url("proposals", &[("done", &"rejected")]),
-            }))
+            approval::reject(&administrator, wanted, parameters.get("reason"))?;
+            Ok(see_other(&url_of(subcluster, name)))
         }
         "approve" => {
             let patch = secrets::compared_patch(app, &administrator.caller, &review, true)?;

@@ -23,9 +23,6 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let (app, caller) = (&visit.app, &visit.visitor.caller);
     let mut page = Page::new("Proposals");
     page.subtitle = "Changes that are waiting for approval or for their scheduled time.".into();
-    if visit.parameters.get("done") == "rejected" {
-        page.add(Notice::new(Tone::Good, "The proposal was rejected."));
-    }
     let (mut open, mut changes) = (Vec::new(), Vec::new());
     for name in app.store.names().iter().map(|name| name.as_str()) {
         if !caller.may(app, Action::ReadFiles(name)) {
@@ -120,7 +117,7 @@ pub(super) fn approvals(status: &ProposalStatus) -> String {
 }
 
 pub(super) fn is_cancelled(status: &ProposalStatus) -> bool {
-    status.schedule.as_ref().is_some_and(|schedule| schedule.cancelled.is_some())
+    status.cancellation().is_some()
 }
 
 /// Whether the visitor may reject the proposal, or cancel the scheduled change.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ecconfigd_accounts::Rights;
 use ecconfigd_api::{ReadableSecrets, RegisteredKey, RevocationImpact};
-use ecconfigd_changes::{proposals, secrets};
+use ecconfigd_changes::secrets;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_repository::BOOT;
@@ -72,19 +72,19 @@ impl Forecast {
             .into_iter()
             .collect();
         for subcluster in before.subcluster_names().filter(|name| planner.actor.sees(name)) {
-            for change in before.waiting_changes(subcluster) {
-                let parent = &change.submitter.credential;
+            let records = before.changes.with_part_in(subcluster).into_iter();
+            for record in records.filter(|record| record.is_open()) {
+                let parent = &record.change.credential;
                 let is_alive = |state: &State| state.rights_as_parent(parent, now).is_some();
-                if change.is_open && is_alive(before) && !is_alive(&after) {
-                    impact.changes.push(format!("{subcluster}/{}", change.name));
+                if is_alive(before) && !is_alive(&after) {
+                    impact.changes.push(format!("{subcluster}/{}", record.name));
                 }
-            }
-            if let EndingCredential::Account { name } = &subject {
-                let refs = before.refs_of(subcluster).unwrap_or_default();
-                let approved = proposals::approved_by(refs.keys().map(String::as_str), name);
-                impact
-                    .approvals
-                    .extend(approved.iter().map(|proposal| format!("{subcluster}/{proposal}")));
+                if let EndingCredential::Account { name } = &subject
+                    && record.subcluster() == subcluster
+                    && record.conditions.approvals.get(name).is_some_and(Option::is_some)
+                {
+                    impact.approvals.push(format!("{subcluster}/{}", record.name));
+                }
             }
         }
         if let EndingCredential::Account { name } = &subject {

@@ -7,6 +7,7 @@ mod gate_warning;
 mod leaderless;
 mod observer;
 mod sender;
+mod waiting;
 
 use std::sync::Arc;
 use std::time::Duration;

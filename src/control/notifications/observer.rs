@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use ecconfigd_api::{Event, NodeState, RolloutOutcome, RolloutRecord, RolloutStop};
-use ecconfigd_base::time::{unix_now, utc};
-use ecconfigd_changes::proposals::{ProposalRefs, ScheduleEntry, ScheduleRefs};
 use ecconfigd_fleet::rejected_commit;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::new_event;
@@ -17,6 +15,7 @@ use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;
 
 use super::gate_warning::GateWarning;
+use super::waiting;
 use crate::app::App;
 use crate::fleet::{self, FleetRow};
 use crate::node_reports::{self, AllReports};
@@ -25,15 +24,11 @@ use crate::rollouts::SubclusterRollout;
 /// Maximum number of new revisions that are reported individually. A larger batch is reported as a single event.
 const MAX_SINGLE_COMMITS: u64 = 20;
 /// Maximum number of observations in one log entry.
-const MAX_OBSERVATIONS: usize = 500;
+pub(super) const MAX_OBSERVATIONS: usize = 500;
 /// Maximum number of nodes listed in an event.
 const MAX_NAMED: usize = 20;
 /// A stop that was lifted is reported for this many seconds. Older ones would be a backlog to a new receiver.
 const MAX_LIFTED_STOP_AGE: u64 = 120;
-/// A cancellation is reported for this many seconds, for the same reason.
-const MAX_CANCELLATION_AGE: i64 = 24 * 60 * 60;
-/// Maximum number of new proposals of a subcluster that are reported individually.
-const MAX_SINGLE_PROPOSALS: usize = 5;
 /// The minimum time between two drift events, in seconds. Nodes that drift in the meantime share the next event.
 const DRIFT_INTERVAL: u64 = 900;
 /// Takes the place of a node's name in the observation that holds the time of the last drift event.
@@ -64,11 +59,10 @@ impl Observer {
             store.names().iter().filter_map(|name| store.get_if_open(name.as_str())?.ok())
         {
             changes.extend(self.commits(&subcluster));
-            changes.extend(self.proposals(&subcluster).into_iter().flatten());
-            changes.extend(self.cancellations(&subcluster));
             changes.extend(self.stopped_rollout(subcluster.name().as_str()));
             changes.extend(self.gate_warning(subcluster.name().as_str()));
         }
+        changes.extend(waiting::detect(self));
         if let Some(reports) = reports {
             let rows = fleet::rows(&self.app, reports);
             changes.extend(self.nodes(&rows, reports).into_iter().flatten());
@@ -77,12 +71,7 @@ impl Observer {
         let names = store.names();
         let is_deleted =
             |what: &str| names.iter().all(|known| what.split('/').next() != Some(known.as_str()));
-        for kind in [
-            EventKind::Commit,
-            EventKind::Proposal,
-            EventKind::ScheduleCancelled,
-            EventKind::GateWarning,
-        ] {
+        for kind in [EventKind::Commit, EventKind::GateWarning] {
             changes.extend(self.clear(kind, is_deleted));
         }
         // Drop the state of unwanted kinds, so that subscribing again later does not report a backlog.
@@ -131,83 +120,6 @@ impl Observer {
             vec![observation],
             steps.into_iter().map(event).collect::<Option<_>>()?,
         ))
-    }
-
-    /// The changes for proposals that are new or have a new commit, and for those that no longer exist.
-    fn proposals(&self, subcluster: &Subcluster) -> [Option<OutboxChange>; 2] {
-        let (kind, name) = (EventKind::Proposal, subcluster.name().as_str());
-        let waiting: BTreeMap<String, _> = subcluster
-            .snapshot()
-            .proposals()
-            .map(|it| (format!("{name}/{}", it.name), it))
-            .collect();
-        let new = waiting.iter().filter_map(|(what, proposal)| {
-            Some((proposal, self.observe(kind, what, Some(proposal.commit.to_string()))?))
-        });
-        let (new, observations): (Vec<_>, Vec<_>) = new.take(MAX_OBSERVATIONS).unzip();
-        let event = |text: String, author| Event {
-            subcluster: Some(name.to_owned()),
-            author,
-            ..self.event(kind, &text, None)
-        };
-        let events = match new.len() {
-            ..=MAX_SINGLE_PROPOSALS => Vec::from_iter(new.iter().map(|proposal| {
-                let author = Some(proposal.proposed_by.join(", ")).filter(|it| !it.is_empty());
-                let by = author.as_ref().map(|it| format!(" by {it}")).unwrap_or_default();
-                let id = &proposal.name;
-                let text = match subcluster.snapshot().schedule(id) {
-                    Some(entry) => format!(
-                        "Change {id} for {name}{by} is scheduled for {}. To review it and see whether it needs \
-                         approval, run `eccfg scheduled {id}`.",
-                        utc(entry.schedule.at)
-                    ),
-                    None => format!(
-                        "Proposal {id} for {name}{by} is waiting for approval. To review it, run `eccfg proposals {id}`."
-                    ),
-                };
-                Event { proposal: Some(id.clone()), ..event(text, author) }
-            })),
-            count => {
-                let text = format!(
-                    "{count} new proposals for {name} are waiting for approval. To list them, run `eccfg proposals`."
-                );
-                vec![event(text, None)]
-            }
-        };
-        let is_gone =
-            |what: &str| what.split('/').next() == Some(name) && !waiting.contains_key(what);
-        [
-            (!new.is_empty()).then(|| self.notice(kind, observations, events)),
-            self.clear(kind, is_gone),
-        ]
-    }
-
-    /// The changes for scheduled changes that were cancelled recently, and for those that no longer are.
-    fn cancellations(&self, subcluster: &Subcluster) -> Vec<OutboxChange> {
-        let (kind, name) = (EventKind::ScheduleCancelled, subcluster.name().as_str());
-        let (snapshot, mut recent, mut changes) =
-            (subcluster.snapshot(), BTreeSet::new(), Vec::new());
-        for ScheduleEntry { name: id, schedule, cancelled, .. } in snapshot.schedules() {
-            let is_listed = snapshot.joint_with(&id).is_none_or(|other| other == GLOBAL);
-            let cancelled = cancelled.filter(|it| unix_now() - it.time < MAX_CANCELLATION_AGE);
-            let Some(cancelled) = cancelled.filter(|_| is_listed) else { continue };
-            let what = format!("{name}/{id}");
-            if let Some(observation) = self.observe(kind, &what, Some(cancelled.time.to_string())) {
-                let text = format!(
-                    "Change {id} for {name}, scheduled for {}, was cancelled: {}. To see it, run `eccfg scheduled {id}`.",
-                    utc(schedule.at),
-                    cancelled.reason
-                );
-                let subcluster = Some(name.to_owned());
-                let event =
-                    Event { subcluster, proposal: Some(id), ..self.event(kind, &text, None) };
-                changes.push(self.notice(kind, vec![observation], vec![event]));
-            }
-            recent.insert(what);
-        }
-        let is_gone = |what: &str| what.split('/').next() == Some(name) && !recent.contains(what);
-        changes.extend(self.clear(kind, is_gone));
-        changes
     }
 
     /// One event for all nodes that have started to drift, unless the last one is too recent.
@@ -380,7 +292,12 @@ impl Observer {
     }
 
     /// Returns `None` if the value is unchanged or no receiver wants this kind of event.
-    fn observe(&self, kind: EventKind, what: &str, to: Option<String>) -> Option<Observation> {
+    pub(super) fn observe(
+        &self,
+        kind: EventKind,
+        what: &str,
+        to: Option<String>,
+    ) -> Option<Observation> {
         let key = format!("{}/{what}", <&str>::from(kind));
         let from = self
             .outbox
@@ -395,7 +312,11 @@ impl Observer {
         })
     }
 
-    fn clear(&self, kind: EventKind, matches: impl Fn(&str) -> bool) -> Option<OutboxChange> {
+    pub(super) fn clear(
+        &self,
+        kind: EventKind,
+        matches: impl Fn(&str) -> bool,
+    ) -> Option<OutboxChange> {
         let prefix = format!("{}/", <&str>::from(kind));
         let matching =
             self.outbox.observed(&prefix).filter(|(what, _)| matches(what)).take(MAX_OBSERVATIONS);
@@ -404,7 +325,12 @@ impl Observer {
         (!observations.is_empty()).then(|| self.notice(kind, observations, Vec::new()))
     }
 
-    fn event(&self, kind: EventKind, text: &str, about: Option<(&str, RevisionInfo)>) -> Event {
+    pub(super) fn event(
+        &self,
+        kind: EventKind,
+        text: &str,
+        about: Option<(&str, RevisionInfo)>,
+    ) -> Event {
         let event = new_event(kind, self.app.log.members().own_name(), text);
         let Some((name, info)) = about else { return event };
         Event {
@@ -415,7 +341,7 @@ impl Observer {
         }
     }
 
-    fn notice(
+    pub(super) fn notice(
         &self,
         kind: EventKind,
         observations: Vec<Observation>,

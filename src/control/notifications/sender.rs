@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ecconfigd_api::Event;
-use ecconfigd_changes::proposals::OpenProposal;
 use ecconfigd_changes::{summarize_proposal, summarize_revisions};
 use ecconfigd_replication::{Notification, OutboxChange};
 use ecconfigd_repository::browse;
@@ -13,6 +12,7 @@ use ecconfigd_settings::EventReceiver;
 use tokio::task::{self, JoinSet};
 
 use crate::app::App;
+use crate::approval;
 
 /// The initial and the maximum backoff between attempts.
 const BACKOFF: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(600)];
@@ -117,7 +117,9 @@ async fn attempt(
 fn effective_changes(app: &App, event: &Event) -> Option<Vec<String>> {
     let subcluster = event.subcluster.as_deref()?;
     if let Some(name) = &event.proposal {
-        let review = OpenProposal::find(&app.store, subcluster, name).ok()?.review().ok()?;
+        let review = approval::review(app, subcluster, name)
+            .ok()
+            .filter(|review| review.record.is_open())?;
         return Some(summarize_proposal(&app.store, &review, &|_| true));
     }
     summarize_revisions(&app.store, subcluster, [event.previous?, event.revision?]).ok()

@@ -4,21 +4,18 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use ecconfigd_api::{CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem};
-use ecconfigd_changes::proposals::ProposalRefs;
-use ecconfigd_changes::{
-    NewFiles, PushValidation, Pusher, Verdict, prepare, preview_commit, validate_push,
-};
+use ecconfigd_changes::proposals::option_list;
+use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{BOOT, Quarantine, browse};
 use sha2::{Digest, Sha256};
 
-use super::{BootMove, Push, PushOptions, Pushed, RolloutNotice, count_refusals};
+use super::{BootMove, NewChange, PartUpdates, Push, PushOptions, RolloutNotice};
 use crate::limits::{MAX_COMMIT_MESSAGE, MAX_FILE_OPERATIONS};
-use crate::{App, Caller, Error, rollouts};
+use crate::{App, Caller, Error};
 
 /// A commit that the server is to create.
 #[derive(Clone, Copy)]
@@ -178,14 +175,14 @@ impl PendingCommit<'_> {
         }
         let (mut command, mut validation) = (self.boot.clone(), self.validate(&self.boot)?);
         let needs_approval =
-            rejection(&validation).is_some_and(|it| it.code == ErrorCode::ApprovalRequired);
+            validation.rejection().is_some_and(|it| it.code == ErrorCode::ApprovalRequired);
         if needs_approval || self.wants_proposal() {
             let name = format!("{PROPOSALS}{}", self.proposal_name());
             command = RefCommand { name, old: Id::ZERO, new: self.boot.new };
             validation = self.validate(&command)?;
         }
         let is_proposal = command.name != BOOT;
-        let response = CommitResponse {
+        let mut response = CommitResponse {
             outcome: if is_proposal { self.proposal_outcome() } else { CommitOutcome::Committed },
             needs_approval,
             diagnostics: validation.findings.diagnostics.clone(),
@@ -195,13 +192,10 @@ impl PendingCommit<'_> {
         if draft.dry_run {
             return Ok((self.preview(command, &validation, response)?, None));
         }
-        count_refusals(&validation);
-        let (commands, quarantine) = (std::slice::from_ref(&command), Some(&self.quarantine));
-        if let Some(problem) = rejection(&validation) {
+        if let Some(problem) = validation.rejection() {
             push.log(&command, &validation.verdicts[0], &Err(problem.clone()));
         }
-        let applied = match push.commit_validated(commands, quarantine, &validation, &self.options)
-        {
+        let accepted = match self.change(&command).commit_validated(&[validation]) {
             // Another request was faster. It may have been the first attempt at this change.
             Err(error @ Error::Repository(repository::Error::Stale { .. })) => {
                 return match self.earlier_result()? {
@@ -210,8 +204,10 @@ impl PendingCommit<'_> {
                     None => Err(error),
                 };
             }
-            applied => applied?,
+            accepted => accepted?,
         };
+        response.messages += &accepted.warnings();
+        let applied = accepted.applied[0];
         let response = CommitResponse {
             changed: true,
             revision: applied.head.filter(|_| !is_proposal).map(|head| head.revision),
@@ -233,19 +229,24 @@ impl PendingCommit<'_> {
 
     /// The same for each attempt at this change, so that concurrent attempts cannot create two proposals.
     fn proposal_name(&self) -> String {
-        let schedule =
-            self.options.at.map(|at| format!("{at} {}", self.options.for_rollout().join(" ")));
-        let hash = Sha256::digest(format!("{} {}", self.change_id, schedule.unwrap_or_default()));
+        let PushOptions { at, .. } = self.options;
+        let options = option_list(&self.options.requested());
+        let hash = Sha256::digest(format!("{} {at:?} {options:?}", self.change_id));
         format!("{:.7}", HEXLOWER.encode(&hash))
     }
 
-    /// Validates the command as a push, so that a password alone is not enough where signatures are required.
+    /// The command as a push, so that a password alone is not enough where signatures are required.
+    fn change<'a>(&'a self, command: &'a RefCommand) -> NewChange<'a> {
+        let part = PartUpdates {
+            subcluster: self.push.subcluster,
+            quarantine: Some(&self.quarantine),
+            commands: std::slice::from_ref(command),
+        };
+        NewChange::pushed(self.push, vec![part], &self.options)
+    }
+
     fn validate(&self, command: &RefCommand) -> Result<PushValidation, Error> {
-        let Push { app, subcluster, .. } = *self.push;
-        let force_invalid = self.options.force_invalid.as_deref();
-        let pusher = Pusher { source: ChangeSource::Push, force_invalid, ..self.push.pusher(&[]) };
-        let (commands, quarantine) = (std::slice::from_ref(command), Some(&self.quarantine));
-        Ok(validate_push(&app.store, subcluster, quarantine, commands, pusher, &|| true)?)
+        Ok(self.change(command).validate(&|| true)?.remove(0))
     }
 
     /// The revision or proposal that an earlier attempt at this change has created.
@@ -264,14 +265,15 @@ impl PendingCommit<'_> {
                 }));
             }
         }
-        match subcluster.snapshot().proposal(&self.proposal_name()) {
-            Some(proposal) if is_same(proposal.commit)? => {
-                let code = rejection(&self.validate(&self.boot)?).map(|problem| problem.code);
+        let name = self.proposal_name();
+        match subcluster.snapshot().get(&format!("{PROPOSALS}{name}")) {
+            Some(branch) if is_same(branch.target)? => {
+                let code = self.validate(&self.boot)?.rejection().map(|problem| problem.code);
                 let needs_approval = code == Some(ErrorCode::ApprovalRequired);
                 Ok((needs_approval || self.wants_proposal()).then(|| CommitResponse {
                     outcome: self.proposal_outcome(),
-                    commit: Some(proposal.commit),
-                    proposal: Some(proposal.name),
+                    commit: Some(branch.target),
+                    proposal: Some(name),
                     needs_approval,
                     ..CommitResponse::default()
                 }))
@@ -288,20 +290,14 @@ impl PendingCommit<'_> {
         mut response: CommitResponse,
     ) -> Result<CommitResponse, Error> {
         let Push { app, subcluster, caller } = *self.push;
-        match rejection(validation) {
+        match validation.rejection() {
             Some(problem) if problem.code == ErrorCode::InvalidConfiguration => {
                 response.outcome = CommitOutcome::Invalid;
             }
             Some(problem) => return Err(problem.clone().into()),
             None => {
-                let pushed = Pushed::new(Some(&self.quarantine), validation, &self.options);
-                self.push.entry(&[command], pushed)?;
-                rollouts::change_options(
-                    app,
-                    caller,
-                    &[subcluster.name().as_str()],
-                    &self.options,
-                )?;
+                response.messages +=
+                    &self.change(&command).dry_run(std::slice::from_ref(validation))?;
             }
         }
         let is_visible = |name: &str| caller.may(app, Action::ReadFiles(name));
@@ -309,11 +305,4 @@ impl PendingCommit<'_> {
         response.preview = Some(preview_commit(&app.store, subcluster, commit, &is_visible)?);
         Ok(response)
     }
-}
-
-fn rejection(validation: &PushValidation) -> Option<&Problem> {
-    validation.verdicts.iter().find_map(|verdict| match verdict {
-        Verdict::Rejected(problem) => Some(problem),
-        Verdict::Allowed { .. } => None,
-    })
 }

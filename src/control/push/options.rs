@@ -1,15 +1,14 @@
 //! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…`, `-o bake=…`, `-o include=…`,
 //! `-o retry=…` and `-o at=…`.
 
+use ecconfigd_changes::proposals::option_list;
 use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::{
     AT, BAKE, FORCE_INVALID, INCLUDE, Id, NOW, RETRY, RefCommand, WAVES,
 };
 use ecconfigd_policy::approval::PROPOSALS;
-use ecconfigd_policy::schedule::Schedule;
-use ecconfigd_replication::Submission;
 use ecconfigd_settings::MAX_BAKE;
-use ecconfigd_state::Credential;
+use ecconfigd_state::ChangeOptions;
 
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
 const MAX_REASON: usize = 200;
@@ -32,12 +31,6 @@ pub struct PushOptions {
     pub(crate) reverts: Vec<Id>,
     /// The time for which the change is scheduled, in Unix seconds.
     pub(crate) at: Option<i64>,
-    /// The schedule that this push carries out. Clients cannot set it.
-    pub(crate) deploys: Option<Schedule>,
-    /// The credential that has proposed the files that this push deploys. Clients cannot set it.
-    pub(crate) proposer: Option<Credential>,
-    /// Replaces the caller's plain submission for a push that the server has prepared. Clients cannot set it.
-    pub(crate) submission: Option<Submission>,
     /// A warning line for each unknown option.
     pub unknown: Vec<String>,
 }
@@ -52,7 +45,7 @@ impl PushOptions {
         for option in options {
             match option.split_once('=').unwrap_or((option, "")) {
                 (NOW, "") => read.now = true,
-                (FORCE_INVALID, text) => read.force_invalid = Some(reason(text)?),
+                (FORCE_INVALID, text) => read.force_invalid = Some(force_reason(text)?),
                 (WAVES, text) => read.plan.get_or_insert_default().waves = waves(text)?,
                 (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
                 (INCLUDE, text) => read.include = Some(change_id(INCLUDE, text)?),
@@ -92,7 +85,7 @@ impl PushOptions {
             _ => {
                 let commit = commands.iter().map(|it| it.new).find(|new| !new.is_zero());
                 let hint = commit.map(|commit| {
-                    let options = self.for_rollout().into_iter();
+                    let options = option_list(&self.requested()).into_iter();
                     let options: String = options.map(|option| format!(" -o {option}")).collect();
                     let at = ecconfigd_base::time::format_utc("%FT%TZ", at);
                     format!(
@@ -108,16 +101,25 @@ impl PushOptions {
         }
     }
 
-    /// The options that apply to the rollout, sorted, in the form that [`Self::read`] accepts.
-    pub(crate) fn for_rollout(&self) -> Vec<String> {
-        let plan = self.plan.as_ref();
-        let waves = plan.map(|plan| plan.waves.join(",")).filter(|waves| !waves.is_empty());
-        let options = [
-            plan.and_then(|plan| plan.bake).map(|seconds| format!("{BAKE}={seconds}")),
-            self.now.then(|| NOW.to_owned()),
-            waves.map(|waves| format!("{WAVES}={waves}")),
-        ];
-        options.into_iter().flatten().collect()
+    /// The options that need no check against the current rollouts.
+    pub(crate) fn requested(&self) -> ChangeOptions {
+        ChangeOptions {
+            now: self.now,
+            plan: self.plan.clone(),
+            reverts: self.reverts.clone(),
+            ..ChangeOptions::default()
+        }
+    }
+
+    /// The options with which a waiting change is committed. The pace is its author's, unless the approver has asked
+    /// for another rollout in `self`.
+    pub(crate) fn or_those_of(&self, author: &ChangeOptions) -> Self {
+        let mut options = Self { reverts: author.reverts.clone(), ..self.clone() };
+        if !self.now && self.plan.is_none() && self.retry.is_none() {
+            options.now = author.now;
+            options.plan.clone_from(&author.plan);
+        }
+        options
     }
 }
 
@@ -142,12 +144,18 @@ fn change_id(option: &str, text: &str) -> Result<String, String> {
     ))
 }
 
-fn reason(text: &str) -> Result<String, String> {
+fn force_reason(text: &str) -> Result<String, String> {
+    checked_reason(text)?
+        .ok_or_else(|| format!("{FORCE_INVALID} requires a reason: {FORCE_INVALID}=REASON"))
+}
+
+/// A reason as it is stored, on one line; `None` if it is blank.
+pub(crate) fn checked_reason(text: &str) -> Result<Option<String>, String> {
     let reason = text.replace(char::is_control, " ").trim().to_owned();
     match reason.chars().count() {
-        0 => Err(format!("{FORCE_INVALID} requires a reason: {FORCE_INVALID}=REASON")),
-        1..=MAX_REASON => Ok(reason),
-        _ => Err(format!("the reason for {FORCE_INVALID} is longer than {MAX_REASON} characters")),
+        0 => Ok(None),
+        1..=MAX_REASON => Ok(Some(reason)),
+        _ => Err(format!("the reason is longer than {MAX_REASON} characters")),
     }
 }
 
@@ -202,6 +210,17 @@ mod tests {
         }
         assert!(read(&format!("force-invalid={}", "ü".repeat(200))).is_ok());
         assert!(read(&format!("force-invalid={}", "ü".repeat(201))).is_err());
+    }
+
+    #[test]
+    fn rollout_options_of_an_approver_replace_those_of_the_author() {
+        let reverts = vec![Id::from_bytes([1; 20])];
+        let author = ChangeOptions { reverts: reverts.clone(), ..read("now").unwrap().requested() };
+        let forced = read("force-invalid=urgent").unwrap().or_those_of(&author);
+        assert!(forced.now && forced.force_invalid.is_some());
+        let slower = read("bake=600").unwrap().or_those_of(&author);
+        assert!(!slower.now && slower.plan.is_some());
+        assert_eq!(slower.reverts, reverts);
     }
 
     #[test]

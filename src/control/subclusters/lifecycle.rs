@@ -274,7 +274,9 @@ fn remove(
     let subcluster = app.store.get_if_open(name.as_str()).transpose()?;
     let active = active_settings(&app.store)?;
     authorize_deletion(&active, name.as_str(), &caller.account.name)?;
-    subcluster.as_deref().map_or(Ok(()), scheduled::require_none_pending)?;
+    subcluster
+        .as_deref()
+        .map_or(Ok(()), |subcluster| scheduled::require_none_pending(app, subcluster))?;
     app.log.submit_blocking(
         caller.submission(),
         Command::DeleteSubcluster { subcluster: name.to_string(), is_retained: true },

@@ -9,9 +9,7 @@ use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_base::{json, print};
-use ecconfigd_changes::proposals::pending_changes;
 use ecconfigd_replication::check_key_file;
-use ecconfigd_repository::RepositoryFiles;
 use nix::unistd::geteuid;
 
 use super::{audit, local_server};
@@ -140,7 +138,7 @@ pub(crate) fn restore(
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
     print::line("Restored the backup. Next, run `systemctl start ecconfigd`.");
     backup::damaged_audit_files(&state).iter().for_each(print::warning);
-    summaries.keys().for_each(|name| warn_of_pending_changes(layout, name));
+    warn_of_pending_changes(layout);
     if mode == RestoreMode::NewCluster {
         print::line(
             "The server is now standalone. To add the other servers again, run `eccfg join HOST` on each \
@@ -154,11 +152,15 @@ pub(crate) fn restore(
 }
 
 /// A change that was cancelled after the backup is pending again.
-fn warn_of_pending_changes(layout: &Layout, subcluster: &str) {
-    let files = RepositoryFiles::open(&layout.repositories().join(subcluster));
-    // The restore has just verified this repository.
-    let Ok(state) = files.and_then(|files| files.read_state()) else { return };
-    for name in pending_changes(&state) {
+fn warn_of_pending_changes(layout: &Layout) {
+    // The restore has just verified this file.
+    let Ok(Some(state)) = ecconfigd_replication::read_state_file(&layout.initial_state()) else {
+        return;
+    };
+    let records = state.waiting_changes().into_iter();
+    for record in records.filter(|record| record.is_open() && record.conditions.at.is_some()) {
+        let name = &record.name;
+        let subcluster = record.subcluster();
         print::warning(format!(
             "change {name} to {subcluster} is scheduled again, even if it was cancelled after the backup\n\
              hint: to cancel it, start the server and run `eccfg scheduled cancel {name} --subcluster {subcluster}`"

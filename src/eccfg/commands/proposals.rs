@@ -66,6 +66,14 @@ pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
 pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Password)?;
     let (path, shown) = find(&mut remote, &subclusters, &options.name, Collection::Proposals)?;
+    if let Some(end) = shown.cancellation() {
+        let name = sanitize(shown.name.as_bytes());
+        let reason = sanitize(end.reason.as_bytes());
+        return Err(Error::refused(
+            format!("change {name} can no longer be approved\n  {reason}"),
+            [&format!("to see it, run `eccfg proposals {name}`")],
+        ));
+    }
     check_is_as_reviewed(&shown, options)?;
     let is_interactive = !options.yes && session.output.can_prompt();
     if is_interactive || !session.output.is_quiet {
@@ -109,6 +117,7 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
         session.output.info(format_args!("Committed revision {revision} of global."));
         record_revision(ecconfigd_worktree::GLOBAL, revision);
     }
+    approved.warnings.iter().for_each(|warning| print_warning(&warning.message));
     add_notice(session, approved.rollout.as_deref().unwrap_or_default());
     print_next_steps(session);
     Ok(())
@@ -120,8 +129,8 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
         wanted.as_ref().is_some_and(|it| it.len() < shortest || !actual.starts_with(it))
     };
     let commit = proposal.commit.to_string();
-    let is_ambiguous =
-        proposal.base_moved || proposal.global_commit.is_some() || proposal.schedule.is_some();
+    let has_conditions = proposal.schedule.is_some() || !proposal.options.is_empty();
+    let is_ambiguous = proposal.base_moved || proposal.global_commit.is_some() || has_conditions;
     let problem = if differs(&options.commit, &commit, 7) {
         format!("the proposal does not match --commit\nit is now at commit {commit}")
     } else if differs(
@@ -134,7 +143,7 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
         )
     } else if is_ambiguous && options.commit.is_some() && options.digest.is_none() {
         "--commit does not identify the changes of this proposal\n\
-         it also changes global, is scheduled, or its base has moved\n\
+         it also changes global, has a time or options, or its base has moved\n\
          note: use --digest instead"
             .to_owned()
     } else {
@@ -202,6 +211,10 @@ pub(super) fn find(
     if let Some(error) = denied.filter(|_| found.is_empty()) {
         return Err(error.into());
     }
+    // A name can be used again, so one that has ended must not make another ambiguous.
+    if found.iter().any(|(_, change)| change.cancellation().is_none()) {
+        found.retain(|(_, change)| change.cancellation().is_none());
+    }
     // A joint proposal is found in both of its subclusters.
     found.sort_by(|(_, one), (_, other)| one.subcluster.cmp(&other.subcluster));
     found.dedup_by(|(_, one), (_, other)| one.subcluster == other.subcluster);
@@ -249,6 +262,13 @@ pub(super) fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), E
     let noun = if proposal.schedule.is_some() { "Change" } else { "Proposal" };
     let mut text = format!("{noun} {name} for {subcluster}, by {by}\n");
     text.extend(proposal.schedule.as_ref().map(|it| super::scheduled::describe(proposal, it)));
+    if let Some(rejected) = &proposal.rejected {
+        let time = crate::cli::time::local_time("%a %F %R %Z", rejected.time);
+        text += &format!("Closed: {time} ({})\n", rejected.reason);
+    }
+    if !proposal.options.is_empty() {
+        text += &format!("Rollout options: {}\n", proposal.options.join(" "));
+    }
     text += &format!("Commit: {commit}\n");
     text.extend(proposal.global_commit.map(|commit| format!("Commit in global: {commit}\n")));
     text.extend(proposal.digest.as_ref().map(|digest| format!("Digest: {digest}\n")));
@@ -269,8 +289,9 @@ pub(super) fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), E
 
 /// Reports what the diff does not show, and why the proposal cannot be approved.
 pub(super) fn print_warnings(proposal: &ProposalStatus) {
-    // The heading shows the schedule.
-    let warnings = Vec::from_iter(proposal.warnings.iter().filter(|it| it.code != "scheduled"));
+    let is_in_heading = |warning: &PatchWarning| ["scheduled", "options"].contains(&&*warning.code);
+    let warnings =
+        Vec::from_iter(proposal.warnings.iter().filter(|warning| !is_in_heading(warning)));
     warnings.iter().for_each(|warning| print::warning(sanitize(warning.message.as_bytes())));
     let is_secret = |warning: &&PatchWarning| warning.code.starts_with("secret");
     let has_only_secrets = !warnings.is_empty() && warnings.iter().all(is_secret);
@@ -282,7 +303,11 @@ pub(super) fn print_warnings(proposal: &ProposalStatus) {
         ));
     }
     if let Some(problem) = &proposal.problem {
-        let lines: Vec<_> = problem.lines().map(|line| sanitize(line.as_bytes())).collect();
-        print::warning(lines.join("\n"));
+        print_warning(problem);
     }
+}
+
+fn print_warning(message: &str) {
+    let lines: Vec<_> = message.lines().map(|line| sanitize(line.as_bytes())).collect();
+    print::warning(lines.join("\n"));
 }

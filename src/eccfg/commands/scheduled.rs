@@ -88,7 +88,7 @@ pub fn print_upcoming(session: &Session, remote: &mut Remote, subcluster: &str) 
 
 /// The lines about a schedule in the view of one change.
 pub(super) fn describe(change: &ProposalStatus, schedule: &ScheduleStatus) -> String {
-    let mut text = match &schedule.cancelled {
+    match &schedule.cancelled {
         None => format!("Scheduled for: {}\n", due_time(schedule.at)),
         Some(cancelled) => format!(
             "Scheduled for: {}\nCancelled: {} ({})\n\
@@ -98,11 +98,7 @@ pub(super) fn describe(change: &ProposalStatus, schedule: &ScheduleStatus) -> St
             cancelled.reason,
             change.name
         ),
-    };
-    if !schedule.options.is_empty() {
-        text += &format!("Rollout options: {}\n", schedule.options.join(" "));
     }
-    text
 }
 
 /// The next change first, and cancelled ones last.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack};
 use ecconfigd_state::{
-    AuditEvent, Authority, ChangeOptions, ClusterTime, LogRequest, Rejection, RequestId,
-    SubclusterChange,
+    AuditEvent, Authority, ChangeOptions, ChangeTransition, ClusterTime, LogRequest, Rejection,
+    RequestId, SubclusterChange,
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,11 +24,14 @@ pub struct Submission {
     /// What the author has asked for, if the command moves `boot`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub options: Option<Box<ChangeOptions>>,
+    /// What happens to the proposals and scheduled changes whose branches the command moves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub transitions: Vec<ChangeTransition>,
 }
 
 impl From<Authority> for Submission {
     fn from(authority: Authority) -> Self {
-        Self { authority, intent: Vec::new(), id: None, options: None }
+        Self { authority, intent: Vec::new(), id: None, options: None, transitions: Vec::new() }
     }
 }
 

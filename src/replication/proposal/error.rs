@@ -36,7 +36,10 @@ impl From<Rejection> for Error {
             Rejection::StaleRef { reference, .. } => Stale { name: reference },
             Rejection::StaleRollouts(_) => Stale { name: "the rollouts".into() },
             // This concerns one reference, so a push can retry the others without it.
-            conflict @ Rejection::RefNameConflict { .. } => BadRef(conflict.to_string()),
+            Rejection::RefNameConflict { .. }
+            | Rejection::ImmutableSchedule(_)
+            | Rejection::JointProposal { .. }
+            | Rejection::TooManyContributions(_) => BadRef(rejection.to_string()),
             Rejection::Expired => return Self::OutcomeUnknown(rejection.to_string()),
             other => return Self::RejectedCommand(other),
         })

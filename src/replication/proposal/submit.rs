@@ -81,6 +81,7 @@ pub(crate) fn propose(
             .iter()
             .any(|(change, quarantine)| may_change_rules(store, change, *quarantine)),
         options: submission.options.clone(),
+        transitions: submission.transitions.clone(),
     };
     let mut proposal = new_proposal(local, submission.clone(), command)?;
     let mut large = Vec::new();

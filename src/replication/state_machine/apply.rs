@@ -53,8 +53,9 @@ impl StateMachine {
             ticket: proposal.request.id.nonce,
             is_replay,
             may_abort: !is_replay && self.is_only_member(),
-            // The client's next request must be authorized under the new rules.
+            // The client's next request must be authorized under the new rules, and find the record of its proposal.
             may_respond_early: proposal.request.command.subcluster_changes().len() == 1
+                && proposal.request.command.transitions().is_empty()
                 && next.rules_generation() == state.rules_generation(),
         };
         match outcome {

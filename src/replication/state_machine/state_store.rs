@@ -39,6 +39,7 @@ pub(crate) struct StateStore {
     accounts_changed: watch::Sender<()>,
     node_keys_changed: watch::Sender<()>,
     secret_keys_changed: watch::Sender<()>,
+    waiting_changes_changed: watch::Sender<()>,
     /// Triggers an immediate retry of an entry that could not be applied.
     pub(crate) retry_now: Notify,
 }
@@ -83,6 +84,7 @@ impl StateStore {
             accounts_changed: watch::Sender::default(),
             node_keys_changed: watch::Sender::default(),
             secret_keys_changed: watch::Sender::default(),
+            waiting_changes_changed: watch::Sender::default(),
             retry_now: Notify::default(),
         }
     }
@@ -110,6 +112,8 @@ impl StateStore {
             (changes(State::ACCOUNTS), changes(State::NODE_KEYS) || changes(State::API_TOKENS));
         let changes_members = changes(State::ADMISSIONS) || state.membership != before.membership;
         let changes_secret_keys = changes(State::SECRET_KEYS);
+        // The changes of an undeleted subcluster wait again.
+        let changes_waiting = changes(State::WAITING_CHANGES) || changes(State::SUBCLUSTERS);
         let mut unsaved = self.unsaved.lock();
         unsaved.extend(rows.into_iter().map(|row| ((row.table.clone(), row.key.clone()), row)));
         self.publish(state, changes_accounts, changes_members);
@@ -119,6 +123,9 @@ impl StateStore {
         }
         if changes_secret_keys {
             self.secret_keys_changed.send_replace(());
+        }
+        if changes_waiting {
+            self.waiting_changes_changed.send_replace(());
         }
         self.advanced.notify_one();
         Ok(changes_accounts || changes_secret_keys)
@@ -209,6 +216,7 @@ impl StateStore {
         self.publish(state, changes_accounts, changes_members);
         self.node_keys_changed.send_replace(());
         self.secret_keys_changed.send_replace(());
+        self.waiting_changes_changed.send_replace(());
         Ok(())
     }
 
@@ -242,6 +250,10 @@ impl StateStore {
 
     pub(crate) fn watch_secret_keys(&self) -> watch::Receiver<()> {
         self.secret_keys_changed.subscribe()
+    }
+
+    pub(crate) fn watch_waiting_changes(&self) -> watch::Receiver<()> {
+        self.waiting_changes_changed.subscribe()
     }
 
     pub(crate) fn watch_node_keys(&self) -> watch::Receiver<()> {

@@ -39,6 +39,7 @@ pub(crate) fn command(subcluster: &str, change: ecconfigd_state::Operation) -> C
         member: "m0".into(),
         changes_rules: false,
         options: None,
+        transitions: Vec::new(),
     }
 }
 

@@ -53,13 +53,6 @@ impl Snapshot {
         Self { refs, head, stored_overrides: overrides }
     }
 
-    /// The refs whose names start with `prefix`, each with the rest of its name.
-    pub fn refs_with_prefix(&self, prefix: String) -> impl Iterator<Item = (&str, &RefValue)> {
-        let rest = &self.refs()[self.refs().partition_point(|reference| reference.name < prefix)..];
-        rest.iter()
-            .map_while(move |reference| Some((reference.name.strip_prefix(&prefix)?, reference)))
-    }
-
     /// Returns a copy with different overrides.
     pub(crate) fn with(&self, overrides: StoredOverrides) -> Self {
         Self { refs: self.refs.clone(), head: self.head, stored_overrides: overrides }

@@ -9,7 +9,7 @@ use ecconfigd_base::time::format_utc;
 use ecconfigd_git::refs::{BOOT, RefUpdate};
 use serde::{Deserialize, Serialize};
 
-use crate::credentials::waiting::{APPROVALS, PROPOSALS};
+use crate::waiting::{CANCELLED, PROPOSALS};
 use crate::{
     ApiTokenChange, Authority, Command, JoinTokenChange, NodeKey, NodeKeyChange, Operation, Origin,
     RefTransaction, SecretKeyChange, SecretKeyOperation, State, SubclusterChange,
@@ -152,7 +152,7 @@ fn of_subcluster(change: &SubclusterChange, explains_refs: bool) -> Vec<AuditEve
     let what = match &change.change {
         Operation::Move(transaction) => {
             let is_unexplained = |update: &&RefUpdate| {
-                update.name == BOOT || !explains_refs && !update.name.starts_with(APPROVALS)
+                update.name == BOOT || !explains_refs && !update.name.starts_with(CANCELLED)
             };
             let updates = transaction.updates.iter().filter(|update| update.old != update.new);
             return updates

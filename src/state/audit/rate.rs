@@ -6,7 +6,7 @@ use ecconfigd_accounts::Role;
 use ecconfigd_api::AuditAction;
 use serde::{Deserialize, Serialize};
 
-use crate::credentials::waiting::PROPOSALS;
+use crate::waiting::PROPOSALS;
 use crate::{
     ApiTokenChange, Authority, Command, Credential, JoinTokenChange, LogRequest, NodeKeyChange,
     Rejection, State, StateTable, SubclusterChange,
@@ -137,6 +137,7 @@ mod tests {
             member: "m0".into(),
             changes_rules: false,
             options: None,
+            transitions: Vec::new(),
         };
         let mut push = request("admin", command);
         let events = vec![push.events[0].clone(); HIGH.burst as usize];
@@ -158,6 +159,7 @@ mod tests {
             member: "m0".into(),
             changes_rules: false,
             options: None,
+            transitions: Vec::new(),
         };
         let events = vec![read.events[0].clone(); HIGH.burst as usize];
         let saves = LogRequest { command, events, ..read.clone() };

@@ -17,7 +17,6 @@ pub(crate) mod api_tokens;
 pub(crate) mod changes;
 pub(crate) mod join_tokens;
 pub(crate) mod node_keys;
-pub(crate) mod waiting;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -149,9 +148,8 @@ impl State {
     /// The IDs of the API tokens that have created a join token, a waiting change or a node key that still exists.
     pub fn tokens_in_use(&self) -> BTreeSet<String> {
         let of_join_tokens = self.join_tokens.iter().map(|(_, token)| token.parent.clone());
-        let changes = self.subcluster_names().flat_map(|name| self.waiting_changes(name));
-        let of_changes =
-            changes.filter(|change| change.is_open).map(|change| change.submitter.credential);
+        let changes = self.waiting_changes().into_iter().filter(|record| record.is_open());
+        let of_changes = changes.map(|record| record.change.credential.clone());
         let token_id = |parent| match parent {
             Credential::ApiToken(id) => Some(id),
             _ => None,

@@ -139,10 +139,8 @@ impl World {
             let mut state = self.state.clone();
             return send(&mut state, &item.credential, Command::RecordAudit, self.now).is_ok();
         }
-        let changes = self.state.waiting_changes("west");
-        let change = changes.iter().find(|change| change.name == index.to_string());
-        change.is_some_and(|change| {
-            self.state.rights_as_parent(&change.submitter.credential, self.now).is_some()
+        self.state.changes.named("west", &index.to_string()).is_some_and(|record| {
+            self.state.rights_as_parent(&record.change.credential, self.now).is_some()
         })
     }
 
@@ -176,8 +174,7 @@ impl World {
                 (Credential::JoinToken(name), Command::ChangeJoinTokens(change))
             }
             (Kind::Password | Kind::Login | Kind::ApiToken, Kind::Proposal) => {
-                let submitter = Submitter { account: own_account, credential: sender.clone() };
-                (sender.clone(), proposal(&name, &submitter))
+                (sender.clone(), proposal(&name))
             }
             (Kind::Root | Kind::Password | Kind::Login | Kind::ApiToken, Kind::NodeKey) => {
                 let change = NodeKeyChange::Register(registration(&name, &name));

@@ -152,7 +152,7 @@ fn command() -> impl Strategy<Value = Command> {
     ];
     prop_oneof![
         16 => (vec(subcluster_change(), 1..3), one_of(HOSTS))
-            .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member, changes_rules: false, options: None }),
+            .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member, changes_rules: false, options: None, transitions: Vec::new() }),
         1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster, is_retained: true }),
         2 => (one_of(SUBCLUSTERS), id()).prop_map(|(subcluster, boot)| {
             let (refs, overrides) = ([(BOOT.into(), boot)].into(), Overrides::default());

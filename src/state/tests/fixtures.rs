@@ -4,7 +4,7 @@ use ecconfigd_accounts::{AccountId, Password, Rights, StoredAccount};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, RefUpdate};
 
-use crate::credentials::waiting::{APPROVALS, PROPOSALS};
+use crate::waiting::PROPOSALS;
 use crate::*;
 
 /// A Unix time that no test reaches.
@@ -68,7 +68,13 @@ pub(crate) fn registration(key: &str, node: &str) -> NodeRegistration {
 pub(crate) fn change_west(change: Operation) -> Command {
     let author = Author { who: "admin".into(), from: "here".into(), when: 0 };
     let changes = vec![SubclusterChange { subcluster: "west".into(), change, author }];
-    Command::ChangeSubclusters { changes, member: "m0".into(), changes_rules: false, options: None }
+    Command::ChangeSubclusters {
+        changes,
+        member: "m0".into(),
+        changes_rules: false,
+        options: None,
+        transitions: Vec::new(),
+    }
 }
 
 pub(crate) fn create_refs(names: Vec<String>) -> Command {
@@ -77,9 +83,13 @@ pub(crate) fn create_refs(names: Vec<String>) -> Command {
     change_west(Operation::Move(RefTransaction { updates, ..RefTransaction::default() }))
 }
 
-pub(crate) fn proposal(name: &str, submitter: &Submitter) -> Command {
-    let record = format!("{APPROVALS}{name}/{}", submitter.to_record());
-    create_refs(vec![format!("{PROPOSALS}{name}"), record])
+pub(crate) fn proposal(name: &str) -> Command {
+    let mut command = create_refs(vec![format!("{PROPOSALS}{name}")]);
+    if let Command::ChangeSubclusters { transitions, .. } = &mut command {
+        let push = ProposalPush { name: name.into(), ..ProposalPush::default() };
+        transitions.push(ChangeTransition::Push(push.into()));
+    }
+    command
 }
 
 /// Applies a new request at this Unix time.

@@ -160,6 +160,7 @@ fn plan(
         }];
         let command = Command::ChangeSubclusters {
             options: None,
+            transitions: Vec::new(),
             changes,
             member: "m0".into(),
             changes_rules: subcluster == "global",

@@ -9,10 +9,10 @@ use ecconfigd_api::{
     AgentReport, NodeHealth, NumberedCommit, Release, ReleaseId, RolloutAction, Timestamp,
     UpdateMethod,
 };
-use ecconfigd_changes::proposals::{OpenProposal, Review};
+use ecconfigd_changes::proposals::Review;
 use ecconfigd_changes::{
-    ConfigStore, NewFiles, PreparedChange, Pusher, active_settings, authorize_creation, prepare,
-    proposals, secrets, validate_push,
+    ConfigStore, NewFiles, PreparedChange, PushPart, Pusher, active_settings, authorize_creation,
+    prepare, secrets, validate_push,
 };
 use ecconfigd_fleet::rollout::{
     ChangeLog, ChangeOptions, ChangePart, CommittedChange, NodeObservation, NodeTable, Planner,
@@ -29,7 +29,8 @@ use ecconfigd_repository::{
     Author, BOOT, Head, Quarantine, RefUpdate, RemovedRepository, SubclusterName, browse,
 };
 use ecconfigd_state::{
-    Credential, DeletedSubcluster, Operation, RefTransaction, State, SubclusterChange, Submitter,
+    Change, ChangeStatus, Contribution, Credential, DeletedSubcluster, Operation, RefTransaction,
+    State, SubclusterChange, WaitingChange,
 };
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Signature, Time, TreeWalkMode, TreeWalkResult};
@@ -39,6 +40,7 @@ use crate::requests::{FileEdit, Merge, Request, Rules, SETTINGS, SUBCLUSTERS};
 
 const ATTACKER: &str = "admin";
 const APPROVER: &str = "postmaster";
+const PROPOSAL: &str = "refs/heads/proposals/change";
 
 /// The blob at each path.
 pub type SiteTree = BTreeMap<String, Oid>;
@@ -60,6 +62,8 @@ pub struct TestSite {
     /// Makes each written file unique.
     writes: u32,
     read: BTreeMap<&'static str, ReadProposal>,
+    /// The record of the last push to each subcluster's proposal.
+    proposals: RefCell<BTreeMap<String, WaitingChange>>,
     /// The commits that were pushed with `now`.
     urgent: Vec<Id>,
     planner: Planner,
@@ -117,6 +121,7 @@ impl TestSite {
             commits: BTreeMap::new(),
             writes: 0,
             read: BTreeMap::new(),
+            proposals: RefCell::default(),
             urgent: Vec::new(),
             planner: Planner::default(),
             states: RolloutStates::new(),
@@ -237,7 +242,8 @@ impl TestSite {
     }
 
     fn review(&self, name: &str) -> Option<Review> {
-        Some(OpenProposal::find(&self.store, name, "change").ok()?.review().unwrap())
+        self.store.get(name).ok()?.snapshot().get(PROPOSAL)?;
+        Some(Review::of(&self.store, self.proposals.borrow().get(name)?).unwrap())
     }
 
     /// What the approver sees now. The files are taken from the text of the diff.
@@ -258,15 +264,18 @@ impl TestSite {
         if name == GLOBAL && read.shown.iter().any(|(path, _)| path == SETTINGS) {
             return None;
         }
-        let Review { halves, facts, .. } = self.review(name)?;
+        let Review { record, halves, facts, .. } = self.review(name)?;
         let people = People { settings: &Default::default(), account: &|_| None };
         facts
             .authorize_approval(APPROVER, read.commit, Reviewed::Digest(&read.digest), people)
             .ok()?;
-        let (boot, pack) = prepare::merge(&halves[0], &author(APPROVER), self.dir.path()).ok()?;
+        let (boot, pack) =
+            prepare::merge(&record, &halves[0], false, &author(APPROVER), self.dir.path()).ok()?;
         let proposal =
             ChangeProposal { approved_by: vec![APPROVER.into()], ..halves[0].proposal.clone() };
-        let (commands, source) = ([boot, proposal.deletion()], ChangeSource::Approved(&proposal));
+        let deletion = RefCommand { name: PROPOSAL.into(), old: proposal.commit, new: Id::ZERO };
+        let commands = [boot, deletion];
+        let source = ChangeSource::Approved(&proposal);
         self.push(name, APPROVER, source, &commands, pack.as_ref()).map(|()| read.shown)
     }
 
@@ -303,23 +312,45 @@ impl TestSite {
             source,
             cluster: None,
         };
-        let validation = validate_push(&self.store, &subcluster, pack, commands, pusher, &|| true);
-        if validation.unwrap().has_rejection() {
+        let part = PushPart { subcluster: &subcluster, quarantine: pack, commands, pusher };
+        if validate_push(&self.store, &[part], &|| true).unwrap()[0].has_rejection() {
             return None;
         }
-        let credential = Credential::Password { account: account.to_owned(), id: 0 };
-        let submitter = Submitter { account: account.to_owned(), credential };
-        let records =
-            |command| proposals::records(&subcluster, pack, command, &submitter, false, None, None);
-        let records = commands.iter().flat_map(|command| records(command).unwrap());
-        let updates = commands.iter().cloned().chain(records);
+        let updates = commands.iter().cloned();
         let updates = updates.map(|RefCommand { name, old, new }| RefUpdate { name, old, new });
         let change = RefTransaction {
             updates: updates.collect(),
             pack: pack.and_then(Quarantine::pack).map(str::to_owned),
             ..RefTransaction::default()
         };
-        self.apply(name, Operation::Move(change), pack)
+        self.apply(name, Operation::Move(change), pack)?;
+        if commands[0].name == PROPOSAL {
+            self.record_proposal(name, account, commands[0].new);
+        }
+        Some(())
+    }
+
+    fn record_proposal(&self, name: &str, account: &str, commit: Id) {
+        let parent = self.head(name).map_or(Id::ZERO, |head| head.commit);
+        let push = Contribution { account: account.into(), subcluster: name.into(), commit };
+        let record = WaitingChange {
+            name: "change".into(),
+            version: 0,
+            change: Change {
+                parts: vec![ChangePart { subcluster: name.into(), parent, commit }],
+                author: account.into(),
+                credential: Credential::Password { account: account.into(), id: 0 },
+                options: Default::default(),
+                status: ChangeStatus::Waiting,
+            },
+            account: Some(account.into()),
+            conditions: Default::default(),
+            settings: Id::ZERO,
+            pushes: [push].into(),
+            contributions: BTreeSet::new(),
+            is_first_seen: false,
+        };
+        self.proposals.borrow_mut().insert(name.into(), record);
     }
 
     fn apply(&self, name: &str, change: Operation, pack: Option<&Quarantine>) -> Option<()> {

@@ -6,7 +6,6 @@ use std::time::SystemTime;
 use ecconfigd_api::{NodeFailure, NodeState, RolloutPhase, RolloutStatus, RolloutStop};
 use ecconfigd_base::time::utc;
 use ecconfigd_changes::SnapshotOverrides;
-use ecconfigd_changes::proposals::{ProposalRefs, ScheduleRefs};
 use ecconfigd_control::approval;
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_git::protocol::Id;
@@ -285,26 +284,29 @@ pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
             let hint = run("To end this, run ", &format!("eccfg subcluster resolve {name}")) + ".";
             incidents.push(simple(IncidentKind::Subcluster, ["CONFLICT", name, &what], hint, None));
         }
-        for proposal in snapshot.proposals() {
-            let kind = match snapshot.schedule(&proposal.name) {
+        let state = visit.app.log.state();
+        for record in state.changes.listed_in(name).into_iter().filter(|record| record.is_open()) {
+            let kind = match record.conditions.at {
                 None => IncidentKind::Proposal,
                 Some(_) => IncidentKind::ScheduledChange,
             };
-            let name = name.to_owned();
-            incidents
-                .push(Incident::new(kind, move || proposed(visit, kind, &name, &proposal.name)));
+            let subcluster = name.to_owned();
+            let name = record.name.clone();
+            incidents.push(Incident::new(kind, move || proposed(visit, kind, &subcluster, &name)));
         }
     }
     incidents
 }
 
 fn proposed(visit: &Visit, kind: IncidentKind, subcluster: &str, name: &str) -> Card {
+    let status = approval::status(&visit.app, (subcluster, name));
     let badge = match kind {
+        _ if status.as_ref().is_ok_and(|status| status.problem.is_some()) => "Blocked",
         IncidentKind::ScheduledChange => "Scheduled",
         _ => "Needs approval",
     };
     // If the proposal cannot be read, its page shows why.
-    let details = approval::status(&visit.app, (subcluster, name)).map_or(name.into(), |status| {
+    let details = status.map_or(name.into(), |status| {
         let message = mask(&status.message);
         let subject = message.lines().next().unwrap_or_default().chars().take(MAX_SUBJECT);
         let approvals = (status.required > 0)

@@ -124,12 +124,16 @@ async fn handle_one(
         SubclusterResource::Proposals => proposals::list(app, caller, name).await,
         SubclusterResource::Proposal(proposal) => match *request.method() {
             Method::POST => proposals::approve(administrator(), name, proposal, request).await,
-            Method::DELETE => proposals::reject(administrator(), name, proposal).await,
+            Method::DELETE => {
+                proposals::reject(administrator(), name, proposal, request.uri().query()).await
+            }
             _ => proposals::get(app, caller, name, proposal).await,
         },
         SubclusterResource::Scheduled => scheduled::list(app, caller, name).await,
         SubclusterResource::ScheduledChange(change) => match *request.method() {
-            Method::DELETE => scheduled::cancel(administrator(), name, change).await,
+            Method::DELETE => {
+                scheduled::cancel(administrator(), name, change, request.uri().query()).await
+            }
             _ => scheduled::get(app, caller, name, change).await,
         },
         SubclusterResource::SecretKeys => secrets::keys(app, caller, name, request).await,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_api::Done;
+use ecconfigd_api::query::parameter;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error, approval};
 use ecconfigd_http::RequestBody;
@@ -62,7 +63,11 @@ pub(super) async fn reject(
     administrator: Administrator,
     subcluster: String,
     name: String,
+    query: Option<&str>,
 ) -> Result<Response<Body>, Error> {
-    administrator.run(move |it| approval::reject(it, (&subcluster, &name))).await?;
+    let reason = parameter(query, "reason")?.unwrap_or_default();
+    administrator
+        .run(move |sender| approval::reject(sender, (&subcluster, &name), &reason))
+        .await?;
     Ok(json::respond(StatusCode::OK, &Done {}))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_api::Done;
+use ecconfigd_api::query::parameter;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error, scheduled};
 use ecconfigd_http::response::Body;
@@ -42,7 +43,11 @@ pub(super) async fn cancel(
     administrator: Administrator,
     subcluster: String,
     name: String,
+    query: Option<&str>,
 ) -> Result<Response<Body>, Error> {
-    administrator.run(move |it| scheduled::cancel(it, (&subcluster, &name))).await?;
+    let reason = parameter(query, "reason")?.unwrap_or_default();
+    administrator
+        .run(move |sender| scheduled::cancel(sender, (&subcluster, &name), &reason))
+        .await?;
     Ok(json::respond(StatusCode::OK, &Done {}))
 }

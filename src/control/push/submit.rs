@@ -1,0 +1,391 @@
+//! The one way in which a change reaches the log, whether it comes from git, eccfg, the API, the console, an approval
+//! or the scheduler.
+
+use std::collections::{BTreeSet, HashSet};
+
+use ecconfigd_api::AuditAction;
+use ecconfigd_base::metrics::METRICS;
+use ecconfigd_base::secret_path;
+use ecconfigd_changes as changes;
+use ecconfigd_changes::{PushPart, PushValidation, Pusher, Verdict, validate_push};
+use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_policy::ChangeSource;
+use ecconfigd_policy::approval::ChangeProposal;
+use ecconfigd_policy::roles::PushRights;
+use ecconfigd_policy::running::RunningCharge;
+use ecconfigd_replication::Submission;
+use ecconfigd_repository as repository;
+use ecconfigd_repository::{Applied, Author, BOOT, Quarantine, RUNNING, RefUpdate, Subcluster};
+use ecconfigd_state::{
+    AuditEvent, ChangeOptions, Operation, Origin, RefTransaction, SubclusterChange, TransitionStep,
+    WaitingChange,
+};
+
+use super::report::other_authors;
+use super::{Push, PushOptions, count_refusals, waiting};
+use crate::{App, Caller, Error, rollouts, secrets};
+
+/// The updates of one repository.
+#[derive(Clone, Copy)]
+pub(crate) struct PartUpdates<'a> {
+    pub subcluster: &'a Subcluster,
+    /// The new objects, if there are any.
+    pub quarantine: Option<&'a Quarantine>,
+    pub commands: &'a [RefCommand],
+}
+
+/// Updates that are applied together or not at all.
+pub(crate) struct NewChange<'a> {
+    pub app: &'a App,
+    /// Whom the rules are applied to.
+    pub caller: &'a Caller,
+    /// One part, or that of a subcluster followed by that of `global`.
+    pub parts: Vec<PartUpdates<'a>>,
+    pub options: &'a PushOptions,
+    pub origin: ChangeOrigin<'a>,
+    /// The sender, the credentials that the change relies on, and its audit events.
+    pub submission: Submission,
+}
+
+/// Where the commits of a change come from.
+#[derive(Clone, Copy)]
+pub(crate) enum ChangeOrigin<'a> {
+    /// The caller has sent them, or their files.
+    Push,
+    /// The server has created them from files that it has.
+    Server,
+    /// They are those of a change that has waited.
+    Waiting {
+        record: &'a WaitingChange,
+        /// The approvals of each part.
+        approved: &'a [ChangeProposal],
+    },
+}
+
+/// The result of [`NewChange::submit`].
+pub(crate) struct AcceptedChange {
+    /// One result for each part.
+    pub applied: Vec<Applied>,
+    /// A message for each waiting change that can no longer be committed because of this one.
+    pub blocked: Vec<String>,
+}
+
+impl AcceptedChange {
+    /// The lines for a terminal.
+    pub(crate) fn warnings(&self) -> String {
+        warning_lines(&self.blocked)
+    }
+}
+
+/// A change as the log gets it.
+struct LogEntry {
+    operations: Vec<SubclusterChange>,
+    submission: Submission,
+}
+
+impl<'a> NewChange<'a> {
+    /// What the caller has sent.
+    pub(crate) fn pushed(
+        push: &Push<'a>,
+        parts: Vec<PartUpdates<'a>>,
+        options: &'a PushOptions,
+    ) -> Self {
+        let Push { app, caller, .. } = *push;
+        let submission = caller.submission();
+        Self { app, caller, parts, options, origin: ChangeOrigin::Push, submission }
+    }
+
+    /// Applies the rules and checks the files. Returns one result for each part. Blocks.
+    pub(crate) fn validate(
+        &self,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<Vec<PushValidation>, repository::Error> {
+        let caller = self.caller;
+        let keyed = self.nodes_with_keys();
+        let node = caller.node.as_ref().map(|node| node.name.as_str());
+        let mut parts = Vec::new();
+        for (index, &PartUpdates { subcluster, quarantine, commands }) in
+            self.parts.iter().enumerate()
+        {
+            let pusher = Pusher {
+                account: &caller.account.name,
+                actor: caller.actor(),
+                rights: PushRights::of(caller.role(), node, &keyed),
+                force_invalid: self.options.force_invalid.as_deref(),
+                source: match self.origin {
+                    ChangeOrigin::Push => ChangeSource::Push,
+                    ChangeOrigin::Server => ChangeSource::Server,
+                    ChangeOrigin::Waiting { approved, .. } => {
+                        ChangeSource::Approved(&approved[index])
+                    }
+                },
+                cluster: Some(self.app),
+            };
+            parts.push(PushPart { subcluster, quarantine, commands, pusher });
+        }
+        validate_push(&self.app.store, &parts, is_wanted)
+    }
+
+    /// Validates, submits and logs a change that gets no git report. Blocks.
+    pub(crate) fn commit(&self) -> Result<AcceptedChange, Error> {
+        self.commit_validated(&self.validate(&|| true)?)
+    }
+
+    /// Like [`Self::commit`], with the results of [`Self::validate`].
+    pub(crate) fn commit_validated(
+        &self,
+        validations: &[PushValidation],
+    ) -> Result<AcceptedChange, Error> {
+        validations.iter().for_each(count_refusals);
+        if let Some(problem) = validations.iter().find_map(PushValidation::rejection) {
+            return Err(problem.clone().into());
+        }
+        let accepted = self.submit(validations)?;
+        for ((part, validation), &applied) in
+            self.parts.iter().zip(validations).zip(&accepted.applied)
+        {
+            let push = self.push_to(part);
+            for (command, verdict) in part.commands.iter().zip(&validation.verdicts) {
+                push.log(command, verdict, &Ok(applied));
+            }
+            push.log_findings(part.commands, validation, &vec![Ok(applied); part.commands.len()]);
+        }
+        Ok(accepted)
+    }
+
+    /// Updates the references of all parts in one log entry. `validations` must allow every command. Blocks.
+    pub(super) fn submit(&self, validations: &[PushValidation]) -> Result<AcceptedChange, Error> {
+        let before = self.app.log.state();
+        let LogEntry { operations, submission } = self.entry(validations)?;
+        let charge = self.charge_running()?;
+        let quarantines = self.parts.iter().map(|part| part.quarantine);
+        let packed: Vec<_> = operations.iter().zip(quarantines).collect();
+        let result = self.app.log.propose_all(submission, &packed).map_err(Error::from);
+        // The log keeps the pack of a rejected change, so only an outage, which no sender can cause, is free.
+        if let Some(charge) = charge
+            && matches!(
+                result,
+                Err(Error::Unavailable(_) | Error::Repository(repository::Error::DiskFull))
+            )
+        {
+            self.app.running_budget.lock().refund(charge);
+        }
+        let mut applied = result?;
+        // A resubmitted entry succeeds even if its results cannot be looked up.
+        applied.resize_with(self.parts.len(), Default::default);
+        for (part, applied) in self.parts.iter().zip(&applied) {
+            self.push_to(part).warn_renumbered(applied.renumbered);
+        }
+        Ok(AcceptedChange { applied, blocked: waiting::newly_blocked(self, Some(&before)) })
+    }
+
+    /// Like [`Self::submit`], but changes nothing. Returns the warnings. Blocks.
+    pub(super) fn dry_run(&self, validations: &[PushValidation]) -> Result<String, Error> {
+        self.entry(validations)?;
+        Ok(warning_lines(&waiting::newly_blocked(self, None)))
+    }
+
+    /// Makes the checks that follow the validation, and changes nothing. Secrets are checked here, so that no kind of
+    /// change can skip that and nothing is decrypted for a rejected one.
+    fn entry(&self, validations: &[PushValidation]) -> Result<LogEntry, Error> {
+        let mut submission = self.submission.clone();
+        let mut branches = vec![Vec::new(); self.parts.len()];
+        match self.origin {
+            ChangeOrigin::Waiting { record, .. } => {
+                let step = TransitionStep::Commit;
+                for (part, branches) in self.parts.iter().zip(&mut branches) {
+                    *branches = record.branch_updates(&self.app.log.state(), part.name(), &step);
+                }
+                submission.transitions.push(record.transition(step));
+            }
+            ChangeOrigin::Push | ChangeOrigin::Server => {
+                waiting::add_transitions(self, &mut submission, &mut branches)?;
+                // The validation applies all rules again, and may come minutes after the login.
+                let rules = validations.first().and_then(|validation| validation.rules);
+                submission.authority.rules = rules.or(submission.authority.rules);
+            }
+        }
+        self.add_options(&mut submission)?;
+        let mut operations = Vec::new();
+        for ((part, validation), branches) in self.parts.iter().zip(validations).zip(branches) {
+            let moves_boot = part.boot().is_some();
+            let other_authors = other_authors(&validation.verdicts).filter(|_| moves_boot);
+            let transaction = RefTransaction {
+                updates: updates(part.commands.iter().cloned().chain(branches)),
+                pack: part.quarantine.and_then(Quarantine::pack).map(str::to_owned),
+                origin: other_authors.map(|revisions| Origin::Pushed(revisions.commits.clone())),
+                forced: validation.forced.clone().filter(|_| moves_boot),
+                overrides: None,
+                secret_keys: self.check_secrets(part, validation)?,
+            };
+            operations.push(SubclusterChange {
+                subcluster: part.name().to_owned(),
+                change: Operation::Move(transaction),
+                author: self.caller.submitter(),
+            });
+        }
+        Ok(LogEntry { operations, submission })
+    }
+
+    pub(super) fn push_to(&self, part: &PartUpdates<'a>) -> Push<'a> {
+        Push { app: self.app, subcluster: part.subcluster, caller: self.caller }
+    }
+
+    /// The sorted names of the nodes that have keys, whose files the shared node password may not write. Empty for
+    /// administrators, who may write all files, for nodes with keys, which may only write their own, and for saved
+    /// files, which were authorized when the server received them.
+    fn nodes_with_keys(&self) -> Vec<String> {
+        let is_pushed = matches!(self.origin, ChangeOrigin::Push);
+        if !is_pushed || self.caller.is_administrator() || self.caller.node.is_some() {
+            return Vec::new();
+        }
+        let state = self.app.log.state();
+        let mut nodes: Vec<String> =
+            state.node_keys.valid().map(|(_, key)| key.node.clone()).collect();
+        nodes.sort_unstable();
+        nodes
+    }
+
+    /// Checks what the author asks of the rollout, and records it with the change.
+    fn add_options(&self, submission: &mut Submission) -> Result<(), Error> {
+        let deployed = self.parts.iter().filter(|part| part.boot().is_some());
+        let subclusters: Vec<&str> = deployed.map(PartUpdates::name).collect();
+        let Some(first) = subclusters.first() else { return Ok(()) };
+        // Nobody can be asked when a scheduled change is due. The planner then keeps the waves of the other changes.
+        let is_unattended = matches!(self.origin, ChangeOrigin::Waiting { record, .. } if record.conditions.at.is_some());
+        if self.options.now && !is_unattended {
+            rollouts::included_change(self.app, first, self.options)?;
+        }
+        let mut options =
+            rollouts::change_options(self.app, self.caller, &subclusters, self.options)?;
+        // What the author has confirmed was checked when the change was pushed. It goes with the author's pace.
+        if let ChangeOrigin::Waiting { record, .. } = self.origin {
+            let author = &record.change.options;
+            if options.now == author.now && options.plan == author.plan {
+                options.includes = options.includes.or(author.includes);
+                options.retries = options.retries.or_else(|| author.retries.clone());
+            }
+        }
+        for subcluster in subclusters {
+            submission.intent.extend(describe_options(&options, subcluster));
+        }
+        submission.options = Some(options.into());
+        Ok(())
+    }
+
+    /// Applies the limits of `running` to a push or to saved files. Administrators are exempt, so that they can always
+    /// clean up.
+    fn charge_running(&self) -> Result<Option<RunningCharge>, Error> {
+        let [part] = &self.parts[..] else { return Ok(None) };
+        let command = part.commands.iter().find(|command| command.name == RUNNING);
+        let Some(command) = command.filter(|_| !self.caller.is_administrator()) else {
+            return Ok(None);
+        };
+        let change = changes::measure_running(part.subcluster, part.quarantine, command)?;
+        let sender = self.caller.node.as_ref().map(|node| node.name.as_str());
+        let keyed: HashSet<String> =
+            self.app.log.state().node_keys.valid().map(|(_, key)| key.node.clone()).collect();
+        let has_key = |node: &str| keyed.contains(node);
+        let now = self.app.now();
+        let mut budget = self.app.running_budget.lock();
+        Ok(Some(budget.charge(part.name(), &change, sender, has_key, now)?))
+    }
+
+    /// Checks the secrets that the commands add, and returns the recipients that they need.
+    fn check_secrets(
+        &self,
+        part: &PartUpdates<'a>,
+        validation: &PushValidation,
+    ) -> Result<BTreeSet<String>, Error> {
+        let PartUpdates { subcluster, quarantine, commands } = *part;
+        if !commands.iter().any(changes::secrets::may_add_secrets) {
+            return Ok(BTreeSet::new());
+        }
+        let has_keys = !self.app.log.state().secret_keys.of(part.name()).is_empty();
+        let proposer = match self.origin {
+            ChangeOrigin::Waiting { record, .. } => Some(&record.change.credential),
+            ChangeOrigin::Push | ChangeOrigin::Server => None,
+        };
+        let check = || {
+            let mut needed = BTreeSet::new();
+            if has_keys || validation.verdicts.iter().any(may_change_secrets) {
+                needed = secrets::check_push(self.app, subcluster, quarantine, commands)?;
+            }
+            secrets::check_copies(&self.push_to(part), proposer, quarantine, commands)?;
+            Ok(needed)
+        };
+        let checked = check();
+        if let Err(Error::Secret(_)) = checked {
+            METRICS.refusals.count("invalid");
+        }
+        checked
+    }
+}
+
+impl PartUpdates<'_> {
+    pub(super) fn name(&self) -> &str {
+        self.subcluster.name().as_str()
+    }
+
+    pub(super) fn boot(&self) -> Option<&RefCommand> {
+        self.commands.iter().find(|command| command.name == BOOT)
+    }
+}
+
+/// Approves, cancels or expires a waiting change. No rule applies, because this brings no commit and deploys none.
+/// Blocks.
+pub(crate) fn submit_step(
+    app: &App,
+    record: &WaitingChange,
+    step: TransitionStep,
+    mut submission: Submission,
+) -> Result<(), Error> {
+    let sender = &submission.authority;
+    let author = Author { who: sender.who.clone(), from: sender.from.clone(), when: app.now() };
+    let mut operations = Vec::new();
+    for part in &record.change.parts {
+        let updates = updates(record.branch_updates(&app.log.state(), &part.subcluster, &step));
+        operations.push(SubclusterChange {
+            subcluster: part.subcluster.clone(),
+            change: Operation::Move(RefTransaction { updates, ..RefTransaction::default() }),
+            author: author.clone(),
+        });
+    }
+    submission.transitions.push(record.transition(step));
+    let unpacked: Vec<_> = operations.iter().map(|operation| (operation, None)).collect();
+    app.log.propose_all(submission, &unpacked)?;
+    Ok(())
+}
+
+/// The audit events for any override of the rollout settings.
+fn describe_options(options: &ChangeOptions, subcluster: &str) -> Vec<AuditEvent> {
+    let actions = [
+        options.plan.as_ref().map(|_| "set custom waves".to_owned()),
+        options.now.then(|| "skipped the waves".to_owned()),
+        options.includes.map(|id| format!("included the waiting changes up to {id:.7}")),
+        options.retries.as_ref().map(|stop| format!("retried stopped change {:.7}", stop.change)),
+    ];
+    let event = |action| {
+        let what = format!("{action} for a revision of {subcluster}");
+        AuditEvent::in_subcluster(AuditAction::Rollout, subcluster, what)
+    };
+    actions.into_iter().flatten().map(event).collect()
+}
+
+fn warning_lines(messages: &[String]) -> String {
+    messages.iter().map(|message| format!("warning: {message}\n")).collect()
+}
+
+fn updates(commands: impl IntoIterator<Item = RefCommand>) -> Vec<RefUpdate> {
+    commands.into_iter().map(|RefCommand { name, old, new }| RefUpdate { name, old, new }).collect()
+}
+
+/// Whether a file that is named like a secret may have changed.
+fn may_change_secrets(verdict: &Verdict) -> bool {
+    match verdict {
+        Verdict::Allowed { paths, more, .. } => {
+            *more > 0 || paths.iter().any(|path| path.ends_with(secret_path::SUFFIX))
+        }
+        Verdict::Rejected(_) => false,
+    }
+}

@@ -1,0 +1,223 @@
+//! What a change means for proposals and scheduled changes: the records that it creates, and those that it blocks.
+
+use ecconfigd_api::AuditAction;
+use ecconfigd_base::time::utc;
+use ecconfigd_changes::proposals::{ForecastInput, ProposalAncestry};
+use ecconfigd_changes::{active_settings, is_signed_payload_stored};
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_policy::PolicyRejection;
+use ecconfigd_policy::access::Action;
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_policy::schedule::check_time;
+use ecconfigd_replication::Submission;
+use ecconfigd_repository::Error::BadRef;
+use ecconfigd_state::{
+    AuditEvent, CANCELLED, ChangeTransition, ProposalPush, State, TransitionStep, WaitingChange,
+};
+
+use super::submit::{NewChange, PartUpdates};
+use crate::{Error, rollouts};
+
+/// Maximum number of blocked changes that the author of a change is told about.
+const MAX_WARNINGS: usize = 10;
+
+/// Adds a transition for each proposal that the change pushes or deletes. `branches` receives, for each part, the
+/// further updates that those need. Blocks.
+pub(super) fn add_transitions(
+    change: &NewChange<'_>,
+    submission: &mut Submission,
+    branches: &mut [Vec<RefCommand>],
+) -> Result<(), Error> {
+    let state = change.app.log.state();
+    // The other part of a joint push is for the same branch.
+    let first = &change.parts[0];
+    for command in first.commands.iter().filter(|command| command.old != command.new) {
+        // Deleting the branch of a cancelled change withdraws its content from readers.
+        if let Some(name) = command.name.strip_prefix(CANCELLED)
+            && let Some(record) = state.changes.named(first.name(), name)
+        {
+            if record.change.parts.len() > 1 {
+                let text = format!("cannot delete cancelled/{name}: the change has another half");
+                return Err(BadRef(text).into());
+            }
+            submission.transitions.push(record.transition(TransitionStep::Expire));
+        }
+        let Some(name) = command.name.strip_prefix(PROPOSALS) else { continue };
+        let existing = state.changes.named(first.name(), name);
+        let existing = existing.filter(|record| record.is_open() && !command.old.is_zero());
+        if let Some(record) = existing {
+            let is_movable = record.check_is_movable(first.name());
+            is_movable.map_err(|rejection| BadRef(rejection.to_string()))?;
+        }
+        if !command.new.is_zero() {
+            let push = describe_push(change, &state, name, submission)?;
+            submission.transitions.push(ChangeTransition::Push(push.into()));
+            for (part, branches) in change.parts.iter().zip(branches.iter_mut()) {
+                branches.extend(reuse_name(&state, part, name));
+            }
+        } else if let Some(record) = existing {
+            let reason = format!("deleted by {}", change.caller.label());
+            let step = TransitionStep::Cancel { reason, is_deployed: false };
+            let updates = record.branch_updates(&state, first.name(), &step);
+            branches[0].extend(updates.into_iter().filter(|update| update.name != command.name));
+            submission.transitions.push(record.transition(step));
+        }
+    }
+    Ok(())
+}
+
+/// Deletes the branch of a cancelled change with this name, if there is one.
+fn reuse_name(state: &State, part: &PartUpdates<'_>, name: &str) -> Option<RefCommand> {
+    let name = format!("{CANCELLED}{name}");
+    let old = state.value_of(part.name(), &name);
+    (!old.is_zero()).then_some(RefCommand { name, old, new: Id::ZERO })
+}
+
+fn describe_push(
+    change: &NewChange<'_>,
+    state: &State,
+    name: &str,
+    submission: &mut Submission,
+) -> Result<ProposalPush, Error> {
+    let NewChange { app, caller, options, .. } = *change;
+    let subclusters: Vec<&str> = change.parts.iter().map(PartUpdates::name).collect();
+    let mut push = ProposalPush {
+        name: name.to_owned(),
+        options: rollouts::change_options(app, caller, &subclusters, options)?,
+        at: options.at,
+        is_first_seen: caller.token.as_ref().is_some_and(|token| !token.limits().is_login),
+        ..ProposalPush::default()
+    };
+    let branch = format!("{PROPOSALS}{name}");
+    for part in &change.parts {
+        let PartUpdates { subcluster, quarantine, commands } = *part;
+        let Some(command) = commands.iter().find(|command| command.name == branch) else {
+            continue;
+        };
+        let ancestry =
+            ProposalAncestry::of(state, subcluster, quarantine, &caller.account.name, command.new)?;
+        push.contributions.extend(ancestry.contributions);
+        if push.is_first_seen {
+            push.is_first_seen =
+                !is_signed_payload_stored(&app.store, subcluster, quarantine, command.new)?;
+        }
+        if let Some(at) = options.at {
+            push.builds_on.extend(ancestry.predecessor);
+            check_schedule(change, state, &push, at)?;
+            check_signature_is_new(change, state, part, name, command.new)?;
+            let subcluster = part.name();
+            let commit = command.new;
+            let what = format!(
+                "scheduled change {name} to {subcluster} for {} (commit {commit})",
+                utc(at)
+            );
+            let event = AuditEvent::in_subcluster(AuditAction::Schedule, subcluster, what);
+            submission.intent.push(event);
+        }
+    }
+    Ok(push)
+}
+
+fn check_schedule(
+    change: &NewChange<'_>,
+    state: &State,
+    push: &ProposalPush,
+    at: i64,
+) -> Result<(), Error> {
+    let reject = |reason: String| {
+        Error::from(BadRef(format!("cannot schedule a change for {}: {reason}", utc(at))))
+    };
+    check_time(at, change.app.now()).map_err(|error| reject(error.to_string()))?;
+    let deadline = change.caller.token.as_ref().and_then(|token| token.deadline());
+    if let Some(expires) = deadline.filter(|deadline| *deadline <= at) {
+        return Err(reject(format!(
+            "the token expires earlier, at {}\nhint: use a token that is valid for longer",
+            utc(expires)
+        )));
+    }
+    for earlier in &push.builds_on {
+        let record = state.changes.named(&earlier.subcluster, &earlier.name);
+        if let Some(due) = record.and_then(|record| record.conditions.at).filter(|due| *due > at) {
+            return Err(reject(format!(
+                "it builds on change {}, which is scheduled for {}\n\
+                 hint: choose a later time, or base the change on the newest revision",
+                earlier.name,
+                utc(due)
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// No approver has to look at a scheduled change, so it is as good as a push to `boot`.
+fn check_signature_is_new(
+    change: &NewChange<'_>,
+    state: &State,
+    part: &PartUpdates<'_>,
+    name: &str,
+    commit: Id,
+) -> Result<(), Error> {
+    let store = &change.app.store;
+    if !active_settings(store)?.settings.cluster.requires_signatures {
+        return Ok(());
+    }
+    // An ordinary proposal of this name does not count, because it can be deleted before this push is applied.
+    let is_retry = state.changes.named(part.name(), name).is_some_and(|record| {
+        record.is_open()
+            && record.conditions.at == change.options.at
+            && record.change.part(part.name()).is_some_and(|stored| stored.commit == commit)
+    });
+    if !is_retry && is_signed_payload_stored(store, part.subcluster, part.quarantine, commit)? {
+        return Err(BadRef(PolicyRejection::ReusedSignature { commit }.to_string()).into());
+    }
+    Ok(())
+}
+
+/// A message for each waiting change that has a conflict because of `change`. `before` is the state before it was
+/// applied, and `None` in a dry run. These are only warnings, so a failure omits them. Blocks.
+pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> Vec<String> {
+    let NewChange { app, caller, .. } = *change;
+    let is_relevant = |part: &&PartUpdates<'_>| {
+        part.boot().is_some() || part.commands.iter().any(|moved| moved.name.starts_with(PROPOSALS))
+    };
+    let after = app.log.state();
+    let mut affected: Vec<&WaitingChange> = Vec::new();
+    for part in change.parts.iter().filter(is_relevant) {
+        affected.extend(after.changes.with_part_in(part.name()));
+    }
+    affected.retain(|record| {
+        record.is_open() && caller.may(app, Action::ReadFiles(record.subcluster()))
+    });
+    affected.sort_by_key(|record| record.version);
+    affected.dedup_by_key(|record| record.version);
+    if affected.is_empty() {
+        return Vec::new();
+    }
+    let mut input = ForecastInput::of(&after, app.now());
+    for part in &change.parts {
+        // Even after a commit, because the state may be published after the response.
+        if let Some(boot) = part.boot() {
+            input.assume(part.name(), boot, part.quarantine.filter(|_| before.is_none()));
+        }
+    }
+    let before = before.unwrap_or(&after);
+    let earlier = ForecastInput::of(before, app.now()).forecast(&app.store);
+    let (Ok(earlier), Ok(current)) = (earlier, input.forecast(&app.store)) else {
+        return Vec::new();
+    };
+    let message = |record: &&WaitingChange| {
+        let conflict = current.conflict(record).filter(|_| earlier.conflict(record).is_none())?;
+        let known = before.changes.named(record.subcluster(), &record.name);
+        if known.is_none_or(|known| known.version != record.version) {
+            return Some(conflict.to_owned());
+        }
+        let name = &record.name;
+        let authors = record.proposed_by().join(" and ");
+        Some(format!(
+            "this change blocks waiting change {name} by {authors}\n  {}\n\
+             hint: to see it, run `eccfg proposals {name}`",
+            conflict.lines().next().unwrap_or_default()
+        ))
+    };
+    affected.iter().filter_map(message).take(MAX_WARNINGS).collect()
+}
