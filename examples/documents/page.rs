@@ -13,7 +13,8 @@ pub fn page(command: Command, handwritten: &str) -> io::Result<Vec<u8>> {
     let name = command.get_name().to_uppercase();
     let mut command = command.disable_help_subcommand(true);
     command.build();
-    let mut subcommands: Vec<&Command> = command.get_subcommands().collect();
+    let mut subcommands: Vec<&Command> =
+        command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()).collect();
     subcommands.sort_by_key(|subcommand| subcommand.get_display_order());
     let subcommands: Vec<Command> = subcommands.into_iter().flat_map(leaves).cloned().collect();
     let usage = usage(&command, &subcommands);
@@ -47,7 +48,8 @@ pub fn page(command: Command, handwritten: &str) -> io::Result<Vec<u8>> {
 /// The command itself, unless it requires a subcommand, and its subcommands.
 fn leaves(command: &Command) -> Vec<&Command> {
     let itself = Some(command).filter(|command| !command.is_subcommand_required_set());
-    let others = command.get_subcommands().filter(|sub| sub.get_name() != "help");
+    let others =
+        command.get_subcommands().filter(|sub| sub.get_name() != "help" && !sub.is_hide_set());
     itself.into_iter().chain(others).collect()
 }
 

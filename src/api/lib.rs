@@ -74,9 +74,10 @@ pub use secrets::{
     SecretsResponse,
 };
 pub use subclusters::{
-    ApprovalRequest, CopyRequest, Followers, IndexEntry, IndexKind, LapsedApproval, Leader,
-    OverrideRequest, PatchWarning, ProposalStatus, SCHEDULED_NOTICE, SavedCommit,
-    ScheduleCancellation, ScheduleStatus, SubclusterDeletion, SubclusterHead,
+    ApprovalRequest, ChangeList, ChangeState, ChangeWait, CopyRequest, Followers, IndexEntry,
+    IndexKind, LapsedApproval, Leader, ListedChange, OverrideRequest, PatchWarning, ProposalStatus,
+    RevisionSpan, SCHEDULED_NOTICE, SavedCommit, ScheduleCancellation, ScheduleStatus,
+    SubclusterDeletion, SubclusterHead,
 };
 pub use traffic::{
     GateFigures, GateMetric, GateResult, GateVerdict, TrafficCounts, TrafficInterval, TrafficPoint,

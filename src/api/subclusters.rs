@@ -1,10 +1,11 @@
-//! `/subclusters` and `/config`: revisions, proposals and files.
+//! `/subclusters`, `/changes` and `/config`: revisions, changes that wait, and files.
 
 use std::collections::BTreeMap;
 
 use ecconfigd_git::diff::{Diff, PatchNote};
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::{Assignment, is_default};
 
@@ -196,6 +197,119 @@ impl ProposalStatus {
     /// The subclusters that the proposal changes, such as `west` or `west and global`.
     pub fn target(&self) -> String {
         format!("{}{}", self.subcluster, self.global_commit.map_or("", |_| " and global"))
+    }
+}
+
+/// The response to `GET /changes`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ChangeList {
+    /// The committed changes, oldest first. Then the proposals, the scheduled changes with the next one first, and
+    /// the rejected and cancelled ones with the newest first.
+    pub changes: Vec<ListedChange>,
+    /// What is missing from the list, for people.
+    pub warnings: Vec<String>,
+}
+
+/// A change that has not reached all nodes.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ListedChange {
+    /// The name of a proposal or scheduled change. For a committed change, the first 7 digits of its last commit.
+    pub id: String,
+    /// The subcluster that it changes, followed by `global` if it changes both.
+    pub subclusters: Vec<String>,
+    /// Who has proposed or committed it.
+    pub author: String,
+    /// The first line of its message, masked.
+    pub subject: String,
+    /// What it waits for, or why it has ended.
+    pub wait: ChangeWait,
+    /// The revisions of a committed change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revisions: Vec<RevisionSpan>,
+    /// The masked diff of a committed change; only present if it was requested by its ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patch: Option<String>,
+    /// The details of a change that is not committed. They include its patch if it was requested by its ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<ProposalStatus>,
+}
+
+/// The revisions that one change has added to a repository.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RevisionSpan {
+    /// The subcluster whose repository has them, which may be `global`.
+    pub subcluster: String,
+    /// The oldest revision.
+    pub first: u64,
+    /// The newest revision.
+    pub last: u64,
+}
+
+/// What a change waits for, or why it has ended.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ChangeWait {
+    /// The state, for programs.
+    pub state: ChangeState,
+    /// The details on one line, for people.
+    pub reason: String,
+    /// When a scheduled change is due or the maintenance window opens, or when the change has ended, in Unix seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<i64>,
+    /// The subcluster whose rollout a committed change waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
+}
+
+/// The state of a change. If a change to `global` has different states in the subclusters, the first one counts.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
+)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub enum ChangeState {
+    /// Its own rollout has stopped.
+    Stopped,
+    /// It waits until the stop of another change ends.
+    Queued,
+    /// It cannot be committed or rolled out until something changes.
+    Blocked,
+    /// It waits until an administrator resumes the rollout.
+    Paused,
+    /// It waits until a freeze ends.
+    Frozen,
+    /// It waits until a maintenance window opens.
+    Window,
+    /// It is being rolled out.
+    Running,
+    /// It waits for approvals.
+    Unapproved,
+    /// It waits for its time.
+    Scheduled,
+    /// A proposal that will not be committed.
+    Rejected,
+    /// A scheduled change that will not be committed.
+    Cancelled,
+    /// A state from a later version.
+    #[serde(other)]
+    Unknown,
+}
+
+impl ChangeState {
+    /// Whether the change no longer waits for anything.
+    pub fn has_ended(self) -> bool {
+        matches!(self, Self::Rejected | Self::Cancelled)
+    }
+}
+
+impl ListedChange {
+    /// The subclusters that it changes, such as `west` or `west and global`.
+    pub fn target(&self) -> String {
+        self.subclusters.join(" and ")
     }
 }
 

@@ -84,7 +84,7 @@ fn require_scheduled(app: &App, subcluster: &str, name: &str) -> Result<WaitingC
     record.filter(|record| record.conditions.at.is_some()).ok_or_else(|| {
         let text = format!(
             "scheduled change {name:?} does not exist, or has been deployed\n\
-             hint: to list the scheduled changes, run `eccfg scheduled`"
+             hint: to list the scheduled changes, run `eccfg changes`"
         );
         repository::Error::NotFound(text).into()
     })
@@ -103,7 +103,7 @@ pub(crate) fn require_none_pending(app: &App, subcluster: &Subcluster) -> Result
     };
     let text = format!(
         "cannot delete subcluster {name}: change {change} is scheduled for {}\n\
-         hint: to cancel it, run `eccfg scheduled cancel {change} --subcluster {name}`",
+         hint: to cancel it, run `eccfg changes cancel {change} --subcluster {name}`",
         utc(at)
     );
     Err(Problem::new(ErrorCode::Rejected, text).into())
@@ -328,7 +328,7 @@ fn record_cancellation(
         record.change.parts.iter().map(|part| part.subcluster.as_str()).collect();
     tracing::warn!(
         subcluster = record.subcluster(),
-        "scheduled change {name} for {} was not deployed: {reason}; to see it, run `eccfg scheduled {name}`",
+        "scheduled change {name} for {} was not deployed: {reason}; to see it, run `eccfg changes {name}`",
         subclusters.join(" and ")
     );
     Ok(())

@@ -300,7 +300,7 @@ fn proposed(proposals: &[CreatedProposal], options: &str) -> String {
         format!(
             "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
              hint: ask another administrator to run `eccfg approve {name}{options}`\n\
-             hint: to edit the change again, run `eccfg proposals restore {name}`"
+             hint: to edit the change again, run `eccfg changes restore {name}`"
         )
     };
     proposals.iter().map(line).collect::<Vec<_>>().join("\n")

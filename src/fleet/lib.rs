@@ -8,6 +8,7 @@
 
 pub mod agent;
 pub mod canary;
+pub mod change_state;
 mod node_state;
 pub mod probation;
 pub mod probe;

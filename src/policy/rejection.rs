@@ -73,12 +73,12 @@ pub enum PolicyRejection {
 
     #[error(
         "proposal {proposal} has changed since you reviewed it\n\
-         hint: to review it again, run `eccfg proposals {proposal}`"
+         hint: to review it again, run `eccfg changes {proposal}`"
     )]
     ProposalMoved { proposal: String },
     #[error(
         "proposal {proposal} may have changed since you reviewed it, because commits that it builds on were deployed\n\
-         hint: to review it again, run `eccfg proposals {proposal}`"
+         hint: to review it again, run `eccfg changes {proposal}`"
     )]
     ProposalBaseMoved { proposal: String },
     #[error(

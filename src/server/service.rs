@@ -240,6 +240,7 @@ async fn respond(
     match route {
         Route::ToList => Ok(redirect("/config/")),
         Route::List => Ok(list(app, caller, &request)),
+        Route::Changes(query) => Box::pin(crate::routes::changes::get(app, caller, query)).await,
         Route::Nodes(query) => Box::pin(nodes::get(app, caller, query)).await,
         Route::Node(name) => Box::pin(nodes::remove(app, &name, caller)).await,
         Route::Audit => {

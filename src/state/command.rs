@@ -214,7 +214,7 @@ pub enum Rejection {
     /// The account has used up its budget of proposals and scheduled changes.
     #[error(
         "{account} has reached its limit of {MAX_WAITING} proposals and scheduled changes in {subcluster}\n\
-         hint: to find one to reject or cancel, run `eccfg proposals`"
+         hint: to find one to reject or cancel, run `eccfg changes`"
     )]
     TooManyWaiting {
         /// The submitter's account.
@@ -236,7 +236,7 @@ pub enum Rejection {
     /// A push would move or delete the branch of this scheduled change.
     #[error(
         "{0} is a scheduled change, which cannot be updated or deleted\n\
-         hint: to cancel it, run `eccfg scheduled cancel {0}`"
+         hint: to cancel it, run `eccfg changes cancel {0}`"
     )]
     ImmutableSchedule(String),
     /// A push would move or delete one half of a joint proposal.

@@ -34,7 +34,10 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
     node.commit_file("free.txt", "free\n");
     node.write("relay/a.txt", "new \x1b[2J\n");
     let name = &propose(&node, "commit --add-all -m 'New relay'")[0];
-    assert!(node.ok("proposals").contains("admin  0 of 1    1      New relay"));
+    let table = node.ok("changes");
+    assert!(table.contains("default     unapproved  admin  New relay\n"), "{table}");
+    assert!(table.ends_with(&format!("{name}: has 0 of 1 approvals\n")), "{table}");
+    assert_eq!(node.ok("proposals"), table);
     let listed = checked_json("eccfg proposals", &node.ok("proposals --format json"));
     assert!(node.fails(1, &format!("approve {name}")).contains("admin is an author"));
     let by_node = server.curl_as("ecuser", &format!("/subclusters/default/proposals/{name}"));
@@ -210,7 +213,10 @@ fn own_commits_cannot_be_approved_in_the_proposal_of_another_account() {
     clone.write("a.txt", "#\0\nseen\n");
     clone.commit("Second");
     push_proposal(&clone, "both");
-    node.ok("reject first");
+    node.ok("reject first --reason 'Too early'");
+    assert!(node.ok("changes").contains("first: rejected by admin: Too early"));
+    assert!(node.fails(1, &format!("{THIRD} approve first")).contains("can no longer be approved"));
+    assert!(node.ok("audit").contains("Too early"));
     assert!(node.fails(1, &format!("{SECOND} approve both")).contains("second is an author"));
 
     let warnings = node.warns(&format!("{THIRD} approve --quiet both"));
@@ -271,7 +277,7 @@ fn approval_preserves_concurrent_commits() {
     assert_eq!(server.bare("default", &["branch"]), format!("* boot\n  cancelled/{}\n", names[1]));
     succeeds(clone.git(&["push", "origin", &format!(":refs/heads/cancelled/{}", names[1])]));
     assert_eq!(server.bare("default", &["branch"]), "* boot\n");
-    node.fails(1, &format!("proposals {}", names[1]));
+    node.fails(1, &format!("changes {}", names[1]));
 }
 
 #[test]

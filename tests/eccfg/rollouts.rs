@@ -230,6 +230,58 @@ fn stopped_change_holds_back_other_commits_until_it_is_reverted() {
 }
 
 #[test]
+fn changes_lists_what_waits_in_the_subclusters_that_the_caller_may_read() {
+    let site = Site::new("bake = 3600");
+    let node = &site.nodes[1];
+    assert_eq!(node.ok("changes"), "No changes are waiting.\n");
+    node.write("a.conf", "password = hidden\n");
+    node.write("global/b.txt", "joint\n");
+    node.ok("commit --add-all -m Both");
+    node.ok("rollout abort");
+    let clone = site.server.git().clone_of("default");
+    clone.push_file("later.txt", "later\n");
+    site.server.git().clone_of("global").push_file(
+        "ecconfigd.conf",
+        "# only the settings\n".to_owned() + &node.read("global/ecconfigd.conf"),
+    );
+    node.write("night.txt", "scheduled\n");
+    node.ok("commit --add-all --at +24h -m Night");
+
+    let listed = checked_json("eccfg changes", &node.ok("changes --format json"));
+    let states =
+        Vec::from_iter(listed.as_array().unwrap().iter().map(|change| &change["wait"]["state"]));
+    assert_eq!(states, ["stopped", "queued", "scheduled"], "{listed}");
+    let stopped = &site.server.bare("default", &["rev-parse", "boot^"])[..7];
+    let table = node.ok("changes");
+    assert!(table.contains(&format!("{stopped}  default+global  stopped")), "{table}");
+    assert!(
+        table.contains(&format!("waits for the stop of change {stopped} in default")),
+        "{table}"
+    );
+    let shown = node.ok(&format!("changes {stopped}"));
+    assert!(
+        shown.contains("+++ b/global/b.txt\n") && shown.contains("+password = ********\n"),
+        "{shown}"
+    );
+    let page = site.server.curl("/console/changes").send().text();
+    assert!(
+        ["Stopped", "Queued", "Scheduled", stopped].iter().all(|text| page.contains(text)),
+        "{page}"
+    );
+
+    node.ok("subcluster create west");
+    let request = serde_json::json!({ "name": "ci", "subclusters": ["west"] });
+    let token = site.server.curl("/tokens").json("POST", request).json();
+    let header = format!("Authorization: Bearer {}", token["token"].as_str().unwrap());
+    let limited = site.server.curl_anonymous("/changes").header(&header).send().json();
+    let changes = limited["changes"].as_array().unwrap();
+    assert!(
+        changes.len() == 1 && changes[0]["subclusters"] == serde_json::json!(["global"]),
+        "{limited}"
+    );
+}
+
+#[test]
 fn stopped_change_can_be_fixed() {
     let site = Site::new("bake = 0");
     site.stop();

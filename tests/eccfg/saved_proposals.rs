@@ -11,7 +11,7 @@ use crate::machine::Machine;
 #[track_caller]
 fn propose(node: &Machine) -> String {
     let printed = node.fails(11, "commit --propose --add-all --delete-all -m Proposed");
-    printed.split("eccfg proposals restore ").nth(1).unwrap()[..7].to_owned()
+    printed.split("eccfg changes restore ").nth(1).unwrap()[..7].to_owned()
 }
 
 fn copy(node: &Machine, name: &str) -> PathBuf {
@@ -70,7 +70,7 @@ fn interrupted_proposal_is_reverted_before_an_update_except_for_later_edits() {
     fs::rename(copy(&node, name), copy(&node, &format!("{name}.pending"))).unwrap();
     node.write("b", "later\n");
     let printed = node.warns("pull");
-    assert!(printed.contains(&format!("eccfg proposals restore {name}")), "{printed}");
+    assert!(printed.contains(&format!("eccfg changes restore {name}")), "{printed}");
     assert!(printed.contains("were not reverted\n  b\n"), "{printed}");
     assert_eq!([node.read("a"), node.read("b")], ["old\n", "later\n"]);
 

@@ -101,7 +101,10 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
         assert!(printed.contains(expected), "{printed}");
     }
     assert!(node.fails(2, "commit --at '2001-01-01 02:00'").contains("in the past"));
-    assert!(node.ok(&format!("scheduled cancel {unwanted}")).starts_with("Cancelled"));
+    assert!(
+        node.ok(&format!("scheduled cancel {unwanted} --reason 'Not needed'"))
+            .starts_with("Cancelled")
+    );
     assert!(node.ok("rollout").contains("is scheduled for"));
     assert_eq!(node.ok("proposals"), "No proposals are awaiting approval.\n");
     assert_eq!(server.revision("default"), 1);
@@ -112,7 +115,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     let notified = |server: &Server, text: &str| {
         eventually(text, || server.curl("/console/notifications").send().text().contains(text));
     };
-    assert!(node.ok("scheduled").contains(&format!("{conflict} will be cancelled")));
+    assert!(node.ok("scheduled").contains(&format!("{conflict}  default         blocked")));
     let rules = format!("{receiver}\nwriters \"locked.txt\" {{ accounts = ( second ) }}\n");
     server.git().clone_of("global").push_file("ecconfigd.conf", rules);
     assert_eq!(
@@ -128,7 +131,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     wait_until_none_is_pending(&server);
     assert_cancelled(&server, &conflict, "conflict.txt has changed");
     assert_cancelled(&server, &missed, "within 15 minutes");
-    assert_cancelled(&server, &unwanted, "requested by admin");
+    assert_cancelled(&server, &unwanted, "requested by admin: Not needed");
     assert_cancelled(&server, &locked, "admin is not allowed to change locked.txt");
     assert_cancelled(&server, &reset, "no longer valid");
     assert_cancelled(&server, &revoked, "no longer valid");

@@ -95,13 +95,15 @@ class Review(TestCase):
         browser = self.browser().open(page).press("Reject").press("Keep it")
         self.assertEqual(len(self.proposals()), 1)
         self.assertRegex(browser.press("Reject").press("Reject proposal").text, "will not be deployed: rejected by")
+        self.assertEqual(self.proposals(), [])
+        self.assertIn("Rejected", browser.open("/console/changes").text)
 
         page = schedule(self.server, {MAIN: RAISED})
         self.assertIn("You have approved", browser.open(page).press("Approve").text)
-        self.assertRegex(browser.open("/console/proposals").text, r"Scheduled\s+in 5 h")
+        self.assertRegex(browser.open("/console/changes").text, r"Scheduled\s+in 5 h")
         self.assertIn("will not be deployed: ", browser.press("Cancel").press("Cancel change").text)
         self.assertIn("cancelled", self.server.get("/subclusters/default/scheduled")[0]["schedule"])
-        self.assertIn("Recently cancelled", browser.open("/console/proposals").text)
+        self.assertIn("Cancelled", browser.open("/console/changes").text)
         self.assertEqual(self.file(), BASE)
 
     def test_readers_authors_and_stale_forms_cannot_approve(self):
@@ -139,7 +141,7 @@ class Review(TestCase):
         (conf / MAIN).write_text(RAISED + 'include "shared.conf"\n')
         (conf / "global/shared.conf").write_text("Retry_Intervall = 600\n")
         self.server.eccfg(root, "commit", "--add-all", "-m", "Both", code=11)
-        browser = self.browser("netops").open("/console/proposals")
+        browser = self.browser("netops").open("/console/changes")
         self.assertEqual(browser.text.count("default and global"), 1)
         self.assertRegex(browser.press("Review").text, "(?s)did you mean.*global/shared.conf:1.*include.*Retry_Intervall")
         browser.press("Approve")
@@ -152,7 +154,7 @@ class Review(TestCase):
             files = {MAIN: f'{BASE}Binding "{quoted}" {{ Gateway = "{quoted}" }}\n', text.replace("/", ""): text}
             pages = [propose(self.server, files, f"{text}\n\n{text}"), schedule(self.server, files, text)]
             queries = [urlencode({name: text}) for name in ["s", "node", "binding", "domain", "option"]]
-            for page in [*pages, "/console/proposals", *(f"/console/explore?{query}" for query in queries)]:
+            for page in [*pages, "/console/changes", *(f"/console/explore?{query}" for query in queries)]:
                 self.assertEqual(browser.open(page).all("#x, main script, [href^=javascript]"), [], page)
             self.assertIn(text, browser.open(pages[0]).text)
         stanzas = [text.replace('"', r"\"") for text in HOSTILE]

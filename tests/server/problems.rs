@@ -59,7 +59,7 @@ fn hints_are_separate_from_the_one_line_detail() {
     let server = Server::start();
     let request = || server.curl("/subclusters/default/proposals/missing");
     let detail = "proposal \"missing\" does not exist";
-    let hint = "to list proposals, run `eccfg proposals`";
+    let hint = "to list proposals, run `eccfg changes`";
     let problem = request().send().problem();
     assert_eq!(json!([problem["detail"], problem["hints"]]), json!([detail, [hint]]));
     let plain = request().header("Accept: text/plain").send().body;

@@ -149,6 +149,11 @@ fn changes(api: &mut Document) {
         }))
         .returns::<CommitResponse>(200, "Nothing was changed: a dry run, a repeated request, or equal files.")
         .returns::<CommitResponse>(201, "The change was committed, proposed or scheduled.");
+    api.add("listChanges", "GET /changes", "List the changes that wait")
+        .query::<String>("subcluster", "Only the changes that wait in this subcluster.")
+        .query::<String>("id", "Only the changes with this ID, with their patches.")
+        .returns::<ChangeList>(200, "The changes of the subclusters that the caller may read.")
+        .errors(&[404]);
     api.add("listProposals", "GET /subclusters/{subcluster}/proposals", "List the proposals")
         .returns::<Vec<ProposalStatus>>(200, "The first 200 proposals, without patches.");
     api.add("getProposal", "GET /subclusters/{subcluster}/proposals/{proposal}", "Show a proposal")

@@ -239,7 +239,7 @@ impl Conflict {
         }
         format!(
             "scheduled change {name} {reason}\n\
-             hint: run `eccfg scheduled cancel {name}`, then pull and schedule the change again"
+             hint: run `eccfg changes cancel {name}`, then pull and schedule the change again"
         )
     }
 }

@@ -256,7 +256,7 @@ fn signatures_of(repository: &Repository, commits: &[Oid]) -> Vec<CommitSignatur
 /// The error for a proposal that does not exist.
 pub fn no_proposal(name: &str) -> Error {
     Error::NotFound(format!(
-        "proposal {name:?} does not exist\nhint: to list proposals, run `eccfg proposals`"
+        "proposal {name:?} does not exist\nhint: to list proposals, run `eccfg changes`"
     ))
 }
 

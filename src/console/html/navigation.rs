@@ -9,7 +9,7 @@ use crate::login::Visitor;
 pub(crate) enum NavigationSection {
     Overview,
     Rollouts,
-    Proposals,
+    Changes,
     Nodes,
     History,
     Files,
@@ -25,7 +25,7 @@ impl NavigationSection {
     const CONFIGURATION: [Self; 7] = [
         Self::Overview,
         Self::Rollouts,
-        Self::Proposals,
+        Self::Changes,
         Self::Nodes,
         Self::History,
         Self::Files,
@@ -39,7 +39,7 @@ impl NavigationSection {
         match self {
             Self::Overview => ("Overview", "/", "overview"),
             Self::Rollouts => ("Rollouts", "/console/rollouts", "rollouts"),
-            Self::Proposals => ("Proposals", "/console/proposals", "proposals"),
+            Self::Changes => ("Changes", "/console/changes", "changes"),
             Self::Nodes => ("Nodes", "/console/nodes", "nodes"),
             Self::History => ("History", "/console/history", "history"),
             Self::Files => ("Files", "/console/files", "files"),
@@ -100,7 +100,7 @@ impl<'a> Sidebar<'a> {
     fn count(&self, section: &NavigationSection) -> Option<(&'static str, usize, &'static str)> {
         let count = match section {
             NavigationSection::Rollouts => ("count bad", self.stopped_rollouts, "stopped"),
-            NavigationSection::Proposals => ("count", self.proposals, "awaiting approval"),
+            NavigationSection::Changes => ("count", self.proposals, "awaiting approval"),
             _ => return None,
         };
         (count.1 > 0).then_some(count)

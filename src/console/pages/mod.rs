@@ -1,6 +1,7 @@
 //! The content of each page. All page functions block.
 
 mod administration;
+mod changes;
 mod draft;
 mod explore;
 mod files;
@@ -10,7 +11,6 @@ mod overview;
 mod phrases;
 mod preview;
 mod proposal;
-mod proposals;
 mod rollouts;
 mod undo;
 
@@ -38,9 +38,10 @@ const PAGES: &[PageEntry] = &[
     ("rollout", Some(In::Rollouts), Action::UseConsole, rollouts::page, &[]),
     ("promote", Some(In::Rollouts), Action::StopRollout, rollouts::confirm_promotion, &[]),
     ("revision", Some(In::History), Action::UseConsole, history::revision::page, &[Need::Nodes]),
-    ("proposals", Some(In::Proposals), Action::UseConsole, proposals::page, &[]),
+    ("changes", Some(In::Changes), Action::UseConsole, changes::page, &[]),
+    ("proposals", Some(In::Changes), Action::UseConsole, changes::page, &[]),
     ("explore", Some(In::Explore), Action::UseConsole, explore::page, &[Need::Nodes]),
-    ("proposal", Some(In::Proposals), Action::UseConsole, proposal::page, &[]),
+    ("proposal", Some(In::Changes), Action::UseConsole, proposal::page, &[]),
     ("compare", Some(In::History), Action::UseConsole, history::changes::compare, &[]),
     ("files", Some(In::Files), Action::UseConsole, files::page, &[]),
     ("search", Some(In::Files), Action::UseConsole, files::search, &[]),
@@ -110,6 +111,7 @@ mod tests {
         "- - x x x  GET /rollout",
         "- - - - x  GET /promote",
         "- - x x x  GET /revision",
+        "- - x x x  GET /changes",
         "- - x x x  GET /proposals",
         "- - x x x  GET /explore",
         "- - x x x  GET /proposal",

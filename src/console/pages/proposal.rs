@@ -7,16 +7,18 @@ use ecconfigd_control::Error;
 use ecconfigd_control::approval::{self, ProposalDetails};
 use ecconfigd_control::secrets;
 use ecconfigd_control::subclusters::Administrator;
+use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
 use ecconfigd_validation::counted;
 use hyper::Response;
 use tokio::runtime::Handle;
 
+use super::changes::{badge, due};
 use super::preview;
-use super::proposals::{approvals, badge, due, is_cancelled, may_discard, subject};
 use crate::html::{
     ButtonRow, ButtonStyle, Card, DiffView, FactList, HtmlForm, Notice, Page, Paragraph, Phrase,
     Preformatted, Tone, see_other,
@@ -56,8 +58,10 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     app.authorize(caller.actor(), Action::ReadFiles(wanted.0))?;
     let details = approval::details(app, caller, wanted)?;
     let ProposalDetails { status, findings, effective, .. } = &details;
-    let mut page = Page::new(subject(status));
-    page.badge = badge(status);
+    let mut page = Page::new(mask(&status.message).lines().next().unwrap_or(&status.name));
+    page.badge = change_wait(ChangeFacts::Uncommitted(status))
+        .map(|wait| badge(wait.state))
+        .unwrap_or_default();
     page.breadcrumbs = vec![status.target().into(), (&status.name).into()];
     let facts = [
         status.target().into(),
@@ -88,6 +92,24 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
         false => with_decision(card, visit, &details),
     });
     Ok(page)
+}
+
+/// Such as `1 of 2`.
+fn approvals(status: &ProposalStatus) -> String {
+    format!("{} of {}", status.approved_by.len(), status.required)
+}
+
+fn is_cancelled(status: &ProposalStatus) -> bool {
+    status.cancellation().is_some()
+}
+
+/// Whether the visitor may reject the proposal, or cancel the scheduled change.
+pub(super) fn may_discard(visit: &Visit, status: &ProposalStatus) -> bool {
+    let may = |action| visit.visitor.caller.may(&visit.app, action);
+    !is_cancelled(status)
+        && may(Action::ReviewProposal)
+        && may(Action::Push(&status.subcluster))
+        && (status.global_commit.is_none() || may(Action::Push(GLOBAL)))
 }
 
 fn add_state(visit: &Visit, page: &mut Page, status: &ProposalStatus) {

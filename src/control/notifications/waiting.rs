@@ -43,11 +43,11 @@ fn new_change(record: &WaitingChange) -> Option<Finding<'_>> {
     let text = match record.conditions.at {
         Some(at) => format!(
             "{title} is scheduled for {}. To review it and see whether it needs approval, run \
-             `eccfg proposals {name}`.",
+             `eccfg changes {name}`.",
             utc(at)
         ),
         None => {
-            format!("{title} is waiting for approval. To review it, run `eccfg proposals {name}`.")
+            format!("{title} is waiting for approval. To review it, run `eccfg changes {name}`.")
         }
     };
     Some(Finding { record, value: commit.to_string(), text })
@@ -74,7 +74,7 @@ fn authors(record: &WaitingChange) -> Option<String> {
 }
 
 fn to_see(record: &WaitingChange) -> String {
-    format!("To see it, run `eccfg proposals {}`.", record.name)
+    format!("To see it, run `eccfg changes {}`.", record.name)
 }
 
 /// Reports the findings that are new, and forgets those that are gone.
@@ -119,5 +119,5 @@ fn summary(kind: EventKind, subcluster: &str, count: usize) -> Option<String> {
         EventKind::Proposal => ("new proposals", "are waiting for approval"),
         _ => return None,
     };
-    Some(format!("{count} {noun} for {subcluster} {what}. To list them, run `eccfg proposals`."))
+    Some(format!("{count} {noun} for {subcluster} {what}. To list them, run `eccfg changes`."))
 }

@@ -215,7 +215,7 @@ pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> V
         let authors = record.proposed_by().join(" and ");
         Some(format!(
             "this change blocks waiting change {name} by {authors}\n  {}\n\
-             hint: to see it, run `eccfg proposals {name}`",
+             hint: to see it, run `eccfg changes {name}`",
             conflict.lines().next().unwrap_or_default()
         ))
     };

@@ -1,5 +1,6 @@
-//! Administrative operations on subclusters.
+//! Administrative operations on subclusters, and the list of the changes that wait in them.
 
+pub mod change_list;
 mod lifecycle;
 mod overrides;
 mod promotion;

@@ -163,7 +163,7 @@ fn warn_of_pending_changes(layout: &Layout) {
         let subcluster = record.subcluster();
         print::warning(format!(
             "change {name} to {subcluster} is scheduled again, even if it was cancelled after the backup\n\
-             hint: to cancel it, start the server and run `eccfg scheduled cancel {name} --subcluster {subcluster}`"
+             hint: to cancel it, start the server and run `eccfg changes cancel {name} --subcluster {subcluster}`"
         ));
     }
 }

@@ -8,21 +8,8 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Inspect",
         &[
-            "status",
-            "diff",
-            "check",
-            "eval",
-            "files",
-            "log",
-            "blame",
-            "ls",
-            "cat",
-            "info",
-            "nodes",
-            "drift",
-            "proposals",
-            "scheduled",
-            "access",
+            "status", "diff", "check", "eval", "files", "log", "blame", "ls", "cat", "info",
+            "nodes", "drift", "changes", "access",
         ],
     ),
     (

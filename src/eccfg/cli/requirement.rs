@@ -1,7 +1,7 @@
 //! What each command needs in order to run.
 
 use super::args::{
-    EccfgCommand, GlobalOptions, LoginOptions, LogoutOptions, ProposalsCommand, PullOptions,
+    ChangesCommand, EccfgCommand, GlobalOptions, LoginOptions, LogoutOptions, PullOptions,
     PutOptions, SecretCommand,
 };
 use super::selection::SubclusterPair;
@@ -58,12 +58,16 @@ impl EccfgCommand {
             Self::CherryPick(_) => Server,
             Self::Diff(options) if SubclusterPair::parse(options).is_some() => Server,
             Self::Secret(Recipient(_) | Keys { .. } | DestroyKey { .. }) => Server,
+            Self::Changes(options) | Self::Proposals(options) | Self::Scheduled(options)
+                if matches!(
+                    options.command,
+                    Some(ChangesCommand::Saved | ChangesCommand::Restore { .. })
+                ) =>
+            {
+                WorkingCopy
+            }
             Self::Secret(_)
             | Self::Pull(_)
-            | Self::Proposals {
-                command: Some(ProposalsCommand::Saved | ProposalsCommand::Restore { .. }),
-                ..
-            }
             | Self::Delete { .. }
             | Self::Revert { .. }
             | Self::Restore(_)

@@ -2,6 +2,7 @@
 
 pub mod audit;
 mod change;
+mod changes;
 mod helper;
 mod inspect;
 pub mod nodes;
@@ -20,16 +21,13 @@ use ecconfigd_agent::report_end_of_conflict;
 use self::change::copy_directory::ExtraFiles;
 use self::change::{
     add, commit, copy_directory, delete, mv_cp, put, resolve, restore, revert, rollback,
-    saved_proposals,
 };
+use self::changes::ChangeFilter;
 use self::inspect::{access, blame, cat, check, diff, eval, info, log, ls, status};
 use self::promote::{cherry_pick, compare};
 use self::setup::{bootstrap, checkout, join, login, password, register, takeover, trust};
 use crate::Error;
-use crate::cli::args::{
-    AccessCommand, EccfgCommand, NodesCommand, ProposalsCommand, ScheduledCommand,
-    SubclusterCommand,
-};
+use crate::cli::args::{AccessCommand, EccfgCommand, NodesCommand, SubclusterCommand};
 use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::warn_about_current_directory;
 use crate::cli::requirement::Requirement;
@@ -134,20 +132,13 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Join(options) => join::run(session, &options, files),
         EccfgCommand::Pull(options) => pull::run(session, &options),
         EccfgCommand::Commit(options) => commit::run(session, &options),
-        EccfgCommand::Proposals { command, options } => match command {
-            None => proposals::run(session, &options),
-            Some(ProposalsCommand::Saved) => saved_proposals::list(session),
-            Some(ProposalsCommand::Restore { manual, name }) => {
-                saved_proposals::restore(session, &name, manual)
-            }
-        },
-        EccfgCommand::Scheduled { command, options } => match command {
-            None => scheduled::run(session, &options),
-            Some(ScheduledCommand::List(options)) => scheduled::run(session, &options),
-            Some(ScheduledCommand::Cancel { name }) => scheduled::cancel(session, &name),
-        },
+        EccfgCommand::Changes(options) => changes::run(session, options, ChangeFilter::All),
+        EccfgCommand::Proposals(options) => changes::run(session, options, ChangeFilter::Proposals),
+        EccfgCommand::Scheduled(options) => changes::run(session, options, ChangeFilter::Scheduled),
         EccfgCommand::Approve(options) => proposals::approve(session, &options),
-        EccfgCommand::Reject { name } => proposals::reject(session, &name),
+        EccfgCommand::Reject { name, reason } => {
+            proposals::reject(session, &name, reason.as_deref())
+        }
         EccfgCommand::Rollback { options, only } => {
             let extent = if only { Extent::OneRevision } else { Extent::LaterRevisions };
             rollback::run(session, &options, extent, false)

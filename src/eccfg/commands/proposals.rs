@@ -1,4 +1,4 @@
-//! `eccfg proposals`, `approve` and `reject`: changes that await approval.
+//! `eccfg approve` and `reject`, and the view of one proposal or scheduled change.
 
 use ecconfigd_api::{ApprovalRequest, Done, LapsedApproval, PatchWarning, ProposalStatus};
 use ecconfigd_base::{json, print};
@@ -6,9 +6,8 @@ use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 
-use super::nodes::lines;
 use crate::Error;
-use crate::cli::args::{ApproveOptions, OutputFormat, ProposalsOptions};
+use crate::cli::args::ApproveOptions;
 use crate::commit::next_step::{add_notice, print_next_steps};
 use crate::commit::record_revision;
 use crate::login::LoginAs;
@@ -31,37 +30,6 @@ fn connect(session: &Session, login: LoginAs) -> Result<(Remote, Vec<SubclusterH
     Ok((remote, subclusters))
 }
 
-/// Lists the proposals of all subclusters, or shows one.
-pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
-    let (mut remote, subclusters) = connect(session, LoginAs::Reader)?;
-    let mut all: Vec<ProposalStatus> = Vec::new();
-    match &options.name {
-        Some(name) => all.push(find(&mut remote, &subclusters, name, Collection::Proposals)?.1),
-        None => {
-            for subcluster in subclusters.iter().filter(|head| head.error.is_none()) {
-                all.extend(remote.get::<Vec<ProposalStatus>>(&proposals_path(subcluster))?);
-            }
-        }
-    }
-    match options.format {
-        OutputFormat::Json => session.output.print_json(&all),
-        OutputFormat::Text if all.is_empty() => {
-            session.output.info("No proposals are awaiting approval.")
-        }
-        OutputFormat::Text if options.name.is_some() => {
-            show(session, &all[0])?;
-            print_warnings(&all[0]);
-        }
-        OutputFormat::Text => {
-            let heading = ["PROPOSAL", "SUBCLUSTER", "BY", "APPROVED", "FILES", "MESSAGE"];
-            let rows: Vec<_> =
-                [heading.map(str::to_owned)].into_iter().chain(all.iter().map(row)).collect();
-            lines(&rows).iter().for_each(|line| session.output.print(line));
-        }
-    }
-    Ok(())
-}
-
 /// Shows a proposal and approves exactly the changes that were shown.
 pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Password)?;
@@ -71,7 +39,7 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
         let reason = sanitize(end.reason.as_bytes());
         return Err(Error::refused(
             format!("change {name} can no longer be approved\n  {reason}"),
-            [&format!("to see it, run `eccfg proposals {name}`")],
+            [&format!("to see it, run `eccfg changes {name}`")],
         ));
     }
     check_is_as_reviewed(&shown, options)?;
@@ -89,8 +57,9 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     let (commit, digest) = (shown.commit, shown.digest);
     let approval = ApprovalRequest { commit, digest, options: options.deploy.push_options() };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
-    let ([name, _, _, approvals, ..], subcluster) =
-        (cells(&approved), sanitize(approved.subcluster.as_bytes()));
+    let name = sanitize(approved.name.as_bytes());
+    let subcluster = sanitize(approved.subcluster.as_bytes());
+    let approvals = approvals(&approved);
     json::changed(true);
     match approved.revision {
         Some(revision) => record_revision(&approved.subcluster, revision),
@@ -151,20 +120,26 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
     };
     Err(Error::refused(
         problem,
-        [&format!("to review it again, run `eccfg proposals {}`", options.name)],
+        [&format!("to review it again, run `eccfg changes {}`", options.name)],
     ))
 }
 
-pub fn reject(session: &Session, name: &str) -> Result<(), Error> {
+pub fn reject(session: &Session, name: &str, reason: Option<&str>) -> Result<(), Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Caller)?;
     let (path, _) = find(&mut remote, &subclusters, name, Collection::Proposals)?;
-    remote.call::<Done>(Method::DELETE, &path)?;
+    remote.call::<Done>(Method::DELETE, &with_reason(&path, reason))?;
     json::changed(true);
     session.output.info(format_args!(
         "Rejected proposal {name}.\n\
-         If it came from a working copy, run `eccfg proposals restore {name}` there to edit it again."
+         If it came from a working copy, run `eccfg changes restore {name}` there to edit it again."
     ));
     Ok(())
+}
+
+/// The URL that rejects or cancels the change at `path`.
+pub(super) fn with_reason(path: &str, reason: Option<&str>) -> String {
+    let Some(reason) = reason else { return path.to_owned() };
+    format!("{path}?reason={}", percent_encode(&reason.replace(char::is_control, " ")))
 }
 
 /// Where [`find`] looks.
@@ -186,10 +161,7 @@ pub(super) fn find(
         Collection::Proposals => ("proposal", "proposals"),
         Collection::Scheduled => ("scheduled change", "scheduled"),
     };
-    // Accept the branch name that git users see.
-    let wanted = wanted.strip_prefix("proposals/").unwrap_or(wanted);
-    let (only, name) =
-        wanted.split_once('/').map_or((None, wanted), |(only, name)| (Some(only), name));
+    let (only, name) = split_name(wanted);
     let (mut found, mut denied): (Vec<(String, ProposalStatus)>, _) = (Vec::new(), None);
     for subcluster in subclusters
         .iter()
@@ -222,7 +194,7 @@ pub(super) fn find(
         1 => Ok(found.remove(0)),
         0 => Err(Error::refused(
             format!("{noun} {wanted:?} does not exist"),
-            [&format!("to list the {noun}s, run `eccfg {word}`")],
+            ["to list the changes, run `eccfg changes`"],
         )),
         _ => Err(Error::refused(
             format!("{noun} {name:?} exists in more than one subcluster"),
@@ -231,32 +203,26 @@ pub(super) fn find(
     }
 }
 
-fn proposals_path(subcluster: &SubclusterHead) -> String {
-    format!("/subclusters/{}/proposals", percent_encode(&subcluster.name))
+/// Splits `NAME` or `SUBCLUSTER/NAME`. It also accepts the branch name that git users see.
+pub(super) fn split_name(wanted: &str) -> (Option<&str>, &str) {
+    let wanted = wanted.strip_prefix("proposals/").unwrap_or(wanted);
+    wanted.split_once('/').map_or((None, wanted), |(only, name)| (Some(only), name))
 }
 
-fn cells(proposal: &ProposalStatus) -> [String; 6] {
-    let mut approvals = format!("{} of {}", proposal.approved_by.len(), proposal.required);
+/// Such as `1 of 2 (postmaster)`.
+fn approvals(proposal: &ProposalStatus) -> String {
+    let mut text = format!("{} of {}", proposal.approved_by.len(), proposal.required);
     if !proposal.approved_by.is_empty() {
-        approvals += &format!(" ({})", proposal.approved_by.join(", "));
+        text += &format!(" ({})", proposal.approved_by.join(", "));
     }
-    let (by, files) = (proposal.proposed_by.join(", "), proposal.files.to_string());
-    let subject = proposal.message.lines().next().unwrap_or_default();
-    [&proposal.name, &proposal.target(), &by, &approvals, &files, subject]
-        .map(|cell: &str| sanitize(cell.as_bytes()))
-}
-
-/// The cells for the list, which has no room for the reasons why approvals have lapsed.
-fn row(proposal: &ProposalStatus) -> [String; 6] {
-    let [name, subcluster, by, mut approvals, files, subject] = cells(proposal);
-    if !proposal.lapsed.is_empty() {
-        approvals += &format!(", {} lapsed", proposal.lapsed.len());
-    }
-    [name, subcluster, by, approvals, files, subject]
+    sanitize(text.as_bytes())
 }
 
 pub(super) fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
-    let [name, subcluster, by, approvals, ..] = cells(proposal);
+    let [name, subcluster, by] =
+        [&proposal.name, &proposal.target(), &proposal.proposed_by.join(", ")]
+            .map(|text| sanitize(text.as_bytes()));
+    let approvals = approvals(proposal);
     let (commit, patch) = (&proposal.commit, proposal.patch.as_deref().unwrap_or_default());
     let message: String = proposal.message.lines().map(|line| format!("    {line}\n")).collect();
     let noun = if proposal.schedule.is_some() { "Change" } else { "Proposal" };

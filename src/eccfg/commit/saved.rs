@@ -97,8 +97,8 @@ fn report(
         // Printed even with `--quiet`, like the next one, because the files are not what the user expects.
         print::warning(format_args!(
             "saved and reverted the local changes that were sent as proposal {name}\n  {}\n\
-             hint: to see whether the server has the proposal, run `eccfg proposals`\n\
-             hint: to get the changes back, run `eccfg proposals restore {name}`",
+             hint: to see whether the server has the proposal, run `eccfg changes`\n\
+             hint: to get the changes back, run `eccfg changes restore {name}`",
             printable_truncated_list(&reset, MAX_LISTED)
         ));
     }

@@ -48,7 +48,7 @@ pub(super) fn approvals(
         Some(schedule) if schedule.at == at => Ok(Some(count(status))),
         Some(_) => Err(Error::refused(
             format!("change {name} is already scheduled for another time"),
-            [&format!("to cancel it, run `eccfg scheduled cancel {name}`")],
+            [&format!("to cancel it, run `eccfg changes cancel {name}`")],
         )),
         None => Err(Error::refused(
             format!("cannot schedule the change: it is already open as proposal {name}"),
@@ -66,7 +66,7 @@ pub fn report(session: &Session, result: Result<(), Error>) -> Result<(), Error>
         json::push("scheduled", serde_json::json!({ "name": name, "at": at }));
         session.output.info(format_args!(
             "Scheduled change {name} to {subcluster} for {}.\n\
-             To cancel it, run `eccfg scheduled cancel {name}`.",
+             To cancel it, run `eccfg changes cancel {name}`.",
             due_time(at)
         ));
     }

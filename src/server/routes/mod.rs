@@ -6,6 +6,7 @@
 pub(crate) mod accounts;
 mod action;
 pub(crate) mod audit;
+pub(crate) mod changes;
 pub(crate) mod files;
 pub(crate) mod git;
 pub(crate) mod health;
@@ -21,6 +22,7 @@ use ecconfigd_api::query::{decode, parameter};
 use ecconfigd_control::Error;
 use ecconfigd_control::limits::MAX_URL;
 use ecconfigd_control::node_keys::NodeKeyRequest;
+use ecconfigd_control::subclusters::change_list::ChangeQuery;
 use ecconfigd_git::protocol::Service;
 
 use self::nodes::NodesQuery;
@@ -64,6 +66,8 @@ pub(crate) enum Route {
     List,
     /// `/subclusters…`: subcluster status and administration.
     Subclusters(SubclustersRoute),
+    /// `/changes?subcluster=NAME&id=ID`: the changes that wait.
+    Changes(ChangeQuery),
     /// `/nodes?…`: the status of the nodes.
     Nodes(NodesQuery),
     /// `/nodes/NAME`: one node.
@@ -133,6 +137,12 @@ impl Route {
             "/node-keys" => return Ok(Self::NodeKeys),
             "/openapi.json" => return Ok(Self::OpenApi),
             "/password" => return Ok(Self::Password),
+            "/changes" => {
+                return Ok(Self::Changes(ChangeQuery {
+                    subcluster: parameter(query, "subcluster")?,
+                    id: parameter(query, "id")?,
+                }));
+            }
             "/nodes" => return NodesQuery::parse(query).map(Self::Nodes),
             _ => {}
         }

@@ -71,7 +71,7 @@ impl IncidentKind {
             Self::StoppedRollout | Self::BlockedRollout | Self::PausedRollout => {
                 url("rollouts", &[])
             }
-            Self::Proposal | Self::ScheduledChange => url("proposals", &[]),
+            Self::Proposal | Self::ScheduledChange => url("changes", &[]),
         }
     }
 }

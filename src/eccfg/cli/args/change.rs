@@ -42,7 +42,7 @@ pub struct DeployOptions {
 #[derive(Debug, Args)]
 pub struct ScheduleOptions {
     /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
-    /// 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg scheduled`.
+    /// 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg changes`.
     #[arg(long, value_name = "TIME", alias = "schedule", conflicts_with = "wait")]
     pub at: Option<String>,
 }

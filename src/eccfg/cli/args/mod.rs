@@ -31,9 +31,7 @@ pub use self::inspect::{
 };
 pub use self::login::{CheckoutOptions, LoginOptions, LogoutOptions};
 pub use self::nodes::{NodesCommand, NodesOptions, WaitOptions};
-pub use self::proposals::{
-    ApproveOptions, ProposalsCommand, ProposalsOptions, ScheduledCommand, ScheduledOptions,
-};
+pub use self::proposals::{ApproveOptions, ChangeListOptions, ChangesCommand, ChangesOptions};
 pub use self::rollout::{RolloutCommand, RolloutOptions};
 pub use self::secret::{KeyOwner, RotateKeyOptions, SecretCommand};
 pub use self::setup::{
@@ -237,27 +235,19 @@ pub enum EccfgCommand {
         "eccfg commit --waves 10%,50% --bake 600 -m 'Tighten TLS settings'",
     ]))]
     Commit(CommitOptions),
-    /// List the proposals awaiting approval, or show one.
-    #[command(after_help = examples(&["eccfg proposals", "eccfg proposals 3f2a91c"]))]
-    #[command(args_conflicts_with_subcommands = true)]
-    Proposals {
-        #[command(subcommand)]
-        command: Option<ProposalsCommand>,
-        #[command(flatten)]
-        options: ProposalsOptions,
-    },
-    /// List, show or cancel scheduled changes.
+    /// List the changes that are waiting, or show one.
     ///
-    /// To schedule a change, run `eccfg commit --at TIME`. At that time the server merges, authorizes and validates it
-    /// again, and deploys it. If that fails, or cannot be done within 15 minutes, the change is cancelled.
-    #[command(after_help = examples(&["eccfg scheduled", "eccfg scheduled 3f2a91c", "eccfg scheduled cancel 3f2a91c"]))]
-    #[command(args_conflicts_with_subcommands = true, alias = "schedule")]
-    Scheduled {
-        #[command(subcommand)]
-        command: Option<ScheduledCommand>,
-        #[command(flatten)]
-        options: ScheduledOptions,
-    },
+    /// A change waits for approvals, for its scheduled time, or for a stop, a pause, a freeze or a maintenance window.
+    /// The list also has the changes that are rolling out, and the blocked, rejected and cancelled ones with the
+    /// reason. It covers all subclusters that you may read, or that of --subcluster.
+    #[command(after_help = examples(&["eccfg changes", "eccfg changes 3f2a91c", "eccfg changes cancel 3f2a91c"]))]
+    Changes(ChangesOptions),
+    /// Like `eccfg changes`, for the changes that need approval.
+    #[command(hide = true, after_help = examples(&["eccfg changes"]))]
+    Proposals(ChangesOptions),
+    /// Like `eccfg changes`, for the scheduled changes.
+    #[command(hide = true, alias = "schedule", after_help = examples(&["eccfg changes"]))]
+    Scheduled(ChangesOptions),
     /// Approve another administrator's proposal.
     ///
     /// Shows the change and, on a terminal, asks for confirmation. The proposal is committed once it has all the
@@ -265,10 +255,13 @@ pub enum EccfgCommand {
     #[command(after_help = examples(&["eccfg approve 3f2a91c"]))]
     Approve(ApproveOptions),
     /// Reject a proposal, or withdraw your own.
-    #[command(after_help = examples(&["eccfg reject 3f2a91c"]))]
+    #[command(after_help = examples(&["eccfg reject 3f2a91c --reason 'Opens the relay'"]))]
     Reject {
         /// Proposal to reject, as NAME or SUBCLUSTER/NAME.
         name: String,
+        /// Why, for its author and the audit log.
+        #[arg(short = 'm', long, alias = "message", value_name = "TEXT")]
+        reason: Option<String>,
     },
     /// Delete files and schedule the deletion for the next commit.
     #[command(after_help = examples(&["eccfg delete default/old.conf"]))]

@@ -1,4 +1,4 @@
-//! `eccfg proposals saved` and `eccfg proposals restore`: the local copies of this node's proposals.
+//! `eccfg changes saved` and `eccfg changes restore`: the local copies of this node's proposals.
 
 use ecconfigd_agent::expire_scan;
 use ecconfigd_base::json;
@@ -56,7 +56,7 @@ pub fn restore(session: &Session, wanted: &str, is_manual: bool) -> Result<(), E
                 "proposal {name:?} is not saved in this working copy\n\
                  note: only the working copy that created a proposal has a copy, until it is approved"
             ),
-            ["to list the copies, run `eccfg proposals saved`"],
+            ["to list the copies, run `eccfg changes saved`"],
         )
     })?;
     let files = saved.files_directory(&working_copy.paths);
@@ -78,7 +78,7 @@ pub fn restore(session: &Session, wanted: &str, is_manual: bool) -> Result<(), E
                      note: nothing was changed\n{note}"
                 ),
                 [&format!(
-                    "to resolve the conflicts manually, run `eccfg proposals restore --manual {name}`"
+                    "to resolve the conflicts manually, run `eccfg changes restore --manual {name}`"
                 )],
             ));
         }

@@ -31,6 +31,7 @@ impl Route {
                 std::slice::from_ref(name)
             }
             Self::Subclusters(SubclustersRoute::Status(query)) => &query.names,
+            Self::Changes(query) => query.subcluster.as_slice(),
             Self::Nodes(query) => query.subcluster.as_slice(),
             _ => &[],
         }
@@ -58,6 +59,9 @@ impl Route {
         match self {
             Self::ToList => Ok(Action::ReadStatus),
             Self::List | Self::Nodes(_) | Self::NodeKeys => get(Action::ReadStatus),
+            Self::Changes(query) => {
+                get(query.subcluster.as_deref().map_or(Action::ReadStatus, Action::ReadFiles))
+            }
             Self::Audit => get(Action::ReadAudit),
             Self::OpenApi => get(Action::ReadStatus),
             Self::Metrics => get(Action::ReadMetrics),

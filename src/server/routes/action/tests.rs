@@ -79,6 +79,9 @@ const TABLE: &str = "
       - - - - - - - - x  POST    /members
       - - - - - - - - x  DELETE  /members/cm2
 
+      - - x x x x x x x  GET     /changes
+      - - x x - x x x x  GET     /changes?subcluster=west
+
       - - x x x x x x x  GET     /nodes
       - - x x x x x x x  GET     /node-keys
       - - - - - - x x x  DELETE  /nodes/mta2

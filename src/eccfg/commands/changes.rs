@@ -1,0 +1,182 @@
+//! `eccfg changes`: everything that waits, and for what.
+
+use ecconfigd_api::{ChangeList, ChangeState, ListedChange, ProposalStatus};
+use ecconfigd_client::{percent_encode, sanitize};
+
+use super::change::saved_proposals;
+use super::nodes::fitted_lines;
+use super::{proposals, scheduled};
+use crate::Error;
+use crate::cli::args::{ChangeListOptions, ChangesCommand, ChangesOptions, OutputFormat};
+use crate::cli::time::{due_time, local_time};
+use crate::login::LoginAs;
+use crate::output::patch::remote_patch;
+use crate::session::Session;
+
+/// Which changes a spelling of the command lists.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ChangeFilter {
+    All,
+    Proposals,
+    Scheduled,
+}
+
+impl ChangeFilter {
+    fn accepts(self, change: &ListedChange) -> bool {
+        let proposal = change.proposal.as_ref();
+        match self {
+            Self::All => true,
+            Self::Proposals => {
+                proposal.is_some_and(|status| status.required > 0) && !change.wait.state.has_ended()
+            }
+            Self::Scheduled => proposal.is_some_and(|status| status.schedule.is_some()),
+        }
+    }
+}
+
+pub fn run(session: &Session, options: ChangesOptions, filter: ChangeFilter) -> Result<(), Error> {
+    match options.command {
+        None => list(session, &options.selection, filter),
+        Some(ChangesCommand::List(selection)) => list(session, &selection, filter),
+        Some(ChangesCommand::Cancel { name, reason }) => {
+            scheduled::cancel(session, &name, reason.as_deref())
+        }
+        Some(ChangesCommand::Saved) => saved_proposals::list(session),
+        Some(ChangesCommand::Restore { manual, name }) => {
+            saved_proposals::restore(session, &name, manual)
+        }
+    }
+}
+
+fn list(
+    session: &Session,
+    selection: &ChangeListOptions,
+    filter: ChangeFilter,
+) -> Result<(), Error> {
+    let mut changes = fetch(session, selection.id.as_deref())?;
+    match &selection.id {
+        None => changes.retain(|change| filter.accepts(change)),
+        Some(id) => {
+            changes.retain(|change| filter == ChangeFilter::All || change.proposal.is_some());
+            if changes.is_empty() {
+                return Err(Error::refused(
+                    format!("change {id:?} does not exist, or is no longer waiting"),
+                    ["to list the changes, run `eccfg changes`"],
+                ));
+            }
+        }
+    }
+    match selection.format {
+        OutputFormat::Json if filter == ChangeFilter::All => session.output.print_json(&changes),
+        OutputFormat::Json => {
+            let proposals: Vec<&ProposalStatus> =
+                changes.iter().filter_map(|change| change.proposal.as_ref()).collect();
+            session.output.print_json(&proposals);
+        }
+        OutputFormat::Text if selection.id.is_some() => {
+            for change in &changes {
+                show(session, change)?;
+            }
+        }
+        OutputFormat::Text if changes.is_empty() => session.output.info(match filter {
+            ChangeFilter::All => "No changes are waiting.",
+            ChangeFilter::Proposals => "No proposals are awaiting approval.",
+            ChangeFilter::Scheduled => "No changes are scheduled.",
+        }),
+        OutputFormat::Text => table(&changes).iter().for_each(|line| session.output.print(line)),
+    }
+    Ok(())
+}
+
+/// All changes, or those with the ID `ID` or `SUBCLUSTER/ID`.
+fn fetch(session: &Session, wanted: Option<&str>) -> Result<Vec<ListedChange>, Error> {
+    // The change may have been pushed to another server a moment ago.
+    let mut path = "/changes?consistent".to_owned();
+    let mut subcluster = session.options.subcluster.as_deref();
+    if let Some(wanted) = wanted {
+        let (named, id) = proposals::split_name(wanted);
+        subcluster = named.or(subcluster);
+        path += &format!("&id={}", percent_encode(id));
+    }
+    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
+    if let Some(name) = subcluster {
+        if !subclusters.iter().any(|head| head.name == name) {
+            return Err(super::subcluster::unknown_subcluster(name));
+        }
+        path += &format!("&subcluster={}", percent_encode(name));
+    }
+    let list: ChangeList = remote.get(&path)?;
+    for warning in &list.warnings {
+        session.output.warn(sanitize(warning.as_bytes()));
+    }
+    Ok(list.changes)
+}
+
+fn show(session: &Session, change: &ListedChange) -> Result<(), Error> {
+    if let Some(proposal) = &change.proposal {
+        proposals::show(session, proposal)?;
+        proposals::print_warnings(proposal);
+        return Ok(());
+    }
+    let mut text = format!("Change {} for {}, by {}\n", change.id, change.target(), change.author);
+    for span in &change.revisions {
+        text += &if span.first == span.last {
+            format!("Revision {} of {}\n", span.last, span.subcluster)
+        } else {
+            format!("Revisions {} to {} of {}\n", span.first, span.last, span.subcluster)
+        };
+    }
+    text += &format!("Status: {}\n\n    {}\n\n", details(change), change.subject);
+    text += change.patch.as_deref().unwrap_or_default();
+    session.output.print_painted(&remote_patch(&text))
+}
+
+/// A row for each change, and below them what each one waits for.
+fn table(changes: &[ListedChange]) -> Vec<String> {
+    let mut rows =
+        vec![["CHANGE", "SUBCLUSTER", "STATUS", "BY", "MESSAGE"].map(str::to_owned).to_vec()];
+    let mut below = vec![String::new()];
+    for change in changes {
+        let target = change.subclusters.join("+");
+        let cells: [&str; 5] =
+            [&change.id, &target, change.wait.state.into(), &change.author, &change.subject];
+        rows.push(cells.map(|cell| sanitize(cell.as_bytes())).to_vec());
+        below.push(sanitize(format!("{}: {}", change.id, details(change)).as_bytes()));
+    }
+    [fitted_lines(rows, &[0, 1, 3, 4]), below].concat()
+}
+
+fn details(change: &ListedChange) -> String {
+    let reason = &change.wait.reason;
+    match (change.wait.state, change.wait.time) {
+        (_, None) => reason.clone(),
+        (ChangeState::Scheduled, Some(time)) => format!("scheduled for {}", due_time(time)),
+        (ChangeState::Window, Some(time)) => format!("{reason} on {}", due_time(time)),
+        (state, Some(time)) if state.has_ended() => {
+            format!("{reason} ({})", local_time("%F %R %Z", time))
+        }
+        (_, Some(time)) => format!("{reason}; scheduled for {}", due_time(time)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn table_fits_80_columns_and_the_details_have_the_whole_id() {
+        let long = "x".repeat(64);
+        let change = json!({
+            "id": long, "subclusters": [long, "global"], "author": long, "subject": format!("\x1b[2J{long}"),
+            "wait": { "state": "unapproved", "reason": "has 0 of 1 approvals" },
+        });
+        let lines = table(&[serde_json::from_value(change).unwrap()]);
+        assert!(
+            lines[..2].iter().all(|line| line.chars().count() <= 80 && !line.contains('\x1b')),
+            "{lines:?}"
+        );
+        assert_eq!(lines[3], format!("{long}: has 0 of 1 approvals"));
+    }
+}
