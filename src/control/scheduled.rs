@@ -26,7 +26,7 @@ use tokio::time::sleep;
 
 use crate::push::{PushOptions, submit_step};
 use crate::subclusters::Administrator;
-use crate::{App, Caller, Error, approval, rollouts};
+use crate::{App, Caller, Error, approval, notifications, rollouts};
 
 /// The longest sleep, in seconds, so that a step of the system clock is noticed.
 const MAX_SLEEP: i64 = 10;
@@ -263,10 +263,20 @@ fn deploy(
         format!("deployed change {} to {subcluster}, as scheduled for {}", record.name, utc(at))
     });
     let mut options = PushOptions::default().or_those_of(&record.change.options);
+    let stopped = rollouts::stopped_among(app, &reached_subclusters(state, record));
+    if !stopped.is_empty() && options.reverts.is_empty() {
+        let delay = format!(
+            "is committed, but is held back in {} until somebody ends the stop there",
+            stopped.join(" and ")
+        );
+        notifications::report_delay(app, record, &delay)?;
+    }
     if options.now
         && let Some(reason) = rollout_facts(app, record)?.lost_now()
     {
         options.now = false;
+        let delay = format!("is deployed without --now, because {reason}");
+        notifications::report_delay(app, record, &delay)?;
         submission.intent.extend(events(record, |subcluster| {
             format!("did not skip the waves for change {} to {subcluster}: {reason}", record.name)
         }));

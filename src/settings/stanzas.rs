@@ -121,7 +121,7 @@ const NETWORKS: ListOf<IpNet> = ListOf(
 );
 const EVENTS: ListOf<EventKind> = ListOf(
     |word| word.parse().ok(),
-    "commit, rollout_stopped, gate_warning, node_failed, proposal, schedule_cancelled, drift, certificate and no_leader",
+    "commit, rollout_stopped, gate_warning, node_failed, proposal, schedule_cancelled, proposal_rejected, change_warning, drift, certificate and no_leader",
     EventKind::VARIANTS,
 );
 const RISKS: ListOf<&[Code]> = ListOf(
@@ -514,6 +514,10 @@ pub enum EventKind {
     Proposal,
     /// A scheduled change was cancelled.
     ScheduleCancelled,
+    /// A proposal was rejected.
+    ProposalRejected,
+    /// A proposal or a scheduled change is blocked by a conflict, or a scheduled change has lost its `--now`.
+    ChangeWarning,
     /// Nodes have started to report drift.
     Drift,
     /// A member's certificate expires soon.

@@ -62,7 +62,7 @@ fn assert_cancelled(server: &Server, name: &str, reason: &str) {
 #[test]
 fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     let receiver = "mail { to = ( \"postmaster@example.com\" ) server = \"127.0.0.1:1\" \
-                    events = ( schedule_cancelled ) }";
+                    events = ( schedule_cancelled change_warning ) }";
     let (server, node) = site(receiver);
     node.write("global/joint.txt", "scheduled\n");
     let joint = schedule(&node, "--now", "joint.txt");
@@ -115,6 +115,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     let notified = |server: &Server, text: &str| {
         eventually(text, || server.curl("/console/notifications").send().text().contains(text));
     };
+    notified(&server, &format!("Change {conflict} for default by admin is blocked"));
     assert!(node.ok("scheduled").contains(&format!("{conflict}  default         blocked")));
     let rules = format!("{receiver}\nwriters \"locked.txt\" {{ accounts = ( second ) }}\n");
     server.git().clone_of("global").push_file("ecconfigd.conf", rules);
@@ -149,6 +150,50 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     assert!(shown["patch"].as_str().unwrap().contains("+scheduled"));
     node.ok(&format!("proposals restore {missed}"));
     assert_eq!(node.read("missed.txt"), "scheduled\n");
+}
+
+#[test]
+fn now_overrides_only_a_freeze_that_its_author_knew() {
+    let receiver = "mail { to = ( \"postmaster@example.com\" ) server = \"127.0.0.1:1\" \
+                    events = ( change_warning ) }";
+    let server = Server::start();
+    let node = Machine::of(&server);
+    let global = server.git().clone_of("global");
+    let freeze = |value| {
+        global.push_file("ecconfigd.conf", format!("{receiver}\nrollout {{ freeze = {value} }}\n"))
+    };
+    freeze("yes");
+    node.write("surprised.txt", "new\n");
+    let surprised = name_in(&node.ok("commit --add-all --now --at +61m -m Surprised"));
+    freeze("no");
+    freeze("yes");
+    node.write("informed.txt", "new\n");
+    node.ok("commit --add-all --now --at +60m -m Informed");
+    let server = restart_later(server, 61);
+    wait_until_none_is_pending(&server);
+    assert_eq!(server.revision("default"), 3);
+    let audit = server.curl("/audit").send().text();
+    assert_eq!(audit.matches("skipped the waves").count(), 1, "{audit}");
+    assert!(audit.contains(&format!("did not skip the waves for change {surprised}")), "{audit}");
+    let notifications = server.curl("/console/notifications").send().text();
+    assert!(notifications.contains("a freeze was set after it was scheduled"), "{notifications}");
+}
+
+#[test]
+fn change_that_is_due_behind_a_stop_is_reported() {
+    let settings = "mail { to = ( \"postmaster@example.com\" ) server = \"127.0.0.1:1\" \
+                    events = ( change_warning ) }\nrollout { freeze = yes }\n";
+    let server = Server::start();
+    let node = Machine::of(&server);
+    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+    schedule(&node, "", "due.txt");
+    server.git().clone_of("default").push_file("bad.txt", "bad\n");
+    node.ok("rollout abort");
+    let server = restart_later(server, 24 * 60);
+    wait_until_none_is_pending(&server);
+    assert_eq!(server.curl("/subclusters/default/rollout").send().json()["state"], "stopped");
+    let notifications = server.curl("/console/notifications").send().text();
+    assert!(notifications.contains("is held back in default"), "{notifications}");
 }
 
 #[test]

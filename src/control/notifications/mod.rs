@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) use self::leaderless::watch as watch_leader;
 use self::observer::Observer;
 use self::sender::NotificationSender;
+pub(crate) use self::waiting::report_delay;
 use crate::app::App;
 
 /// How often the cluster's state is checked.

@@ -1,19 +1,24 @@
 //! The events about proposals and scheduled changes. All functions in this module block.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use ecconfigd_api::Event;
 use ecconfigd_base::time::{unix_now, utc};
-use ecconfigd_replication::OutboxChange;
+use ecconfigd_changes::proposals::ForecastInput;
+use ecconfigd_replication::{OutboxChange, Submission};
 use ecconfigd_settings::EventKind;
-use ecconfigd_state::WaitingChange;
+use ecconfigd_state::{Command, WaitingChange};
 
 use super::observer::{MAX_OBSERVATIONS, Observer};
+use crate::{App, Error};
 
 /// A cancellation is reported for this many seconds. Older ones would be a backlog to a new receiver.
 const MAX_CANCELLATION_AGE: i64 = 24 * 60 * 60;
 /// Maximum number of changes of a subcluster that are reported individually in one pass.
 const MAX_SINGLE_EVENTS: usize = 5;
+/// Ends the key of the observation that a due change is delayed. No name has a space.
+const DELAYED: &str = " delayed";
 
 /// Something to report about a change. It is reported again if `value` changes.
 struct Finding<'a> {
@@ -31,9 +36,60 @@ pub(super) fn detect(observer: &Observer) -> Vec<OutboxChange> {
     let new = records.iter().filter_map(|record| new_change(record));
     changes.extend(report(observer, EventKind::Proposal, new.collect()));
     let ended = records.iter().filter_map(|record| ended_change(record));
-    let cancelled = ended.filter(|found| found.record.conditions.at.is_some());
-    changes.extend(report(observer, EventKind::ScheduleCancelled, cancelled.collect()));
+    let (cancelled, rejected) = ended.partition(|found| found.record.conditions.at.is_some());
+    changes.extend(report(observer, EventKind::ScheduleCancelled, cancelled));
+    changes.extend(report(observer, EventKind::ProposalRejected, rejected));
+    if observer.is_wanted(EventKind::ChangeWarning)
+        && let Ok(forecast) = ForecastInput::of(&state, app.now()).forecast(&app.store)
+    {
+        let blocked = records.iter().filter_map(|record| {
+            let conflict = forecast.conflict(record)?.lines().next()?;
+            let text = format!("{} is blocked: {conflict}. {}", title(record), to_see(record));
+            Some(Finding { record, value: record.version.to_string(), text })
+        });
+        changes.extend(report(observer, EventKind::ChangeWarning, blocked.collect()));
+    }
+    let is_pending = |what: &str| {
+        let found = what
+            .split_once('/')
+            .and_then(|(subcluster, name)| state.changes.named(subcluster, name));
+        found.is_some_and(WaitingChange::is_open)
+    };
+    let is_over = |what: &str| what.strip_suffix(DELAYED).is_some_and(|change| !is_pending(change));
+    changes.extend(observer.clear(EventKind::ChangeWarning, is_over));
     changes
+}
+
+/// Reports what delays a due change, as the predicate of a sentence. This precedes its commit, so that no failure can lose the event, and is
+/// observed, so that no retry repeats it.
+pub(crate) fn report_delay(
+    app: &Arc<App>,
+    record: &WaitingChange,
+    delay: &str,
+) -> Result<(), Error> {
+    let observer = Observer {
+        app: app.clone(),
+        outbox: app.log.state().outbox.clone(),
+        receivers: app.settings().settings.receivers.to_vec(),
+    };
+    let kind = EventKind::ChangeWarning;
+    let subcluster = record.subcluster();
+    let what = format!("{subcluster}/{}{DELAYED}", record.name);
+    let Some(observation) = observer.observe(kind, &what, Some(record.version.to_string())) else {
+        return Ok(());
+    };
+    let text = format!(
+        "{} {delay}. To follow it, run `eccfg rollout --subcluster {subcluster}`.",
+        title(record)
+    );
+    let event = Event {
+        subcluster: Some(subcluster.to_owned()),
+        proposal: Some(record.name.clone()),
+        author: authors(record),
+        ..observer.event(kind, &text, None)
+    };
+    let notice = observer.notice(kind, vec![observation], vec![event]);
+    Ok(app.log.submit_blocking(Submission::by_server(), Command::ChangeNotifications(notice))?)
 }
 
 fn new_change(record: &WaitingChange) -> Option<Finding<'_>> {
@@ -108,7 +164,8 @@ fn report(observer: &Observer, kind: EventKind, findings: Vec<Finding<'_>>) -> V
         };
         changes.push(observer.notice(kind, observations, events));
     }
-    changes.extend(observer.clear(kind, |what| !current.contains(what)));
+    changes
+        .extend(observer.clear(kind, |what| !current.contains(what) && !what.ends_with(DELAYED)));
     changes
 }
 
@@ -117,6 +174,8 @@ fn summary(kind: EventKind, subcluster: &str, count: usize) -> Option<String> {
     let (noun, what) = match kind {
         _ if count <= MAX_SINGLE_EVENTS => return None,
         EventKind::Proposal => ("new proposals", "are waiting for approval"),
+        EventKind::ProposalRejected => ("proposals", "were rejected"),
+        EventKind::ChangeWarning => ("waiting changes", "are blocked"),
         _ => return None,
     };
     Some(format!("{count} {noun} for {subcluster} {what}. To list them, run `eccfg changes`."))

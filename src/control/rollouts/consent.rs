@@ -96,6 +96,12 @@ fn stop_to_retry(app: &App, caller: &Caller, subcluster: &str, id: &str) -> Resu
     Ok(stop)
 }
 
+/// Those of the subclusters in which a stop would hold back a commit.
+pub(crate) fn stopped_among<'a>(app: &App, subclusters: &[&'a str]) -> Vec<&'a str> {
+    let states = view::states(app);
+    subclusters.iter().copied().filter(|name| stop_of(&states, name).is_some()).collect()
+}
+
 fn stop_of<'a>(states: &'a RolloutStates, subcluster: &str) -> Option<&'a RolloutStop> {
     states.get(subcluster)?.stop(states.get(GLOBAL)?)
 }
