@@ -59,6 +59,7 @@ pub use members::{
 pub use nodes::{NodeRemoval, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
 pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
+pub use push::selection::{ChangeSelector, SelectedChanges, SelectedPart, SelectedSpan};
 pub use push::{
     CommitDiagnostic, CommitOutcome, CommitPreview, CommitRequest, CommitResponse, ContentEncoding,
     FileOperation, HELD_BACK_NOTICE, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE, is_held_back,

@@ -8,7 +8,10 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 
 use crate::gate_text::counted;
-use crate::{GateResult, GateVerdict, NodeFailure, NumberedCommit, Release, ReleaseId, is_default};
+use crate::{
+    ChangeSelector, GateResult, GateVerdict, NodeFailure, NumberedCommit, Release, ReleaseId,
+    is_default,
+};
 
 /// The response to `GET` and `POST /subclusters/NAME/rollout`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -472,6 +475,11 @@ impl RolloutStatus {
     /// Maximum number of revisions of each repository in [`Self::includes`].
     pub const MAX_INCLUDES: usize = 20;
 
+    /// Whether a stop holds back this revision of the subcluster's own repository.
+    pub fn holds_back(&self, revision: u64) -> bool {
+        self.stop.is_some() && self.stable.is_some_and(|stable| revision > stable.own.revision)
+    }
+
     /// How many of the oldest revisions [`Self::includes`] leaves out.
     pub fn omitted_revisions(&self) -> usize {
         let Some((stable, newest)) = self.stable.zip(self.queued.or(self.release)) else {
@@ -555,6 +563,33 @@ impl StoppedRange {
 }
 
 impl RolloutStop {
+    /// How to name the stopped changes for a revert, and in which subcluster: by a revision if they are one change,
+    /// and otherwise by this stop. `includes` is [`RolloutStatus::includes`].
+    pub fn selector(&self, includes: &[IncludedRevision]) -> (&str, ChangeSelector) {
+        let own = self.own_range();
+        let global = self.global_range(includes);
+        let change_of = |subcluster: &str, range: StoppedRange| {
+            let is_newest = |included: &&IncludedRevision| {
+                included.subcluster == subcluster && included.revision == range.newest
+            };
+            includes.iter().find(is_newest).map(|included| included.change)
+        };
+        let is_other_half = |range: StoppedRange| {
+            let own_change = own.and_then(|own| change_of(&self.subcluster, own));
+            range.is_single() && own_change.is_some() && own_change == change_of(GLOBAL, range)
+        };
+        let by_stop = ChangeSelector::Stop(format!("{:.7}", self.change));
+        match (own, global) {
+            (Some(own), _) if own.is_single() && global.is_none_or(is_other_half) => {
+                (&self.subcluster, ChangeSelector::Revision(own.newest))
+            }
+            (None, Some(global)) if global.is_single() => {
+                (GLOBAL, ChangeSelector::Revision(global.newest))
+            }
+            _ => (&self.subcluster, by_stop),
+        }
+    }
+
     /// The stopped revisions of `subcluster`, unless that is `global`.
     pub fn own_range(&self) -> Option<StoppedRange> {
         StoppedRange::new(self.base.own.revision, self.release.own.revision)

@@ -81,6 +81,13 @@ impl Changes {
         self.committed.get(&format!("{subcluster}/{commit}"))
     }
 
+    /// Like [`Self::ending_at`], in the form that the planner reads.
+    pub fn committed_at(&self, subcluster: &str, commit: Id) -> Option<CommittedChange> {
+        let change = self.ending_at(subcluster, commit)?;
+        let parts = change.parts.clone();
+        Some(CommittedChange { number: change.number(), parts, options: change.options.clone() })
+    }
+
     /// The changes that took `boot` of a subcluster from `base` to `head`, oldest first. The revisions that have no
     /// record, because they were imported or are too old, appear as one change without options.
     pub fn between(&self, subcluster: &str, base: Id, head: Id) -> Vec<CommittedChange> {

@@ -138,7 +138,7 @@ class Changes(TestCase):
         self.assertIn("has just been committed", browser.press("Revert r3").text)
         self.assertRegex(browser.press("Revert r3").text, "(?s)Revision 6 of default.*Revert revision 3")
         self.assertEqual([self.file(), self.file("unseen")], ["# 1\n\n\n# b\n", "a"])
-        self.assertIn("Nothing to revert", browser.open("/console/revert?s=default&r=3").text)
+        self.assertIn("Nothing to commit", browser.open("/console/revert?s=default&r=3").text)
 
     def test_cherry_pick_records_its_origin_and_explains_conflicts(self):
         self.add_subcluster()

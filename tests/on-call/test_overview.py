@@ -86,7 +86,10 @@ class Overview(TestCase):
             self.assertIn(f"<h1>{verdict}</h1>", html)
             self.assertEqual(html.count("card toned"), 1)
         self.assertIn('title="1 stopped"', html)
-        self.assertIn("Roll back to global r2", html)
+        browser = Browser(self.addCleanup, server, scripts=False).log_in("admin")
+        browser.press("Revert the stopped changes").press("Revert")
+        self.assertEqual(server.request("/config/global/boot/a.txt").status, 404)
+        until("the stop has ended", lambda: "has stopped" not in server.request("/").text)
 
     def test_incidents_are_ranked_bounded_and_escaped(self):
         server = self.server

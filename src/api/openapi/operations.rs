@@ -135,11 +135,17 @@ fn subclusters(api: &mut Document) {
 
 #[rustfmt::skip]
 fn changes(api: &mut Document) {
-    api.add("commit", "POST /subclusters/{subcluster}/commits", "Commit file changes")
+    api.add("selectChanges", "GET /subclusters/{subcluster}/selection", "List the revisions that an undo would cover")
+        .description("Give exactly one of the parameters.")
+        .query::<u64>("revision", "Selects the change that has this revision.")
+        .query::<u64>("after", "Selects all changes after this revision.")
+        .query::<String>("stop", "Selects the changes that the stop with this ID holds back.")
+        .returns::<SelectedChanges>(200, "The revisions of the changes, in each repository.");
+    api.add("commit", "POST /subclusters/{subcluster}/commits", "Commit file changes, an undo or a cherry-pick")
         .description(
             "The change is authorized, validated and rolled out like a push, and becomes a proposal if it needs \
              approval. The request fails with `stale` if `expected_revision` is not the newest revision. Repeating a \
-             request returns the earlier result.",
+             request with `changes` returns the earlier result.",
         )
         .body::<CommitRequest>(json!({
             "expected_revision": 1,

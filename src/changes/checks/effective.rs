@@ -132,35 +132,43 @@ pub fn compare_revisions(
     Ok(all)
 }
 
-/// What an update of `boot` would change. Its commit must have passed the content checks. A change to `global` is
-/// evaluated only for the subclusters that `is_visible` accepts. Blocks.
+/// What updates of `boot` would change: of one repository, or of a subcluster and `global`. Their commits must have
+/// passed the content checks. A change to `global` is evaluated only for the subclusters that `is_visible` accepts.
+/// Blocks.
 ///
 /// # Errors
 /// If an object cannot be read.
 pub fn preview_commit(
     store: &ConfigStore,
-    subcluster: &Subcluster,
-    (boot, quarantine): (&RefCommand, &Quarantine),
+    halves: &[(&Subcluster, &RefCommand, &Quarantine)],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Result<CommitPreview, Error> {
-    let repository = quarantine.repository(subcluster)?;
-    let entries = entries_between(&repository, boot.old.into(), boot.new.into())?;
+    let repositories =
+        halves.iter().map(|(subcluster, _, quarantine)| quarantine.repository(subcluster));
+    let repositories = repositories.collect::<Result<Vec<_>, _>>()?;
     let mut builder = DiffBuilder::new(Audience::Reviewer { is_masked: true });
-    entries.iter().try_for_each(|entry| builder.add(&repository, "", entry, None))?;
+    let mut changes = Vec::new();
+    for (&(subcluster, boot, _), repository) in halves.iter().zip(&repositories) {
+        let entries = entries_between(repository, boot.old.into(), boot.new.into())?;
+        let prefix = if changes.is_empty() { "" } else { "global/" };
+        entries.iter().try_for_each(|entry| builder.add(repository, prefix, entry, None))?;
+        changes.push(RepositoryChange {
+            subcluster,
+            quarantined: Some(repository),
+            base: boot.old,
+            source: boot.new,
+            paths: entries
+                .iter()
+                .map(|entry| String::from_utf8_lossy(&entry.path).into())
+                .collect(),
+        });
+    }
     let diff = builder.finish();
-    let changes = [RepositoryChange {
-        subcluster,
-        quarantined: Some(&repository),
-        base: boot.old,
-        source: boot.new,
-        paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
-    }];
-    let effective = compare_all(store, &changes, is_visible);
     Ok(CommitPreview {
         patch: diff.text(),
         patch_is_whole: !diff.hides_content,
         warnings: PatchWarning::all_of(&diff),
-        effective,
+        effective: compare_all(store, &changes, is_visible),
         diff,
     })
 }

@@ -2,13 +2,15 @@
 
 use std::path::Path;
 
-use ecconfigd_api::FileOperation;
+use ecconfigd_api::{FileOperation, SelectedPart};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_repository::{
     Author, BOOT, Error, Quarantine, Subcluster, browse, new_objects, signature,
 };
 use git2::{ObjectType, Oid, Repository};
 
+use super::overlay::{OverlaidFiles, overlaid_tree};
+use super::undo::undone_tree;
 use super::{MergedFile, file_operations};
 
 /// The files of a new revision.
@@ -16,10 +18,12 @@ use super::{MergedFile, file_operations};
 pub enum NewFiles<'a> {
     /// Applies these operations in order.
     Edited(&'a [FileOperation]),
-    /// Applies the result of a revert or a cherry-pick.
+    /// Applies the result of a cherry-pick.
     Merged(&'a [MergedFile]),
-    /// Restores the tree of this revision.
-    FromRevision(u64),
+    /// Copies another subcluster's files over the existing ones.
+    Overlaid(&'a OverlaidFiles<'a>),
+    /// Undoes these revisions.
+    Undone(&'a SelectedPart),
 }
 
 /// Prepares a commit on top of revision `parent`, or the first revision if that is 0. Returns `None` if the commit
@@ -43,9 +47,8 @@ pub fn commit(
         None => repository.find_tree(repository.treebuilder(None)?.write()?)?,
     };
     let tree = match files {
-        NewFiles::FromRevision(revision) => {
-            repository.find_commit(browse::commit_of(subcluster, revision)?)?.tree_id()
-        }
+        NewFiles::Undone(part) => undone_tree(&repository, part)?,
+        NewFiles::Overlaid(files) => overlaid_tree(&repository, before.id(), files)?,
         NewFiles::Merged(files) => file_operations::replace(&repository, &before, files)?,
         NewFiles::Edited(operations) => file_operations::apply(&repository, &before, operations)?,
     };

@@ -10,6 +10,10 @@ mod merge;
 mod overlay;
 mod pick;
 mod saved_files;
+mod selection;
+#[cfg(test)]
+mod tests;
+mod undo;
 
 pub use self::copy::{copy, restore};
 pub use self::edit::{NewFiles, change_id, commit};
@@ -17,9 +21,11 @@ pub(crate) use self::first_revision::template_tree;
 pub use self::first_revision::{from_templates, is_from_templates, without_files, without_history};
 pub use self::imported_history::{ImportedHistory, import};
 pub use self::merge::merge;
-pub use self::overlay::{OverlaidSecrets, overlay};
-pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick, revert_revision};
+pub use self::overlay::{OverlaidFiles, OverlaidSecrets};
+pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick};
 pub use self::saved_files::{PreparedSave, SavedFile, saved_files};
+pub use self::selection::{ChangeHistory, ChangeSelection};
+pub use self::undo::{UndoEffect, undo_conflicts, undo_effect};
 use ecconfigd_repository::{Quarantine, RefUpdate};
 use ecconfigd_state::RefTransaction;
 
@@ -32,7 +38,8 @@ pub struct PreparedChange {
 }
 
 impl PreparedChange {
-    pub(crate) fn new(updates: Vec<RefUpdate>, quarantine: Quarantine) -> Self {
+    /// The change that makes these updates with the objects in `quarantine`.
+    pub fn new(updates: Vec<RefUpdate>, quarantine: Quarantine) -> Self {
         let pack = quarantine.pack().map(str::to_owned);
         Self { change: RefTransaction { updates, pack, ..Default::default() }, quarantine }
     }

@@ -1,22 +1,22 @@
-//! Merges one revision into the newest files of a subcluster: reversed, or forward from another subcluster. The merge
-//! is the one that `eccfg revert-revision` and `eccfg cherry-pick` use.
+//! Merges a change of one subcluster into the newest files of another, as `eccfg cherry-pick` does.
 
 use std::collections::BTreeSet;
 
+use ecconfigd_api::{NumberedCommit, SelectedSpan};
 use ecconfigd_base::print::printable;
-use ecconfigd_git::merge::MergeResult;
 use ecconfigd_git::merge::revision::{self, CherryPick, PickSide};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_git::tree_files::{TreeFiles, read_tree};
-use ecconfigd_repository::browse::commit_of;
+use ecconfigd_git::tree_files::TreeFiles;
 use ecconfigd_repository::{Error, Subcluster, add_objects, new_objects};
 use git2::Repository;
+
+use super::undo::conflicting_paths;
 
 /// Maximum size of all changed files, in bytes.
 const MAX_BYTES: usize = 64 << 20;
 
 /// What merging a revision changes. Neither changes nor conflicts mean that it is already applied.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct MergedRevision {
     /// The revision that the changes are based on.
     pub parent: u64,
@@ -26,8 +26,8 @@ pub struct MergedRevision {
     pub conflicts: Vec<String>,
     /// The secrets that are missing from `changes`, because they have not been encrypted for the target.
     pub pending_secrets: Vec<String>,
-    /// The default commit message.
-    pub message: String,
+    /// The last revision of the change in its own subcluster.
+    pub origin: NumberedCommit,
 }
 
 /// A file that a merge changes.
@@ -57,76 +57,57 @@ pub trait PickedSecrets {
     fn reencrypt(&self, commit: Id, names: &[String]) -> Result<Option<Vec<String>>, Self::Error>;
 }
 
-/// Undoes one revision, and keeps the later ones. Blocks.
+/// Applies a change of `source` to `target`. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] if the revision does not exist, or another error if an object cannot be read.
-pub fn revert_revision(subcluster: &Subcluster, number: u64) -> Result<MergedRevision, Error> {
-    subcluster.check_not_in_conflict()?;
-    let (commit, head) = (commit_of(subcluster, number)?, subcluster.head()?);
-    let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
-    let before =
-        read_tree(&repository, Some(repository.find_commit(head.commit.into())?.tree_id()))?;
-    let merged = revision::revert(&repository, commit, head.commit.into())?;
-    let message = format!("Revert revision {number}");
-    Ok(MergedRevision { parent: head.revision, message, ..outcome(&repository, &before, &merged)? })
-}
-
-/// Applies one revision of `source` to `target`. Blocks.
-///
-/// # Errors
-/// [`Error::NotFound`] if the revision does not exist, an error from `secrets`, or if an object cannot be read.
+/// An error from `secrets`, or if an object cannot be read.
 pub fn cherry_pick<S: PickedSecrets>(
     [source, target]: [&Subcluster; 2],
-    number: u64,
+    change: SelectedSpan,
     secrets: &S,
 ) -> Result<MergedRevision, S::Error> {
     source.check_not_in_conflict()?;
     target.check_not_in_conflict()?;
-    let (commit, head) = (commit_of(source, number)?, target.head()?);
-    let open = || -> Result<_, Error> {
-        let repository = new_objects::in_memory(Repository::open_bare(target.path())?)?;
-        add_objects(&repository.odb()?, &source.objects())?;
-        let text =
-            String::from_utf8_lossy(repository.find_commit(commit)?.message_bytes()).into_owned();
-        Ok((repository, revision::with_origin(&text, source.name().as_str(), number, commit)))
-    };
-    let (repository, message) = open()?;
+    let head = target.head()?;
+    let repository = Repository::open_bare(target.path()).map_err(Error::from)?;
+    let repository = new_objects::in_memory(repository)?;
+    add_objects(&repository.odb().map_err(Error::from)?, &source.objects())?;
     let locate = |side| match side {
         PickSide::Source(commit) => (source, Id::from(commit)),
         PickSide::Target(commit) => (target, Id::from(commit)),
     };
-    let commits = [commit, head.commit.into()];
+    let commits = [change.parent, change.commit];
     let same = |sides: [PickSide; 2]| secrets.same(sides.map(locate));
-    let mut pick = CherryPick::new(&repository, commits, |_| true, same).map_err(Error::from)??;
+    let mut pick = CherryPick::new(&repository, commits, head.commit.into(), |_| true, same)
+        .map_err(Error::from)??;
     let mut merged = pick.merge(&repository).map_err(Error::from)?;
     let mut pending_secrets = pick.foreign_secrets();
     if !merged.conflicts.is_empty() || merged.files == pick.onto {
         pending_secrets.clear();
-    } else if let Some(ciphertexts) = secrets.reencrypt(commit.into(), &pending_secrets)? {
+    } else if let Some(ciphertexts) = secrets.reencrypt(change.commit, &pending_secrets)? {
         for (name, ciphertext) in pending_secrets.drain(..).zip(ciphertexts) {
             pick.set_secret(&name, repository.blob(ciphertext.as_bytes()).map_err(Error::from)?);
         }
         merged = pick.merge(&repository).map_err(Error::from)?;
     }
-    let mut result = outcome(&repository, &pick.onto, &merged)?;
+    let conflicts = conflicting_paths(&merged);
+    let mut changes = Vec::new();
+    if conflicts.is_empty() {
+        changes = changed_files(&repository, &pick.onto, &merged.files)?;
+    }
     let pending: BTreeSet<&str> = pending_secrets.iter().map(String::as_str).collect();
-    result.changes.retain(|it| {
-        revision::secret_name(it.path.as_bytes()).is_none_or(|it| !pending.contains(it))
+    changes.retain(|file| {
+        revision::secret_name(file.path.as_bytes()).is_none_or(|name| !pending.contains(name))
     });
-    Ok(MergedRevision { parent: head.revision, message, pending_secrets, ..result })
+    let origin = NumberedCommit { commit: change.commit, revision: change.last };
+    Ok(MergedRevision { parent: head.revision, changes, conflicts, pending_secrets, origin })
 }
 
-/// The conflicts of a merge, or else its changes.
-fn outcome(
+fn changed_files(
     repository: &Repository,
     before: &TreeFiles,
-    MergeResult { files, conflicts }: &MergeResult,
-) -> Result<MergedRevision, Error> {
-    if !conflicts.is_empty() {
-        let paths = conflicts.iter().map(|it| String::from_utf8_lossy(it.path()).into_owned());
-        return Ok(MergedRevision { conflicts: paths.collect(), ..Default::default() });
-    }
+    files: &TreeFiles,
+) -> Result<Vec<MergedFile>, Error> {
     let text = |path: &[u8]| {
         let invalid = |_| Error::BadRef(format!("{} is not valid UTF-8", printable(path)));
         String::from_utf8(path.to_vec()).map_err(invalid)
@@ -147,16 +128,17 @@ fn outcome(
         let content = repository.find_blob(version.id)?.content().to_vec();
         changes.push(MergedFile { path: text(path)?, content: Some((version.mode, content)) });
     }
-    Ok(MergedRevision { changes, ..Default::default() })
+    Ok(changes)
 }
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_git::tree_files::read_tree;
     use ecconfigd_repository::{Author, BOOT};
 
     use super::*;
     use crate::ConfigStore;
-    use crate::prepare::{NewFiles, commit};
+    use crate::prepare::{ChangeHistory, NewFiles, commit};
 
     /// No secrets are equal. Holds whether they are encrypted.
     struct FixedSecrets(bool);
@@ -174,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_is_reverted_or_picked_as_changes_for_a_commit() {
+    fn revision_is_picked_as_changes_for_a_commit() {
         let dir = tempfile::tempdir().unwrap();
         let create = |name: &str, revisions: &[&[(&str, &str)]]| {
             let repository = Repository::init_bare(dir.path().join(name)).unwrap();
@@ -202,17 +184,19 @@ mod tests {
             };
             merged.changes.iter().map(line).collect::<Vec<_>>()
         };
-        let pick = |number, secrets| cherry_pick([&staging, &west], number, &secrets).unwrap();
+        let history = ChangeHistory { store: &store, record: &|_, _| None };
+        let pick = |number, secrets| {
+            let change = history.revision("staging", number).unwrap().changes.parts[0].spans[0];
+            cherry_pick([&staging, &west], change, &secrets).unwrap()
+        };
 
-        assert_eq!(files(&revert_revision(&west, 2).unwrap()), ["D b", "a=1\n2\n3\n"]);
-        assert_eq!(revert_revision(&west, 1).unwrap().conflicts, ["a"]);
         assert_eq!(pick(1, FixedSecrets(true)).conflicts, ["a"]);
         let preview = pick(2, FixedSecrets(false));
         assert_eq!(files(&preview), ["a=x\n2\ny\n"]);
         assert_eq!(preview.pending_secrets, ["k"]);
         let picked = pick(2, FixedSecrets(true));
         assert_eq!(files(&picked), ["a=x\n2\ny\n", "k.age=new k"]);
-        assert_eq!(revision::origin_of(&picked.message), Some("staging:2"));
+        assert_eq!(picked.origin.revision, 2);
 
         let author = &Author { who: "admin".into(), from: "localhost".into(), when: 0 };
         let changes = NewFiles::Merged(&picked.changes);

@@ -1,9 +1,8 @@
 //! Previews and commits the changes that administrators make. They follow the same rules as a push.
 
 use ecconfigd_api::{CommitOutcome, CommitResponse, ErrorCode, Problem};
-use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
-use ecconfigd_control::push::{DraftCommit, Push};
+use ecconfigd_control::push::{DraftCommit, DraftContent, Push};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository as repository;
@@ -15,13 +14,13 @@ use crate::html::{ButtonStyle, Card, HtmlForm, Notice, Page, Phrase, Tone, see_o
 use crate::parameters::url;
 use crate::visit::Visit;
 
-/// New files on top of one revision.
+/// A change on top of one revision.
 pub(super) struct ConsoleDraft<'a> {
     pub(super) visit: &'a Visit,
     pub(super) subcluster: &'a Subcluster,
     /// The revision that must still be the newest.
     pub(super) parent: u64,
-    pub(super) files: NewFiles<'a>,
+    pub(super) content: DraftContent<'a>,
 }
 
 /// The form that confirms a preview.
@@ -38,7 +37,8 @@ impl ConsoleDraft<'_> {
     fn run(&self, message: &str, dry_run: bool) -> Result<CommitResponse, Error> {
         let (app, caller) = (&*self.visit.app, &self.visit.visitor.caller);
         app.authorize(caller.actor(), Action::Push(self.subcluster.name().as_str()))?;
-        let draft = DraftCommit { dry_run, ..DraftCommit::new(self.parent, self.files, message) };
+        let Self { parent, content, .. } = *self;
+        let draft = DraftCommit { parent, content, message, options: &[], propose: false, dry_run };
         match (Push { app, subcluster: self.subcluster, caller }).commit_draft(&draft) {
             Err(Error::Problem(problem)) if problem.code == ErrorCode::Stale => Err(outdated()),
             accepted => Ok(accepted?.response),
@@ -52,7 +52,8 @@ impl ConsoleDraft<'_> {
 
     /// Commits, and redirects to the new revision. A change that needs approval redirects to its proposal.
     pub(super) fn commit(&self, message: &str) -> Result<Response<Body>, Error> {
-        let (name, response) = (self.subcluster.name().as_str(), self.run(message, false)?);
+        let response = self.run(message, false)?;
+        let name = &response.subcluster;
         match (response.outcome, response.proposal, response.revision) {
             (_, Some(proposal), _) => Ok(see_other(&proposal::url_of(name, &proposal))),
             (CommitOutcome::Committed, _, Some(revision)) => {
@@ -75,7 +76,7 @@ impl ConsoleDraft<'_> {
             }
             page.add(confirmation.card(self.visit, self.parent));
         }
-        add_dry_run(page, self.subcluster.name().as_str(), &response);
+        add_dry_run(page, &response.subcluster, &response);
     }
 }
 

@@ -3,18 +3,24 @@
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
-use ecconfigd_api::{CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem};
+use ecconfigd_api::{
+    ChangeSelector, CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem, is_held_back,
+};
 use ecconfigd_changes::proposals::option_list;
 use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
+use ecconfigd_git::merge::revision::with_origin;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{BOOT, Quarantine, browse};
+use ecconfigd_repository::{Quarantine, Subcluster, browse};
 use sha2::{Digest, Sha256};
 
-use super::{BootMove, NewChange, PartUpdates, Push, PushOptions, RolloutNotice};
+use super::{
+    BootMove, ChangeOrigin, NewChange, PartUpdates, Push, PushOptions, RolloutNotice, select,
+};
 use crate::limits::{MAX_COMMIT_MESSAGE, MAX_FILE_OPERATIONS};
+use crate::subclusters::{Administrator, PickPurpose, cherry_pick, overlaid_files};
 use crate::{App, Caller, Error};
 
 /// A commit that the server is to create.
@@ -22,8 +28,8 @@ use crate::{App, Caller, Error};
 pub struct DraftCommit<'a> {
     /// The revision that must still be the newest; 0 if there is none.
     pub parent: u64,
-    /// The new files.
-    pub files: NewFiles<'a>,
+    /// What changes.
+    pub content: DraftContent<'a>,
     /// The commit message.
     pub message: &'a str,
     /// Push options, as for `git push -o`.
@@ -34,12 +40,16 @@ pub struct DraftCommit<'a> {
     pub dry_run: bool,
 }
 
-impl<'a> DraftCommit<'a> {
-    /// A commit without options.
-    pub fn new(parent: u64, files: NewFiles<'a>, message: &'a str) -> Self {
-        Self { parent, files, message, options: &[], propose: false, dry_run: false }
-    }
+/// What a [`DraftCommit`] changes.
+#[derive(Clone, Copy)]
+pub enum DraftContent<'a> {
+    /// Files of the subcluster.
+    Files(NewFiles<'a>),
+    /// Undoes these changes of the subcluster, together with their other halves.
+    Undo(&'a ChangeSelector),
+}
 
+impl DraftCommit<'_> {
     /// The message as it is stored.
     fn checked_message(&self) -> Result<String, Error> {
         let is_unwanted = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
@@ -59,7 +69,8 @@ impl<'a> DraftCommit<'a> {
         }
         // Unlike git, a program shows no warning, and would deploy without the option that it has misspelled.
         let is_unknown = |option: &&String| {
-            PushOptions::read(std::slice::from_ref(option)).is_ok_and(|it| !it.unknown.is_empty())
+            PushOptions::read(std::slice::from_ref(option))
+                .is_ok_and(|read| !read.unknown.is_empty() || read.undo.is_some())
         };
         match self.options.iter().find(is_unknown) {
             Some(option) => {
@@ -71,44 +82,114 @@ impl<'a> DraftCommit<'a> {
     }
 }
 
-impl<'a> From<&'a CommitRequest> for DraftCommit<'a> {
-    fn from(request: &'a CommitRequest) -> Self {
-        Self {
-            parent: request.expected_revision,
-            files: NewFiles::Edited(&request.changes),
-            message: &request.message,
-            options: &request.options,
-            propose: request.propose,
-            dry_run: request.dry_run,
-        }
-    }
-}
-
 /// The result of [`Push::commit_draft`].
 pub struct AcceptedCommit {
     /// The response, without the rollout notice.
     pub response: CommitResponse,
     notice: RolloutNotice,
-    moved: Option<BootMove>,
+    moves: Vec<BootMove>,
 }
 
 impl AcceptedCommit {
     /// The complete response. After a new revision, this waits briefly to find out how it will reach the nodes.
     pub async fn with_notice(self, app: &Arc<App>, caller: &Caller) -> CommitResponse {
-        let rollout = self.notice.text(app, caller, Vec::from_iter(self.moved)).await;
-        CommitResponse { rollout, ..self.response }
+        let rollout = self.notice.text(app, caller, self.moves).await;
+        let held_back = rollout.as_deref().is_some_and(is_held_back);
+        CommitResponse { rollout, held_back, ..self.response }
     }
 }
 
-/// A commit that has been created but not yet stored.
+/// A change that has been created but not yet stored.
 struct PendingCommit<'a> {
+    /// The push to the subcluster that the draft names.
     push: &'a Push<'a>,
     draft: &'a DraftCommit<'a>,
     options: PushOptions,
+    /// One half, or that of a subcluster followed by that of `global`.
+    halves: Vec<PendingHalf>,
+}
+
+/// The commit for one repository.
+struct PendingHalf {
+    subcluster: Arc<Subcluster>,
+    /// The revision that it is based on.
+    parent: u64,
     boot: RefCommand,
     quarantine: Quarantine,
     /// See [`prepare::change_id`].
     change_id: Id,
+}
+
+impl Administrator {
+    /// Carries out a commit request for a subcluster. Blocks.
+    ///
+    /// # Errors
+    /// If the request combines several kinds of change or its cherry-pick has conflicts, and the errors of
+    /// [`Push::commit_draft`].
+    pub fn commit(
+        &self,
+        subcluster: &Subcluster,
+        request: &CommitRequest,
+    ) -> Result<AcceptedCommit, Error> {
+        let push = Push { app: &self.app, subcluster, caller: &self.caller };
+        let draft = DraftCommit {
+            parent: request.expected_revision,
+            content: DraftContent::Files(NewFiles::Edited(&request.changes)),
+            message: &request.message,
+            options: &request.options,
+            propose: request.propose,
+            dry_run: request.dry_run,
+        };
+        let kinds = [
+            !request.changes.is_empty(),
+            request.undo.is_some(),
+            request.cherry_pick.is_some(),
+            request.copy.is_some(),
+        ];
+        if kinds.into_iter().filter(|is_given| *is_given).count() > 1 {
+            let text = "only one of changes, undo, cherry_pick and copy may be given";
+            return Err(Error::BadRequest(text.into()));
+        }
+        if let Some(selector) = &request.undo {
+            return push
+                .commit_draft(&DraftCommit { content: DraftContent::Undo(selector), ..draft });
+        }
+        let Some(source) = request.cherry_pick.as_ref().or(request.copy.as_ref()) else {
+            return push.commit_draft(&draft);
+        };
+        // Checked before the merge, which reads secrets and may create a key.
+        draft.checked_message()?;
+        if push.newest() != draft.parent {
+            return Err(push.outdated(&draft));
+        }
+        if request.copy.is_some() {
+            if draft.dry_run {
+                return Err(Error::BadRequest("copy cannot be combined with dry_run".into()));
+            }
+            self.app.authorize(self.caller.actor(), Action::ReadFiles(&source.subcluster))?;
+            let other = self.app.store.get(&source.subcluster)?;
+            let commit = browse::commit_of(&other, source.revision)?.into();
+            let copied = overlaid_files(self, &other, commit, subcluster)?;
+            let content = DraftContent::Files(NewFiles::Overlaid(&copied));
+            return push.commit_draft(&DraftCommit { content, ..draft });
+        }
+        let purpose = if draft.dry_run { PickPurpose::Preview } else { PickPurpose::Commit };
+        let target = subcluster.name().as_str();
+        let merged = cherry_pick(self, (&source.subcluster, source.revision), target, purpose)?;
+        if let Some(path) = merged.conflicts.first() {
+            let text =
+                format!("cannot cherry-pick: {} is different in {target}", path.escape_debug());
+            return Err(repository::Error::BadRef(text).into());
+        }
+        if merged.parent != draft.parent {
+            return Err(push.outdated(&draft));
+        }
+        let origin = merged.origin;
+        let message =
+            &with_origin(draft.message, &source.subcluster, origin.revision, origin.commit.into());
+        let content = DraftContent::Files(NewFiles::Merged(&merged.changes));
+        push.commit_draft(&DraftCommit { content, message, ..draft })
+    }
 }
 
 impl Push<'_> {
@@ -119,33 +200,76 @@ impl Push<'_> {
     /// A problem with the code `stale` if the draft's parent is not the newest revision, or the reason for which a push
     /// would fail. A dry run reports validation errors in its response instead.
     pub fn commit_draft(&self, draft: &DraftCommit<'_>) -> Result<AcceptedCommit, Error> {
-        let (message, options) = (draft.checked_message()?, draft.checked_options()?);
-        if matches!(draft.files, NewFiles::Edited(all) if all.len() > MAX_FILE_OPERATIONS) {
-            return Err(Error::BadRequest(format!(
-                "too many changes in one request (the limit is {MAX_FILE_OPERATIONS})"
-            )));
-        }
+        let message = draft.checked_message()?;
+        let mut options = draft.checked_options()?;
         let Self { app, subcluster, caller } = *self;
         subcluster.check_not_in_conflict()?;
-        let notice = RolloutNotice::new(app, subcluster.name().as_str());
-        let author = (&caller.author(), message.as_str());
-        let prepared =
-            prepare::commit(subcluster, draft.parent, draft.files, author, &app.spool_dir);
-        let (response, moved) = match prepared {
-            Ok(Some((boot, quarantine))) => {
-                let change_id = prepare::change_id(subcluster, Some(&quarantine), boot.new)?;
-                PendingCommit { push: self, draft, options, boot, quarantine, change_id }.run()?
+        let name = subcluster.name().as_str();
+        let prepared = match draft.content {
+            DraftContent::Files(NewFiles::Edited(all)) if all.len() > MAX_FILE_OPERATIONS => {
+                return Err(Error::BadRequest(format!(
+                    "too many changes in one request (the limit is {MAX_FILE_OPERATIONS})"
+                )));
+            }
+            DraftContent::Files(files) => {
+                self.prepare_half(name, draft.parent, files, &message).map(Vec::from_iter)
+            }
+            DraftContent::Undo(selector) => {
+                let selection = select(app, caller, name, selector)?;
+                options.reverts = selection.ids;
+                let mut halves = Vec::new();
+                for part in &selection.changes.parts {
+                    app.authorize(caller.actor(), Action::Push(&part.subcluster))?;
+                    let files = NewFiles::Undone(part);
+                    halves.extend(self.prepare_half(
+                        &part.subcluster,
+                        part.newest.revision,
+                        files,
+                        &message,
+                    )?);
+                }
+                Ok(halves)
+            }
+        };
+        let first = prepared.as_ref().ok().and_then(|halves| halves.first());
+        let notice =
+            RolloutNotice::new(app, first.map_or(name, |half| half.subcluster.name().as_str()));
+        let (response, moves) = match prepared {
+            Ok(halves) if !halves.is_empty() => {
+                PendingCommit { push: self, draft, options, halves }.run()?
             }
             _ if self.newest() != draft.parent => return Err(self.outdated(draft)),
-            Ok(None) => {
+            Ok(_) => {
                 let (revision, commit) =
                     subcluster.snapshot().head.map(|head| (head.revision, head.commit)).unzip();
-                let outcome = CommitOutcome::Unchanged;
-                (CommitResponse { outcome, revision, commit, ..CommitResponse::default() }, None)
+                let response = CommitResponse {
+                    outcome: CommitOutcome::Unchanged,
+                    subcluster: name.to_owned(),
+                    revision,
+                    commit,
+                    ..CommitResponse::default()
+                };
+                (response, Vec::new())
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(error),
         };
-        Ok(AcceptedCommit { response, notice, moved })
+        Ok(AcceptedCommit { response, notice, moves })
+    }
+
+    /// `None` if the files of the subcluster `name` would not change.
+    fn prepare_half(
+        &self,
+        name: &str,
+        parent: u64,
+        files: NewFiles<'_>,
+        message: &str,
+    ) -> Result<Option<PendingHalf>, Error> {
+        let subcluster = self.app.store.get(name)?;
+        let author = (&self.caller.author(), message);
+        let prepared = prepare::commit(&subcluster, parent, files, author, &self.app.spool_dir)?;
+        let Some((boot, quarantine)) = prepared else { return Ok(None) };
+        let change_id = prepare::change_id(&subcluster, Some(&quarantine), boot.new)?;
+        Ok(Some(PendingHalf { subcluster, parent, boot, quarantine, change_id }))
     }
 
     fn newest(&self) -> u64 {
@@ -165,41 +289,49 @@ impl Push<'_> {
 }
 
 impl PendingCommit<'_> {
-    fn run(&self) -> Result<(CommitResponse, Option<BootMove>), Error> {
+    fn run(&self) -> Result<(CommitResponse, Vec<BootMove>), Error> {
         let Self { push, draft, .. } = *self;
         if let Some(earlier) = self.earlier_result()? {
-            return Ok((earlier, None));
+            return Ok((earlier, Vec::new()));
         }
         if push.newest() != draft.parent {
             return Err(push.outdated(draft));
         }
-        let (mut command, mut validation) = (self.boot.clone(), self.validate(&self.boot)?);
-        let needs_approval =
-            validation.rejection().is_some_and(|it| it.code == ErrorCode::ApprovalRequired);
-        if needs_approval || self.wants_proposal() {
-            let name = format!("{PROPOSALS}{}", self.proposal_name());
-            command = RefCommand { name, old: Id::ZERO, new: self.boot.new };
-            validation = self.validate(&command)?;
+        let mut commands = self.boot_commands();
+        let mut validations = self.validate(&commands)?;
+        let needs_approval = needs_approval(&validations);
+        let is_proposal = needs_approval || self.wants_proposal();
+        if is_proposal {
+            for command in &mut commands {
+                command.name = format!("{PROPOSALS}{}", self.proposal_name());
+                command.old = Id::ZERO;
+            }
+            validations = self.validate(&commands)?;
         }
-        let is_proposal = command.name != BOOT;
+        let findings = validations.iter().map(|validation| &validation.findings);
         let mut response = CommitResponse {
             outcome: if is_proposal { self.proposal_outcome() } else { CommitOutcome::Committed },
+            subcluster: self.halves[0].subcluster.name().to_string(),
             needs_approval,
-            diagnostics: validation.findings.diagnostics.clone(),
-            messages: validation.findings.text.clone(),
+            diagnostics: findings.clone().flat_map(|found| found.diagnostics.clone()).collect(),
+            messages: findings.map(|found| found.text.as_str()).collect(),
             ..CommitResponse::default()
         };
         if draft.dry_run {
-            return Ok((self.preview(command, &validation, response)?, None));
+            return Ok((self.preview(&commands, &validations, response)?, Vec::new()));
         }
-        if let Some(problem) = validation.rejection() {
-            push.log(&command, &validation.verdicts[0], &Err(problem.clone()));
+        let change = self.change(&commands);
+        for (part, validation) in change.parts.iter().zip(&validations) {
+            if let Some(problem) = validation.rejection() {
+                let outcome = Err(problem.clone());
+                change.push_to(part).log(&part.commands[0], &validation.verdicts[0], &outcome);
+            }
         }
-        let accepted = match self.change(&command).commit_validated(&[validation]) {
+        let accepted = match change.commit_validated(&validations) {
             // Another request was faster. It may have been the first attempt at this change.
             Err(error @ Error::Repository(repository::Error::Stale { .. })) => {
                 return match self.earlier_result()? {
-                    Some(earlier) => Ok((earlier, None)),
+                    Some(earlier) => Ok((earlier, Vec::new())),
                     None if push.newest() != draft.parent => Err(push.outdated(draft)),
                     None => Err(error),
                 };
@@ -207,15 +339,27 @@ impl PendingCommit<'_> {
             accepted => accepted?,
         };
         response.messages += &accepted.warnings();
-        let applied = accepted.applied[0];
+        let applied = accepted.applied;
+        let revision = |half: usize| {
+            applied.get(half)?.head.filter(|_| !is_proposal).map(|head| head.revision)
+        };
         let response = CommitResponse {
             changed: true,
-            revision: applied.head.filter(|_| !is_proposal).map(|head| head.revision),
-            commit: Some(command.new),
+            revision: revision(0),
+            global_revision: revision(1),
+            commit: Some(commands[0].new),
             proposal: is_proposal.then(|| self.proposal_name()),
             ..response
         };
-        Ok((response, BootMove::new(push.subcluster, &command, &applied)))
+        let moves = self.halves.iter().zip(&commands).zip(&applied);
+        let moves = moves.filter_map(|((half, command), applied)| {
+            BootMove::new(&half.subcluster, command, applied)
+        });
+        Ok((response, moves.collect()))
+    }
+
+    fn boot_commands(&self) -> Vec<RefCommand> {
+        self.halves.iter().map(|half| half.boot.clone()).collect()
     }
 
     /// A scheduled change is a proposal with a time.
@@ -231,51 +375,59 @@ impl PendingCommit<'_> {
     fn proposal_name(&self) -> String {
         let PushOptions { at, .. } = self.options;
         let options = option_list(&self.options.requested());
-        let hash = Sha256::digest(format!("{} {at:?} {options:?}", self.change_id));
+        let ids: String = self.halves.iter().map(|half| half.change_id.to_string()).collect();
+        let hash = Sha256::digest(format!("{ids} {at:?} {options:?}"));
         format!("{:.7}", HEXLOWER.encode(&hash))
     }
 
-    /// The command as a push, so that a password alone is not enough where signatures are required.
-    fn change<'a>(&'a self, command: &'a RefCommand) -> NewChange<'a> {
-        let part = PartUpdates {
-            subcluster: self.push.subcluster,
-            quarantine: Some(&self.quarantine),
+    /// One command for each half, as a push, so that a password alone is not enough where signatures are required.
+    fn change<'a>(&'a self, commands: &'a [RefCommand]) -> NewChange<'a> {
+        let parts = self.halves.iter().zip(commands).map(|(half, command)| PartUpdates {
+            subcluster: &half.subcluster,
+            quarantine: Some(&half.quarantine),
             commands: std::slice::from_ref(command),
-        };
-        NewChange::pushed(self.push, vec![part], &self.options)
+        });
+        let mut change = NewChange::pushed(self.push, parts.collect(), &self.options);
+        if matches!(self.draft.content, DraftContent::Files(NewFiles::Overlaid(_))) {
+            change.origin = ChangeOrigin::Server;
+        }
+        change
     }
 
-    fn validate(&self, command: &RefCommand) -> Result<PushValidation, Error> {
-        Ok(self.change(command).validate(&|| true)?.remove(0))
+    fn validate(&self, commands: &[RefCommand]) -> Result<Vec<PushValidation>, Error> {
+        Ok(self.change(commands).validate(&|| true)?)
     }
 
     /// The revision or proposal that an earlier attempt at this change has created.
     fn earlier_result(&self) -> Result<Option<CommitResponse>, Error> {
-        let subcluster = self.push.subcluster;
+        let PendingHalf { subcluster, parent, change_id, .. } = &self.halves[0];
         let is_same =
-            |commit| prepare::change_id(subcluster, None, commit).map(|id| id == self.change_id);
-        if self.push.newest() > self.draft.parent {
-            let next = browse::revision_info(subcluster, self.draft.parent + 1)?;
+            |commit| prepare::change_id(subcluster, None, commit).map(|id| id == *change_id);
+        let response = CommitResponse {
+            subcluster: subcluster.name().to_string(),
+            ..CommitResponse::default()
+        };
+        if subcluster.snapshot().head.is_some_and(|head| head.revision > *parent) {
+            let next = browse::revision_info(subcluster, parent + 1)?;
             if is_same(next.commit)? {
                 return Ok(Some(CommitResponse {
                     outcome: CommitOutcome::Committed,
                     revision: Some(next.number),
                     commit: Some(next.commit),
-                    ..CommitResponse::default()
+                    ..response
                 }));
             }
         }
         let name = self.proposal_name();
         match subcluster.snapshot().get(&format!("{PROPOSALS}{name}")) {
             Some(branch) if is_same(branch.target)? => {
-                let code = self.validate(&self.boot)?.rejection().map(|problem| problem.code);
-                let needs_approval = code == Some(ErrorCode::ApprovalRequired);
+                let needs_approval = needs_approval(&self.validate(&self.boot_commands())?);
                 Ok((needs_approval || self.wants_proposal()).then(|| CommitResponse {
                     outcome: self.proposal_outcome(),
                     commit: Some(branch.target),
                     proposal: Some(name),
                     needs_approval,
-                    ..CommitResponse::default()
+                    ..response
                 }))
             }
             _ => Ok(None),
@@ -285,24 +437,27 @@ impl PendingCommit<'_> {
     /// Completes the response to a dry run, after the checks that a real run makes on its way to the log.
     fn preview(
         &self,
-        command: RefCommand,
-        validation: &PushValidation,
+        commands: &[RefCommand],
+        validations: &[PushValidation],
         mut response: CommitResponse,
     ) -> Result<CommitResponse, Error> {
-        let Push { app, subcluster, caller } = *self.push;
-        match validation.rejection() {
+        let Push { app, caller, .. } = *self.push;
+        match validations.iter().find_map(PushValidation::rejection) {
             Some(problem) if problem.code == ErrorCode::InvalidConfiguration => {
                 response.outcome = CommitOutcome::Invalid;
             }
             Some(problem) => return Err(problem.clone().into()),
-            None => {
-                response.messages +=
-                    &self.change(&command).dry_run(std::slice::from_ref(validation))?;
-            }
+            None => response.messages += &self.change(commands).dry_run(validations)?,
         }
         let is_visible = |name: &str| caller.may(app, Action::ReadFiles(name));
-        let commit = (&self.boot, &self.quarantine);
-        response.preview = Some(preview_commit(&app.store, subcluster, commit, &is_visible)?);
+        let halves =
+            self.halves.iter().map(|half| (&*half.subcluster, &half.boot, &half.quarantine));
+        response.preview = Some(preview_commit(&app.store, &Vec::from_iter(halves), &is_visible)?);
         Ok(response)
     }
+}
+
+fn needs_approval(validations: &[PushValidation]) -> bool {
+    let mut rejections = validations.iter().filter_map(PushValidation::rejection);
+    rejections.any(|problem| problem.code == ErrorCode::ApprovalRequired)
 }

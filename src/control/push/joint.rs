@@ -10,6 +10,7 @@ use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{BOOT, Quarantine};
 
+use super::undo::verify_undo;
 use super::{NewChange, PartUpdates, Push, PushOptions, PushResponse, count_refusals};
 use crate::error::Error;
 
@@ -67,7 +68,10 @@ impl JointPush<'_> {
         let outcomes = if validations.iter().any(PushValidation::has_rejection) {
             vec![Err(Problem::atomic_failure()); change.parts.len()]
         } else {
-            match change.submit(&validations) {
+            let submit = |options| {
+                NewChange::pushed(&self.own, change.parts.clone(), &options).submit(&validations)
+            };
+            match verify_undo(&change, &validations).and_then(submit) {
                 Ok(accepted) => {
                     warnings += &accepted.warnings();
                     accepted.applied.into_iter().map(Ok).collect()

@@ -7,6 +7,7 @@ mod notice;
 mod options;
 mod report;
 mod submit;
+mod undo;
 mod waiting;
 
 use std::io::BufRead;
@@ -22,7 +23,7 @@ use ecconfigd_repository::{
     Applied, InlinePack, PackLimits, Quarantine, ReceiveOptions, RefUpdate, Subcluster,
 };
 
-pub use self::commit::{AcceptedCommit, DraftCommit};
+pub use self::commit::{AcceptedCommit, DraftCommit, DraftContent};
 pub use self::joint::JointPush;
 pub(crate) use self::notice::BootMove;
 pub use self::notice::RolloutNotice;
@@ -31,6 +32,8 @@ pub(crate) use self::options::checked_reason;
 pub use self::report::PushResponse;
 use self::report::{CommandOutcome, hint_lines, result};
 pub(crate) use self::submit::{ChangeOrigin, NewChange, PartUpdates, submit_step};
+pub use self::undo::select;
+use self::undo::verify_undo;
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
@@ -113,6 +116,10 @@ impl Push<'_> {
         };
         count_refusals(&validation);
         validation.findings.text.push_str(&options.unknown.concat());
+        let options = match verify_undo(&change, std::slice::from_ref(&validation)) {
+            Ok(options) => options,
+            Err(error) => return Ok(self.reject(&request, error)),
+        };
         if request.commands.len() == 1 && quarantine.iter().all(InlinePack::can_inline) {
             on_waiting();
         }

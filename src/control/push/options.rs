@@ -1,14 +1,18 @@
 //! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…`, `-o bake=…`, `-o include=…`,
 //! `-o retry=…` and `-o at=…`.
 
+use ecconfigd_api::ChangeSelector;
 use ecconfigd_changes::proposals::option_list;
 use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::{
-    AT, BAKE, FORCE_INVALID, INCLUDE, Id, NOW, RETRY, RefCommand, WAVES,
+    AT, BAKE, FORCE_INVALID, INCLUDE, Id, NOW, RETRY, RefCommand, UNDO, WAVES,
 };
 use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_repository::SubclusterName;
 use ecconfigd_settings::MAX_BAKE;
 use ecconfigd_state::ChangeOptions;
+
+use super::undo::UndoClaim;
 
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
 const MAX_REASON: usize = 200;
@@ -27,6 +31,8 @@ pub struct PushOptions {
     pub(crate) include: Option<String>,
     /// The abbreviated ID of the stopped change to retry.
     pub(crate) retry: Option<String>,
+    /// What the client says that the push undoes.
+    pub(crate) undo: Option<UndoClaim>,
     /// The changes that this one undoes, as the server has established. Clients cannot set it.
     pub(crate) reverts: Vec<Id>,
     /// The time for which the change is scheduled, in Unix seconds.
@@ -50,6 +56,7 @@ impl PushOptions {
                 (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
                 (INCLUDE, text) => read.include = Some(change_id(INCLUDE, text)?),
                 (RETRY, text) => read.retry = Some(change_id(RETRY, text)?),
+                (UNDO, text) => read.undo = Some(undo_claim(text)?),
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
             }
@@ -142,6 +149,14 @@ fn change_id(option: &str, text: &str) -> Result<String, String> {
         "{option} requires the ID of a change, such as {option}=3f2a91c\n\
          hint: to see the IDs, run `eccfg rollout`"
     ))
+}
+
+fn undo_claim(text: &str) -> Result<UndoClaim, String> {
+    let claim = text.split_once(':').and_then(|(subcluster, selector)| {
+        let subcluster = SubclusterName::new(subcluster)?.to_string();
+        Some(UndoClaim { subcluster, selector: ChangeSelector::parse(selector)? })
+    });
+    claim.ok_or_else(|| format!("{UNDO} must name changes, such as {UNDO}=default:revision=14"))
 }
 
 fn force_reason(text: &str) -> Result<String, String> {

@@ -4,12 +4,15 @@ use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_changes as changes;
+use ecconfigd_changes::prepare::{NewFiles, OverlaidFiles};
 use ecconfigd_changes::{Findings, PreparedChange, active_settings, prepare};
+use ecconfigd_git::merge::revision::copy_message;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{Subcluster, SubclusterName};
+use ecconfigd_repository::{RefUpdate, Subcluster, SubclusterName};
 use ecconfigd_state::{Command, Operation, Overrides, RETENTION_DAYS};
 
 use super::{Administrator, new_name};
@@ -229,14 +232,23 @@ fn overlay_once(
     destination: &Subcluster,
 ) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    source.check_not_in_conflict()?;
-    destination.check_not_in_conflict()?;
-    let (from, onto) = (source.head()?, destination.snapshot().head);
-    let target = (destination, onto.map(|head| head.commit));
-    let secrets = &secrets::for_overlay(administrator, (source, from.commit), target)?;
-    let (author, spool) = (&caller.author(), &app.spool_dir);
-    let prepared = prepare::overlay((destination, onto), (source, from), secrets, author, spool)?;
-    let Some(prepared) = prepared else { return Ok(()) };
+    let from = source.head()?;
+    let copied = overlaid_files(administrator, source, from.commit, destination)?;
+    let parent = destination.snapshot().head.map_or(0, |head| head.revision);
+    let message = copy_message(
+        source.name().as_str(),
+        from.revision,
+        from.commit.into(),
+        destination.name().as_str(),
+    );
+    let files = NewFiles::Overlaid(&copied);
+    let prepared =
+        prepare::commit(destination, parent, files, (&caller.author(), &message), &app.spool_dir)?;
+    let Some((boot, quarantine)) = prepared else { return Ok(()) };
+    let prepared = PreparedChange::new(
+        vec![RefUpdate { name: boot.name, old: boot.old, new: boot.new }],
+        quarantine,
+    );
     Push { app, subcluster: destination, caller }.commit(&prepared, caller.submission())?;
     let (who, client) = (&caller.label(), caller.client);
     let (from, name) = (source.name(), destination.name());
@@ -247,6 +259,20 @@ fn overlay_once(
         "{who} copied the files of subcluster {from} into {name} (client {client})",
     );
     Ok(())
+}
+
+/// The files of a commit of `source`, with its secrets encrypted for `destination`. Blocks.
+pub(crate) fn overlaid_files<'a>(
+    administrator: &Administrator,
+    source: &'a Subcluster,
+    commit: Id,
+    destination: &Subcluster,
+) -> Result<OverlaidFiles<'a>, Error> {
+    source.check_not_in_conflict()?;
+    destination.check_not_in_conflict()?;
+    let onto = destination.snapshot().head.map(|head| head.commit);
+    let secrets = secrets::for_overlay(administrator, (source, commit), (destination, onto))?;
+    Ok(OverlaidFiles { source, commit, secrets })
 }
 
 /// The subcluster that nodes use by default.

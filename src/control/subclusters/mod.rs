@@ -14,9 +14,10 @@ use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
 
+pub(crate) use self::lifecycle::overlaid_files;
 pub use self::lifecycle::{InitialContent, copy, create, delete, undelete};
 pub use self::overrides::{enter_conflict, override_leader, resolve_conflict};
-pub use self::promotion::{PickPurpose, cherry_pick, revert_revision};
+pub use self::promotion::{PickPurpose, cherry_pick};
 
 /// A caller that is known to be an administrator.
 #[derive(Clone)]

@@ -1,9 +1,9 @@
-//! Reverts one revision, or applies one of another subcluster. Both only compute the changes, which the caller then
-//! previews or commits as [`NewFiles::Merged`](prepare::NewFiles::Merged) with
-//! [`Push::commit_draft`](crate::push::Push::commit_draft).
+//! Applies a change of another subcluster. This only computes the files, which the caller then previews or commits as
+//! [`NewFiles::Merged`](prepare::NewFiles::Merged) with [`Push::commit_draft`](crate::push::Push::commit_draft).
 
 use std::collections::BTreeSet;
 
+use ecconfigd_api::ChangeSelector;
 use ecconfigd_changes::prepare;
 use ecconfigd_changes::prepare::{MergedRevision, PickedSecrets};
 use ecconfigd_git::protocol::Id;
@@ -13,6 +13,7 @@ use ecconfigd_repository::Subcluster;
 
 use super::Administrator;
 use crate::error::Error;
+use crate::push::select;
 use crate::secrets;
 
 /// What the result of a cherry-pick is needed for.
@@ -24,20 +25,7 @@ pub enum PickPurpose {
     Commit,
 }
 
-/// The changes that undo one revision. Blocks.
-///
-/// # Errors
-/// If the subcluster or the revision does not exist, or the caller may not read it.
-pub fn revert_revision(
-    Administrator { app, caller }: &Administrator,
-    name: &str,
-    revision: u64,
-) -> Result<MergedRevision, Error> {
-    app.authorize(caller.actor(), Action::ReadFiles(name))?;
-    Ok(prepare::revert_revision(&*app.store.get(name)?, revision)?)
-}
-
-/// The changes that apply one revision of `source` to `target`. Blocks.
+/// Applies the change that has this revision of `source` to `target`. Its half in `global` needs no copy. Blocks.
 ///
 /// # Errors
 /// If a subcluster or the revision does not exist, only one of them is `global`, or the caller may not read the files
@@ -56,10 +44,13 @@ pub fn cherry_pick(
     for name in [source, target] {
         app.authorize(caller.actor(), Action::ReadFiles(name))?;
     }
+    let selection = select(app, caller, source, &ChangeSelector::Revision(revision))?;
+    let change = selection.changes.part(source).and_then(|part| part.spans.first().copied());
+    let change = change.expect("the selection has the revision that was named");
     let (source, target) = (app.store.get(source)?, app.store.get(target)?);
     let subclusters = [&*source, &*target];
     let secrets = CallerSecrets { administrator, subclusters, purpose };
-    prepare::cherry_pick(subclusters, revision, &secrets)
+    prepare::cherry_pick(subclusters, change, &secrets)
 }
 
 /// The secrets of a source and a target, as far as the caller may read them.

@@ -1,4 +1,4 @@
-//! Applies the changes of one revision to other files: reversed in its own subcluster, or forward in another one.
+//! Applies changes to other files: reversed in their own subcluster, or forward in another one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +35,58 @@ pub fn revert(repository: &Repository, commit: Oid, newest: Oid) -> Result<Merge
     merge(repository, [after, newest, before], MergeStrategy::Abort)
 }
 
+/// The tree of a commit, which is empty for the zero ID.
+///
+/// # Errors
+/// If the repository cannot be read or written.
+pub fn tree_of(repository: &Repository, commit: Id) -> Result<Oid, Error> {
+    if commit.is_zero() {
+        return write_tree(repository, &TreeFiles::new());
+    }
+    Ok(repository.find_commit(commit.into())?.tree_id())
+}
+
+/// The files of the commit `newest` without earlier changes. Each of `changes` is a parent and a last commit, and the
+/// newest comes first. The file `kept` stays as it is. The secrets in `reencrypted` have only got a new key since the last
+/// of the changes that touched them. The result ends at the first change that has conflicts.
+///
+/// # Errors
+/// If the repository cannot be read or written.
+pub fn undo(
+    repository: &Repository,
+    newest: Id,
+    changes: impl IntoIterator<Item = [Id; 2]>,
+    kept: Option<&str>,
+    reencrypted: &[String],
+) -> Result<MergeResult, Error> {
+    let files = read_tree(repository, Some(tree_of(repository, newest)?))?;
+    // A file that is on neither side of a change counts as added later, so the merge leaves it alone.
+    let side = |commit: Id| {
+        let tree = tree_of(repository, commit)?;
+        let Some(kept) = kept else { return Ok(tree) };
+        let mut files = read_tree(repository, Some(tree))?;
+        files.remove(kept.as_bytes());
+        write_tree(repository, &files)
+    };
+    let mut result = MergeResult { files, conflicts: Vec::new() };
+    let mut reencrypted: BTreeSet<&[u8]> = reencrypted.iter().map(String::as_bytes).collect();
+    for [parent, commit] in changes {
+        if !reencrypted.is_empty() {
+            for (path, [_, after]) in difference(repository, [side(parent)?, side(commit)?])? {
+                if let Some(after) = after.filter(|_| reencrypted.remove(&path[..])) {
+                    result.files.insert(path, after);
+                }
+            }
+        }
+        let trees = [side(commit)?, write_tree(repository, &result.files)?, side(parent)?];
+        result = merge(repository, trees, MergeStrategy::Abort)?;
+        if !result.conflicts.is_empty() {
+            break;
+        }
+    }
+    Ok(result)
+}
+
 /// The new path of each file that git considers renamed between two commits.
 ///
 /// # Errors
@@ -69,7 +121,7 @@ pub enum PickSide {
     Target(Oid),
 }
 
-/// The changes of one revision, to be merged into another subcluster.
+/// One change, to be merged into another subcluster.
 #[derive(Debug)]
 pub struct CherryPick {
     /// The target's files.
@@ -79,7 +131,7 @@ pub struct CherryPick {
 }
 
 impl CherryPick {
-    /// Reads the changes of `commit` to the paths that `is_selected` accepts. `repository` must also contain the
+    /// Reads the change from `parent` to `commit` in the paths that `is_selected` accepts. `repository` must also contain the
     /// target's commit `onto`. If a secret has changed, `same_secrets` is called for the [names](secret_name) of those
     /// that have the same plaintext in two commits.
     ///
@@ -87,15 +139,18 @@ impl CherryPick {
     /// If the repository cannot be read. The inner error is that of `same_secrets`.
     pub fn new<E>(
         repository: &Repository,
-        [commit, onto]: [Oid; 2],
+        [parent, commit]: [Id; 2],
+        onto: Oid,
         is_selected: impl Fn(&[u8]) -> bool,
         same_secrets: impl FnMut([PickSide; 2]) -> Result<BTreeSet<String>, E>,
     ) -> Result<Result<Self, E>, Error> {
-        let mut changes = difference(repository, trees_of(repository, commit)?)?;
+        let trees = [tree_of(repository, parent)?, tree_of(repository, commit)?];
+        let mut changes = difference(repository, trees)?;
         changes.retain(|path, _| is_selected(path));
         let files = read_tree(repository, Some(repository.find_commit(onto)?.tree_id()))?;
-        let parent = repository.find_commit(commit)?.parent_ids().next().unwrap_or(commit);
-        Ok(Self { onto: files, changes }.match_secrets([parent, commit, onto], same_secrets))
+        let parent = if parent.is_zero() { commit } else { parent };
+        let commits = [parent.into(), commit.into(), onto];
+        Ok(Self { onto: files, changes }.match_secrets(commits, same_secrets))
     }
 
     /// Makes the blobs of secrets equal where their plaintexts are.
@@ -200,6 +255,15 @@ pub fn origin_trailer(subcluster: &str, revision: u64) -> String {
     format!("{TRAILER}{subcluster}:{revision}")
 }
 
+/// The default message for copying a revision of `source` over the files of `onto`.
+pub fn copy_message(source: &str, revision: u64, commit: Oid, onto: &str) -> String {
+    format!(
+        "Copy revision {revision} of {source} over {onto}\n\n\
+         Files from {source} (commit {commit}) replace files with the same path.\n\
+         Files that exist only in {onto} are unchanged.\n"
+    )
+}
+
 /// Appends the origin to a commit message.
 pub fn with_origin(message: &str, subcluster: &str, revision: u64, commit: Oid) -> String {
     format!("{}\n\n{} ({commit})\n", message.trim_end(), origin_trailer(subcluster, revision))
@@ -245,8 +309,11 @@ mod tests {
             });
             Ok::<_, Error>(same.filter_map(|(path, _)| secret_name(path)).map(Into::into).collect())
         };
-        let commits = [commit(after, Some(commit(before, None))), commit(onto, None)];
-        let mut pick = CherryPick::new(repository, commits, |_| true, same).unwrap().unwrap();
+        let parent = commit(before, None);
+        let change = [parent, commit(after, Some(parent))].map(Id::from);
+        let mut pick = CherryPick::new(repository, change, commit(onto, None), |_| true, same)
+            .unwrap()
+            .unwrap();
         for name in pick.foreign_secrets() {
             let foreign = pick.changes[&secret_path::encrypted(name.as_bytes())][1].unwrap().id;
             let own = format!("new:{}", plaintext(foreign));

@@ -36,7 +36,7 @@ pub use member_list::{KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, negotiate_v0, negotiate_v2};
 pub use pkt::{Pkt, PktReader};
 pub use push::{
-    AT, BAKE, FORCE_INVALID, INCLUDE, NOW, PushRequest, RETRY, RefCommand, Reporting, WAVES,
+    AT, BAKE, FORCE_INVALID, INCLUDE, NOW, PushRequest, RETRY, RefCommand, Reporting, UNDO, WAVES,
 };
 pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_refs};

@@ -175,7 +175,9 @@ impl TestSite {
             Request::Approve(name) => shown = self.approve(name)?,
             Request::Rollback { of, revision } => {
                 let (subcluster, newest) = (self.store.get(of).ok()?, self.head(of)?.revision);
-                let files = NewFiles::FromRevision(1 + revision as u64 % newest);
+                let history = prepare::ChangeHistory { store: &self.store, record: &|_, _| None };
+                let selection = history.after(of, 1 + revision as u64 % newest).ok()?;
+                let files = NewFiles::Undone(selection.changes.parts.first()?);
                 let (boot, pack) =
                     prepare::commit(&subcluster, newest, files, (attacker, "Undo"), spool)
                         .ok()??;
@@ -183,13 +185,14 @@ impl TestSite {
             }
             Request::Overlay { from, to } => {
                 let (source, target) = (self.store.get(from).ok()?, self.store.get(to).ok()?);
-                let (onto, from) =
-                    ((&*target, target.snapshot().head), (&*source, source.head().ok()?));
-                let prepared =
-                    prepare::overlay(onto, from, &Default::default(), attacker, spool).ok()??;
-                let RefUpdate { name, old, new } = prepared.change.boot()?.clone();
-                let boot = [RefCommand { name, old, new }];
-                self.push(to, ATTACKER, ChangeSource::Server, &boot, Some(&prepared.quarantine))?;
+                let commit = source.head().ok()?.commit;
+                let copied =
+                    prepare::OverlaidFiles { source: &source, commit, secrets: Default::default() };
+                let files = prepare::NewFiles::Overlaid(&copied);
+                let parent = target.snapshot().head.map_or(0, |head| head.revision);
+                let (boot, pack) =
+                    prepare::commit(&target, parent, files, (attacker, "Copy\n"), spool).ok()??;
+                self.push(to, ATTACKER, ChangeSource::Server, &[boot], Some(&pack))?;
             }
             Request::Copy { from, to } => {
                 self.create(to, |store| prepare::copy(store, &*store.get(from).ok()?, spool).ok())?

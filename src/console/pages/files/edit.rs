@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ecconfigd_api::{CommitDiagnostic, ContentEncoding, FileOperation};
 use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
+use ecconfigd_control::push::DraftContent;
 use ecconfigd_git::diff::Diff;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
@@ -131,8 +132,10 @@ impl<'a> EditSession<'a> {
             encoding: ContentEncoding::Text,
             executable: None,
         }];
-        let (visit, files) = (self.visit, NewFiles::Edited(&write));
-        let draft = ConsoleDraft { visit, subcluster: &subcluster, parent: self.at.newest, files };
+        let visit = self.visit;
+        let content = DraftContent::Files(NewFiles::Edited(&write));
+        let draft =
+            ConsoleDraft { visit, subcluster: &subcluster, parent: self.at.newest, content };
         let message = visit.parameters.get("message");
         let mut response = match visit.parameters.get("do") {
             "commit" => match draft.commit(message) {

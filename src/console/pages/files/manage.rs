@@ -3,6 +3,7 @@
 use ecconfigd_api::FileOperation;
 use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
+use ecconfigd_control::push::DraftContent;
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::{BrowsedPath, browse};
 use hyper::Response;
@@ -36,8 +37,8 @@ fn draft<'a>(
     at: &'a BrowsedLocation<'_>,
     operation: &'a FileOperation,
 ) -> ConsoleDraft<'a> {
-    let files = NewFiles::Edited(std::slice::from_ref(operation));
-    ConsoleDraft { visit, subcluster: &at.subcluster, parent: at.newest, files }
+    let content = DraftContent::Files(NewFiles::Edited(std::slice::from_ref(operation)));
+    ConsoleDraft { visit, subcluster: &at.subcluster, parent: at.newest, content }
 }
 
 fn commit(

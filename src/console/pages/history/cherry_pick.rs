@@ -1,8 +1,10 @@
-//! Applies one revision to the subcluster in the parameter `to`.
+//! Applies one change to the subcluster in the parameter `to`.
 
 use ecconfigd_changes::NewFiles;
 use ecconfigd_changes::prepare::MergedRevision;
 use ecconfigd_control::Error;
+use ecconfigd_control::push::DraftContent;
+use ecconfigd_control::rollouts::local_status;
 use ecconfigd_control::subclusters::{Administrator, PickPurpose, cherry_pick};
 use ecconfigd_git::merge::revision::with_origin;
 use ecconfigd_http::response::Body;
@@ -54,6 +56,10 @@ fn preview(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
         page.add(EmptyState::new("No subcluster to apply it to", next));
         return Ok(page);
     }
+    if local_status(&visit.app, at.name).holds_back(at.revision) {
+        let text = format!("A stop holds back this revision in {}.", at.name);
+        page.add(Notice::new(Tone::Warning, text));
+    }
     let form = HtmlForm::get("cherry-pick").hidden("s", at.name).hidden("r", at.revision);
     let form = form.select("to", "Target subcluster", to, targets.iter().zip(&targets));
     let style = if to.is_empty() { ButtonStyle::Primary } else { ButtonStyle::Plain };
@@ -85,8 +91,8 @@ fn add_preview(
         style: ButtonStyle::Primary,
         label: format!("Cherry-pick to {to}"),
     };
-    let files = NewFiles::Merged(&merged.changes);
-    let draft = ConsoleDraft { visit, subcluster: &target, parent: merged.parent, files };
+    let content = DraftContent::Files(NewFiles::Merged(&merged.changes));
+    let draft = ConsoleDraft { visit, subcluster: &target, parent: merged.parent, content };
     match (merged.changes.is_empty(), merged.pending_secrets.is_empty()) {
         (true, true) => {
             let history = Phrase::link("See its history", url("history", &[("s", &to)]));
@@ -135,10 +141,9 @@ fn commit(visit: &Visit) -> Result<Response<Body>, Error> {
     let info = browse::revision_info(&at.subcluster, at.revision)?;
     let merged = merge(visit, &at, PickPurpose::Commit)?;
     // The form has only the subject. Unless that was edited, keep the whole message.
-    let message = match typed == info.subject().trim() {
-        true => merged.message,
-        false => with_origin(typed, at.name, at.revision, info.commit.into()),
-    };
-    let (parent, files) = (previewed(visit, merged.parent)?, NewFiles::Merged(&merged.changes));
-    ConsoleDraft { visit, subcluster: &target, parent, files }.commit(&message)
+    let text = if typed == info.subject().trim() { &info.message } else { typed };
+    let message = with_origin(text, at.name, merged.origin.revision, merged.origin.commit.into());
+    let parent = previewed(visit, merged.parent)?;
+    let content = DraftContent::Files(NewFiles::Merged(&merged.changes));
+    ConsoleDraft { visit, subcluster: &target, parent, content }.commit(&message)
 }

@@ -1,17 +1,17 @@
-//! Reverts one revision, or rolls back all revisions after one.
+//! Undoes whole changes: one, all after a revision, or those of a stop.
 
-use ecconfigd_changes::NewFiles;
-use ecconfigd_changes::prepare::MergedRevision;
+use ecconfigd_api::{ChangeSelector, SelectedChanges};
+use ecconfigd_changes::prepare::undo_conflicts;
 use ecconfigd_control::Error;
-use ecconfigd_control::subclusters::{Administrator, revert_revision};
+use ecconfigd_control::push::{DraftContent, select};
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::browse;
 use ecconfigd_validation::counted;
 use hyper::Response;
 
-use super::{action_page, read, summary, table};
-use crate::html::{ButtonStyle, Card, EmptyState, HtmlTable, Page, Paragraph, Phrase, Tone};
-use crate::pages::draft::{ConfirmationForm, ConsoleDraft, or_preview, previewed};
+use super::{action_page, summary, table};
+use crate::html::{ButtonStyle, Card, HtmlTable, Notice, Page, Paragraph, Phrase, Tone};
+use crate::pages::draft::{ConfirmationForm, ConsoleDraft, add_failure, or_preview, previewed};
 use crate::parameters::url;
 use crate::visit::{BrowsedLocation, Visit};
 
@@ -19,59 +19,139 @@ use crate::visit::{BrowsedLocation, Visit};
 const LISTED: usize = 20;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
-    preview(visit, None)
+    preview_revert(visit, None)
 }
 
-fn merge(visit: &Visit, at: &BrowsedLocation<'_>) -> Result<MergedRevision, Error> {
-    let administrator = Administrator::new(&visit.app, &visit.visitor.caller);
-    revert_revision(&administrator, at.name, at.revision)
+pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
+    or_preview(visit, commit(visit, &reverted(visit)?), preview_revert)
 }
 
-fn preview(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
+pub(crate) fn rollback_page(visit: &Visit) -> Result<Page, Error> {
+    preview_rollback(visit, None)
+}
+
+pub(crate) fn submit_rollback(visit: &Visit) -> Result<Response<Body>, Error> {
+    let selector = ChangeSelector::After(visit.location()?.revision);
+    or_preview(visit, commit(visit, &selector), preview_rollback)
+}
+
+fn reverted(visit: &Visit) -> Result<ChangeSelector, Error> {
+    Ok(match visit.parameters.get("stop") {
+        "" => ChangeSelector::Revision(visit.location()?.revision),
+        id => ChangeSelector::Stop(id.to_owned()),
+    })
+}
+
+fn preview_revert(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
+    preview(visit, &reverted(visit)?, failure)
+}
+
+fn preview_rollback(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
+    preview(visit, &ChangeSelector::After(visit.location()?.revision), failure)
+}
+
+fn commit(visit: &Visit, selector: &ChangeSelector) -> Result<Response<Body>, Error> {
     let at = visit.location()?;
-    let (info, merged) = (browse::revision_info(&at.subcluster, at.revision)?, merge(visit, &at)?);
-    let title = format!("Revert revision {} of {}", at.revision, at.name);
-    let mut page = action_page(&at, title, "Revert", failure);
-    page.subtitle = summary(visit, at.name, &info);
-    if !merged.conflicts.is_empty() {
+    let parent = previewed(visit, at.newest)?;
+    let content = DraftContent::Undo(selector);
+    ConsoleDraft { visit, subcluster: &at.subcluster, parent, content }
+        .commit(visit.parameters.get("message"))
+}
+
+fn preview(
+    visit: &Visit,
+    selector: &ChangeSelector,
+    failure: Option<&Error>,
+) -> Result<Page, Error> {
+    let at = visit.location()?;
+    let BrowsedLocation { name, revision, .. } = at;
+    let named = summary(visit, name, &browse::revision_info(&at.subcluster, revision)?);
+    let (mut page, form, label) = match selector {
+        ChangeSelector::Revision(_) => {
+            let title = format!("Revert revision {revision} of {name}");
+            let mut page = action_page(&at, title, "Revert", failure);
+            page.subtitle = named;
+            (page, visit.form("revert", &at), format!("Revert r{revision}"))
+        }
+        ChangeSelector::After(_) => {
+            let title = format!("Roll {name} back to revision {revision}");
+            let count = counted(at.newest.saturating_sub(revision) as usize, "revision");
+            let mut page = action_page(&at, title, "Roll back", failure);
+            page.subtitle = Phrase::from(format!("This undoes {count}, and returns to ")) + named;
+            (page, visit.form("rollback", &at), format!("Roll back to r{revision}"))
+        }
+        ChangeSelector::Stop(id) => {
+            let title = format!("Revert the stopped changes of {name}");
+            let form = visit.form("revert", &at).hidden("stop", id);
+            (action_page(&at, title, "Revert", failure), form, "Revert these changes".to_owned())
+        }
+    };
+    let changes = match select(&visit.app, &visit.visitor.caller, name, selector) {
+        Ok(selection) => selection.changes,
+        Err(error) => {
+            add_failure(&mut page, &error);
+            return Ok(page);
+        }
+    };
+    if changes.parts.iter().any(|part| part.kept.is_some()) {
+        let text = "The settings in global/ecconfigd.conf stay as they are. To undo a change to them, revert it.";
+        page.add(Notice::new(Tone::Neutral, text));
+    }
+    if !add_conflicts(visit, &mut page, &changes, selector)? {
+        let message = selector.undo_message();
+        let confirmation =
+            ConfirmationForm { form, message, style: ButtonStyle::Destructive, label };
+        let content = DraftContent::Undo(selector);
+        ConsoleDraft { visit, subcluster: &at.subcluster, parent: at.newest, content }
+            .add_preview(&mut page, confirmation);
+    }
+    add_revisions(visit, &mut page, &changes)?;
+    Ok(page)
+}
+
+/// Returns whether there are any.
+fn add_conflicts(
+    visit: &Visit,
+    page: &mut Page,
+    changes: &SelectedChanges,
+    selector: &ChangeSelector,
+) -> Result<bool, Error> {
+    let mut has_conflicts = false;
+    for part in &changes.parts {
+        let paths = undo_conflicts(&*visit.app.store.get(&part.subcluster)?, part)?;
+        if paths.is_empty() {
+            continue;
+        }
+        has_conflicts = true;
         let mut card = conflicts(
-            at.name,
-            &merged.conflicts,
+            &part.subcluster,
+            &paths,
             "Later revisions changed the same lines or files. Undo the change in the editor, or roll back, which also undoes the later revisions.",
         );
-        if let before @ 1.. = at.revision - 1 {
-            let rollback = url("rollback", &[("s", &at.name), ("r", &before)]);
+        let is_rollback = matches!(selector, ChangeSelector::After(_));
+        if !is_rollback && let Some(before @ 1..) = part.spans.last().map(|span| span.first - 1) {
+            let rollback = url("rollback", &[("s", &part.subcluster), ("r", &before)]);
             let label = format!("Roll back to r{before}");
             card = card.action(Phrase::button(ButtonStyle::Risky, label, rollback));
         }
         page.add(card);
-    } else if merged.changes.is_empty() {
-        let history = Phrase::link("See the history", url("history", &[("s", &at.name)]));
-        let next = Phrase::from("The newest revision does not contain this change. ") + history;
-        page.add(EmptyState::new("Nothing to revert", next));
-    } else {
-        let confirmation = ConfirmationForm {
-            form: visit.form("revert", &at),
-            message: merged.message,
-            style: ButtonStyle::Destructive,
-            label: format!("Revert r{}", at.revision),
-        };
-        let files = NewFiles::Merged(&merged.changes);
-        ConsoleDraft { visit, subcluster: &at.subcluster, parent: merged.parent, files }
-            .add_preview(&mut page, confirmation);
     }
-    Ok(page)
+    Ok(has_conflicts)
 }
 
-pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
-    let commit = || {
-        let at = visit.location()?;
-        let merged = merge(visit, &at)?;
-        let (parent, files) = (previewed(visit, merged.parent)?, NewFiles::Merged(&merged.changes));
-        ConsoleDraft { visit, subcluster: &at.subcluster, parent, files }
-            .commit(visit.parameters.get("message"))
-    };
-    or_preview(visit, commit(), preview)
+fn add_revisions(visit: &Visit, page: &mut Page, changes: &SelectedChanges) -> Result<(), Error> {
+    let mut rows = Vec::new();
+    for part in &changes.parts {
+        let subcluster = visit.app.store.get(&part.subcluster)?;
+        for number in part.revisions().take(LISTED) {
+            rows.push((part.subcluster.clone(), browse::revision_info(&subcluster, number)?));
+        }
+    }
+    if let Some((name, _)) = rows.first() {
+        let all = Phrase::link("Full history", url("history", &[("s", name)]));
+        page.add(Card::new("Revisions to undo").action(all).with(table(visit, rows)));
+    }
+    Ok(())
 }
 
 /// Explains that files of a subcluster cannot be merged.
@@ -85,43 +165,4 @@ pub(super) fn conflicts(subcluster: &str, paths: &[String], explanation: &str) -
         .toned(Tone::Bad)
         .with(Paragraph::of(explanation))
         .with(HtmlTable::new(["File", "History"], paths.iter().take(LISTED).map(row)))
-}
-
-pub(crate) fn rollback_page(visit: &Visit) -> Result<Page, Error> {
-    preview_rollback(visit, None)
-}
-
-fn preview_rollback(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
-    let at = visit.location()?;
-    let info = browse::revision_info(&at.subcluster, at.revision)?;
-    let title = format!("Roll {} back to revision {}", at.name, at.revision);
-    let mut page = action_page(&at, title, "Roll back", failure);
-    let count = counted(at.newest.saturating_sub(at.revision) as usize, "revision");
-    page.subtitle = Phrase::from(format!("This undoes {count}, and returns to "))
-        + summary(visit, at.name, &info);
-    let confirmation = ConfirmationForm {
-        form: visit.form("rollback", &at),
-        message: format!("Roll back to revision {}", at.revision),
-        style: ButtonStyle::Destructive,
-        label: format!("Roll back to r{}", at.revision),
-    };
-    let files = NewFiles::FromRevision(at.revision);
-    ConsoleDraft { visit, subcluster: &at.subcluster, parent: at.newest, files }
-        .add_preview(&mut page, confirmation);
-    let undone = read(&at, (at.revision + 1..=at.newest).rev().take(LISTED))?;
-    if !undone.is_empty() {
-        let all = Phrase::link("Full history", url("history", &[("s", &at.name)]));
-        page.add(Card::new("Revisions to undo").action(all).with(table(visit, undone)));
-    }
-    Ok(page)
-}
-
-pub(crate) fn submit_rollback(visit: &Visit) -> Result<Response<Body>, Error> {
-    let commit = || {
-        let at = visit.location()?;
-        let (parent, files) = (previewed(visit, at.newest)?, NewFiles::FromRevision(at.revision));
-        ConsoleDraft { visit, subcluster: &at.subcluster, parent, files }
-            .commit(visit.parameters.get("message"))
-    };
-    or_preview(visit, commit(), preview_rollback)
 }

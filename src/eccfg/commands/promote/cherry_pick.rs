@@ -211,7 +211,9 @@ fn read_changes(
         PickSide::Target(commit) => (target, commit),
     };
     let same = |sides: [PickSide; 2]| same_secrets(remote, sides.map(locate));
-    let pick = CherryPick::new(scratch.repository(), [picked.commit, onto], is_selected, same);
+    let parent = scratch.repository().find_commit(picked.commit)?.parent_ids().next();
+    let commits = [parent.unwrap_or(Oid::ZERO_SHA1).into(), picked.commit.into()];
+    let pick = CherryPick::new(scratch.repository(), commits, onto, is_selected, same);
     let pick = pick?.map_err(|error| match error {
         Error::Remote(ref denied) if denied.code() == ErrorCode::Forbidden => {
             let origin = format!("{source}:{}", picked.number);

@@ -1,13 +1,13 @@
 //! Determines whether later revisions have undone a revision. Revision numbers cannot tell, so this reads the commits.
 
-use std::path::Path;
-
 use ecconfigd_agent::fetch_commit;
 use ecconfigd_api::NumberedCommit;
 use ecconfigd_client::Remote;
+use ecconfigd_git::merge::revision;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::SETTINGS_NAME;
-use ecconfigd_worktree::{WorkingCopy, revisions};
+use ecconfigd_worktree::{WorkingCopy, read_tree, revisions};
 use git2::{Oid, Repository};
 
 use crate::Error;
@@ -54,19 +54,17 @@ fn has_no_effect(
     newest: Oid,
     is_global: bool,
 ) -> Result<bool, git2::Error> {
-    let (commit, newest) =
-        (repository.find_commit(commit)?, repository.find_commit(newest)?.tree()?);
-    let Some(parent) = commit.parents().next() else { return Ok(false) };
-    let (before, after) = (parent.tree()?, commit.tree()?);
-    let has_files = |diff: git2::Diff<'_>| {
-        diff.deltas()
-            .any(|delta| !is_global || delta.new_file().path() != Some(Path::new(SETTINGS_NAME)))
-    };
-    if !has_files(repository.diff_tree_to_tree(Some(&before), Some(&after), None)?) {
+    let Some(parent) = repository.find_commit(commit)?.parent_ids().next() else {
         return Ok(false);
-    }
-    let reverted = repository.merge_trees(&after, &newest, &before, None)?;
-    Ok(!has_files(repository.diff_tree_to_index(Some(&newest), Some(&reverted), None)?))
+    };
+    let change = [parent, commit].map(Id::from);
+    let kept = is_global.then_some(SETTINGS_NAME);
+    let is_contained_in = |later: Oid| -> Result<bool, git2::Error> {
+        let undone = revision::undo(repository, later.into(), [change], kept, &[])?;
+        let files = read_tree(repository, Some(repository.find_commit(later)?.tree_id()))?;
+        Ok(!undone.conflicts.is_empty() || undone.files != files)
+    };
+    Ok(is_contained_in(commit)? && !is_contained_in(newest)?)
 }
 
 #[cfg(test)]

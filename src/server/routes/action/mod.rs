@@ -127,6 +127,7 @@ fn of_subcluster<'a>(
         | SubclusterResource::Undelete => only("PUT", method, Action::CreateSubcluster),
         SubclusterResource::Copy => only("POST", method, Action::Commit),
         SubclusterResource::Commits => only("POST", method, Action::Commit),
+        SubclusterResource::Selection => get(Action::ReadFiles(name)),
         SubclusterResource::Conflict | SubclusterResource::Override => match *method {
             Method::PUT => Ok(Action::SetOverride),
             _ => only("PUT, DELETE", method, Action::ClearOverride(name)),

@@ -100,6 +100,7 @@ const TABLE: &str = "
       - - - - - - - - x  PUT     /subclusters/west/undelete
       - - - - - - x x x  POST    /subclusters/west/copy
       - - - - - - x x x  POST    /subclusters/west/commits
+      - - x x - x x x x  GET     /subclusters/west/selection
       - - - - - - - - x  PUT     /subclusters/west/conflict
       - - - - - - - - x  DELETE  /subclusters/west/conflict
       - - - - - - - - x  PUT     /subclusters/west/override

@@ -1,10 +1,9 @@
-//! `POST /subclusters/NAME/commits`: commits a set of file changes.
+//! `POST /subclusters/NAME/commits`: commits file changes, an undo, a cherry-pick or a copy.
 
 use std::sync::Arc;
 
 use ecconfigd_api::CommitRequest;
 use ecconfigd_control::limits::MAX_COMMIT_BODY;
-use ecconfigd_control::push::Push;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
@@ -17,7 +16,7 @@ use crate::request::json;
 /// Responds with 201 if the request has changed anything, and otherwise with 200.
 ///
 /// # Errors
-/// If the body is malformed, and the errors of [`Push::commit_draft`].
+/// If the body is malformed, and the errors of [`Administrator::commit`].
 pub(super) async fn post(
     app: &Arc<App>,
     caller: &Caller,
@@ -27,9 +26,9 @@ pub(super) async fn post(
     caller.authorize(app, Action::Push(&name)).await?;
     let upload = json::receive(app, caller, request, MAX_COMMIT_BODY).await?;
     let subcluster = app.subcluster(caller, name).await?;
-    let work = move |Administrator { app, caller }: &Administrator| {
+    let work = move |administrator: &Administrator| {
         let request: CommitRequest = json::parse(&upload, MAX_COMMIT_BODY)?;
-        Push { app, subcluster: &subcluster, caller }.commit_draft(&(&request).into())
+        administrator.commit(&subcluster, &request)
     };
     let accepted = Administrator::new(app, caller).run(work).await?;
     let response = accepted.with_notice(app, caller).await;

@@ -10,6 +10,7 @@ mod rollout;
 mod route;
 mod scheduled;
 mod secrets;
+mod selection;
 mod status;
 mod status_query;
 
@@ -94,6 +95,10 @@ async fn handle_one(
             status::respond(app, if history { StatusCode::CREATED } else { StatusCode::OK }, &to)
         }
         SubclusterResource::Commits => commits::post(app, caller, name, request).await,
+        SubclusterResource::Selection => {
+            let uri = request.uri().clone();
+            selection::get(app, caller, name, uri.query()).await
+        }
         SubclusterResource::Conflict => {
             match *request.method() {
                 Method::PUT => subclusters::enter_conflict(administrator(), name.clone()).await?,

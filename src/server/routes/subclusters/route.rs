@@ -28,6 +28,8 @@ pub(crate) enum SubclusterResource {
     Copy,
     /// `/subclusters/NAME/commits`
     Commits,
+    /// `/subclusters/NAME/selection`
+    Selection,
     /// `/subclusters/NAME/conflict`
     Conflict,
     /// `/subclusters/NAME/access`
@@ -101,6 +103,7 @@ impl SubclusterResource {
             "undelete" => Some(Self::Undelete),
             "copy" => Some(Self::Copy),
             "commits" => Some(Self::Commits),
+            "selection" => Some(Self::Selection),
             "conflict" => Some(Self::Conflict),
             "access" => Some(Self::Access),
             "eval" => Some(Self::Eval),

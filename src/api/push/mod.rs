@@ -1,13 +1,15 @@
 //! The two ways to send a change: the commit request, and extensions to git's protocol. That protocol only carries
 //! text, which git prints and eccfg parses.
 
+pub(crate) mod selection;
+
 use std::fmt;
 
 use ecconfigd_git::diff::Diff;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::{EffectiveDiff, ErrorCode, PatchWarning, Problem};
+use crate::{ChangeSelector, EffectiveDiff, ErrorCode, PatchWarning, Problem, SubclusterRevision};
 
 /// git's own reasons, which are sent without a code. git matches the first two exactly and turns them into advice
 /// (`push_update_ref_status` in transport-helper.c).
@@ -83,7 +85,7 @@ impl fmt::Display for PushNotice {
 }
 
 /// The body of `POST /subclusters/NAME/commits`.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CommitRequest {
@@ -92,7 +94,17 @@ pub struct CommitRequest {
     /// The commit message.
     pub message: String,
     /// The changes, which are applied in order.
+    #[serde(default)]
     pub changes: Vec<FileOperation>,
+    /// Instead of `changes`: undoes these changes, together with their halves in another repository.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo: Option<ChangeSelector>,
+    /// Instead of `changes`: applies the change that has this revision of another subcluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cherry_pick: Option<SubclusterRevision>,
+    /// Instead of `changes`: copies the files of this revision of another subcluster over those of this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<SubclusterRevision>,
     /// Push options, as for `git push -o`, such as `now`, `at=2027-01-31T02:00:00Z` or `force-invalid=REASON`.
     #[serde(default)]
     pub options: Vec<String>,
@@ -163,8 +175,15 @@ pub struct CommitResponse {
     pub outcome: CommitOutcome,
     /// Whether this request changed anything. False for a dry run, and if an earlier request had made the same change.
     pub changed: bool,
+    /// The subcluster of `revision`, `commit` and `proposal`. For an undo, it may differ from that of the request.
+    pub subcluster: String,
     /// The revision that has the change, if there is one.
     pub revision: Option<u64>,
+    /// The revision of `global` that has the other half of the change, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub global_revision: Option<u64>,
+    /// Whether `revision` waits behind a stop, and reaches no node until somebody ends that.
+    pub held_back: bool,
     /// The commit that has the change, if the server has stored one.
     #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub commit: Option<Id>,

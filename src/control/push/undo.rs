@@ -1,0 +1,147 @@
+//! Selects whole changes, and establishes which of them a push undoes.
+
+use std::collections::BTreeSet;
+
+use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, RolloutStop, SelectedPart};
+use ecconfigd_base::secret_path;
+use ecconfigd_changes::PushValidation;
+use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, UndoEffect, undo_effect};
+use ecconfigd_changes::secrets::changed_plaintexts;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_policy::access::Action;
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_replication::Keyring;
+use ecconfigd_repository::{BOOT, Quarantine, SubclusterName, browse};
+
+use super::{NewChange, PushOptions};
+use crate::rollouts::local_status;
+use crate::{App, Caller, Error};
+
+/// What a client says that its push undoes: the push option `undo=SUBCLUSTER:SELECTOR`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UndoClaim {
+    pub(crate) subcluster: String,
+    pub(crate) selector: ChangeSelector,
+}
+
+/// The changes of a subcluster that `selector` names, with their halves in other repositories. Blocks.
+///
+/// # Errors
+/// If the revision or the stop does not exist, the changes cannot be undone as one, or the caller may not read all of
+/// them.
+pub fn select(
+    app: &App,
+    caller: &Caller,
+    name: &str,
+    selector: &ChangeSelector,
+) -> Result<ChangeSelection, Error> {
+    app.authorize(caller.actor(), Action::ReadFiles(name))?;
+    let record =
+        |subcluster: &str, commit: Id| app.log.state().changes.committed_at(subcluster, commit);
+    let history = ChangeHistory { store: &app.store, record: &record };
+    let mut selection = match selector {
+        ChangeSelector::Revision(revision) => history.revision(name, *revision)?,
+        ChangeSelector::After(revision) => history.after(name, *revision)?,
+        ChangeSelector::Stop(id) => history.stopped(&find_stop(app, caller, name, id)?)?,
+    };
+    for part in &mut selection.changes.parts {
+        app.authorize(caller.actor(), Action::ReadFiles(&part.subcluster))?;
+        part.reencrypted = reencrypted_secrets(app, part)?;
+    }
+    Ok(selection)
+}
+
+/// The value of [`SelectedPart::reencrypted`], without which a key rotation would keep a secret from being reverted.
+fn reencrypted_secrets(app: &App, part: &SelectedPart) -> Result<Vec<String>, Error> {
+    let subcluster = app.store.get(&part.subcluster)?;
+    let mut seen = BTreeSet::new();
+    let mut reencrypted = Vec::new();
+    for span in &part.spans {
+        let mut paths = browse::changed_files(&subcluster, span.first - 1, span.last)?;
+        paths.retain(|path| path.ends_with(secret_path::SUFFIX) && seen.insert(path.clone()));
+        if paths.is_empty() || span.commit == part.newest.commit {
+            continue;
+        }
+        let keys = || Keyring::of(&app.log).private_keys(&part.subcluster);
+        let changed = changed_plaintexts(&subcluster, span.commit, part.newest.commit, keys)?;
+        reencrypted.extend(paths.into_iter().filter(|path| !changed.contains(path)));
+    }
+    Ok(reencrypted)
+}
+
+/// A stopped joint change is undone where its own half is, which need not be where it has failed.
+fn find_stop(app: &App, caller: &Caller, name: &str, id: &str) -> Result<RolloutStop, Error> {
+    let is_named = |stop: &RolloutStop| id.len() >= 7 && stop.change.to_string().starts_with(id);
+    let names = app.store.names();
+    let others = names.iter().map(SubclusterName::as_str).filter(|other| caller.sees(other));
+    let stop_in = |name| local_status(app, name).stop.filter(is_named);
+    [name].into_iter().chain(others).find_map(stop_in).ok_or_else(|| {
+        let text = format!(
+            "no stop with this ID is in effect in {name}\n\
+             hint: to see the rollout, run `eccfg rollout --subcluster {name}`"
+        );
+        Problem::new(ErrorCode::NotFound, text).into()
+    })
+}
+
+/// Repeats the undo that a push claims to be. If the push has the same result, returns its options with the undone
+/// changes. Blocks.
+pub(super) fn verify_undo(
+    change: &NewChange<'_>,
+    validations: &[PushValidation],
+) -> Result<PushOptions, Error> {
+    let NewChange { app, caller, options, .. } = *change;
+    let is_rejected = validations.iter().any(PushValidation::has_rejection);
+    let Some(claim) = options.undo.as_ref().filter(|_| !is_rejected) else {
+        return Ok(options.clone());
+    };
+    let selection = select(app, caller, &claim.subcluster, &claim.selector)?;
+    // A half that the undo does not need can only have other content.
+    let is_selected = |name: &str| selection.changes.part(name).is_some();
+    let mut is_replacement = change.parts.iter().any(|half| !is_selected(half.name()));
+    for part in &selection.changes.parts {
+        match undo_effect(&*app.store.get(&part.subcluster)?, part, pushed_half(change, part)?)? {
+            UndoEffect::Undone => {}
+            UndoEffect::Replaced => is_replacement = true,
+            UndoEffect::None => return Err(false_claim(part)),
+        }
+    }
+    // Other content may bring back what was undone, so like a retry it needs a person and starts at the first wave.
+    if is_replacement {
+        if options.now || change.parts.iter().any(|half| half.boot().is_none()) {
+            return Ok(options.clone());
+        }
+        for part in &selection.changes.parts {
+            app.authorize(caller.actor(), Action::DirectRollout(&part.subcluster))?;
+        }
+    }
+    Ok(PushOptions { reverts: selection.ids, ..options.clone() })
+}
+
+/// The commit that the change has for the repository of `part`, if any.
+fn pushed_half<'a>(
+    change: &NewChange<'a>,
+    part: &SelectedPart,
+) -> Result<Option<(Id, &'a Quarantine)>, Error> {
+    let Some(half) = change.parts.iter().find(|half| half.name() == part.subcluster) else {
+        return Ok(None);
+    };
+    match (half.commands, half.quarantine) {
+        ([command], _) if command.name == BOOT && command.old != part.newest.commit => {
+            Err(Problem::fetch_first().into())
+        }
+        ([command], Some(quarantine))
+            if command.name == BOOT || command.name.starts_with(PROPOSALS) =>
+        {
+            Ok(Some((command.new, quarantine)))
+        }
+        _ => Err(false_claim(part)),
+    }
+}
+
+fn false_claim(part: &SelectedPart) -> Error {
+    Error::BadRequest(format!(
+        "the push does not undo the changes that it names in the newest revision of {}",
+        part.subcluster
+    ))
+}
