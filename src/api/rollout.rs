@@ -556,8 +556,7 @@ impl StoppedRange {
         (newest > base).then_some(Self { base, newest })
     }
 
-    /// Whether reverting `newest` undoes the stopped change. Otherwise it takes a rollback to `base`.
-    pub fn is_single(self) -> bool {
+    fn is_single(self) -> bool {
         self.newest - self.base == 1
     }
 }

@@ -19,7 +19,7 @@ use ecconfigd_worktree::TakeoverError;
 use crate::cli::paths::shell_quoted;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.
-pub(crate) const EXIT_CODES: [(u8, &str); 12] = [
+pub(crate) const EXIT_CODES: [(u8, &str); 13] = [
     (0, "success"),
     (1, "the operation was rejected, or something needs your attention"),
     (2, "invalid command line"),
@@ -32,6 +32,7 @@ pub(crate) const EXIT_CODES: [(u8, &str); 12] = [
     (9, "the new revision failed validation or its health check on this node"),
     (10, "the configuration has errors"),
     (11, "the change became a proposal and awaits approval"),
+    (12, "the change was committed, but a stop holds it back"),
 ];
 
 /// A failed command. Its `Display` is the message without the hints.
@@ -86,6 +87,8 @@ pub enum Error {
     /// `options` holds the command-line options that `eccfg approve` needs for these proposals.
     #[error("{}", proposed(.proposals, .options))]
     Proposed { proposals: Vec<CreatedProposal>, options: String },
+    #[error("the change was committed, but will not roll out until the stop ends")]
+    HeldBack,
 }
 
 /// A proposal that a command has just created.
@@ -164,6 +167,7 @@ impl Error {
             Self::File { .. }
             | Self::InvalidFiles
             | Self::InvalidSettings
+            | Self::HeldBack
             | Self::Proposed { .. } => Vec::new(),
         }
     }
@@ -183,6 +187,7 @@ impl Error {
             | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
             Self::Proposed { .. } => 11,
+            Self::HeldBack => 12,
             Self::Refused { .. } | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
             Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } | Self::InvalidNodeName(_) => 1,
         }
@@ -190,6 +195,10 @@ impl Error {
 
     /// Prints the result of a command that has ended with this error, if JSON was requested.
     pub(crate) fn print_json(&self) {
+        if matches!(self, Self::HeldBack) {
+            json::set("held_back", true);
+            return json::finish(None);
+        }
         let Self::Proposed { proposals, .. } = self else {
             let error = JsonError::new(self.code(), self.with_hints(), self.exit_code());
             return json::finish(Some(error));

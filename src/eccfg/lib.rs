@@ -139,6 +139,7 @@ fn print_failure(error: &Error) {
     match error {
         // A proposal is the expected outcome. Its exit code only tells scripts that the change is not live.
         Error::Proposed { .. } => print::stderr_line(text),
+        Error::HeldBack => print::warning(text),
         _ => print::message(Label::Error, text),
     }
 }

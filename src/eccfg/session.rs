@@ -52,6 +52,8 @@ pub struct Session {
     pub(crate) shown: RefCell<String>,
     /// The server's lines about what happens to the commits so far, until they are printed.
     pub(crate) next_steps: RefCell<Vec<String>>,
+    /// Whether the server has reported that a stop holds a commit back.
+    pub(crate) is_held_back: Cell<bool>,
     environment: NodeEnvironment,
     pager: RefCell<Option<Pager>>,
 }
@@ -93,6 +95,7 @@ impl Session {
             signer: RefCell::default(),
             shown: RefCell::default(),
             next_steps: RefCell::default(),
+            is_held_back: Cell::default(),
             environment: NodeEnvironment::default(),
             pager: RefCell::new(None),
         })

@@ -285,7 +285,8 @@ fn approval_cannot_be_bypassed() {
     let (server, node) = site("approval \"west\" { }");
     node.ok("subcluster copy --with-history default west");
     node.commit_file("a.txt", "a\n");
-    assert!(node.fails(1, "subcluster copy --yes default west").contains("require approval"));
+    node.fails(11, "subcluster copy --yes default west");
+    assert_eq!(server.curl("/config/west/boot/a.txt").send().status, 404);
     assert!(
         node.fails(1, "subcluster delete --yes west").contains("cannot delete subcluster west")
     );

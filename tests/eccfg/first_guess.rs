@@ -130,14 +130,13 @@ fn missing_revision_argument_explains_how_to_find_one() {
 }
 
 #[test]
-fn reverting_a_change_mentions_its_part_in_global() {
+fn reverting_a_change_covers_its_part_in_global() {
     let site = Site::new();
     site.one.write("a.conf", "changed\n");
     site.one.write("global/all.conf", "new\n");
     site.one.ok("commit --add-all -m Both");
-    let printed = site.one.warns("revert-revision --yes HEAD");
-    assert!(printed.contains("eccfg revert-revision --global 2"), "{printed}");
-    site.one.warns("revert-revision --yes --global 2");
+    let printed = site.one.ok("revert-revision --yes HEAD");
+    assert!(printed.contains("Revisions of global to undo:\n    r2 | "), "{printed}");
     assert!(!site.one.has("global/all.conf"));
 }
 

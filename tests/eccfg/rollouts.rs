@@ -148,6 +148,7 @@ fn stop_of_own_and_global_changes_survives_a_rename_and_ends_by_its_own_id() {
     global.push_file("shared.conf", "# stopped too\n");
     site.nodes[1].ok("rollout abort");
     let status = site.status();
+    assert!(status.contains("revert-revision --stop"), "{status}");
     let id = &status.split_once("commit --retry ").unwrap().1[..7];
 
     succeeds(site.clone.git(&["mv", "new.conf", "renamed.conf"]));
@@ -197,7 +198,7 @@ fn change_to_both_repositories_passes_its_waves() {
     assert_eq!(site.status(), "Rollout of revision 3 is complete (3 of 3 nodes).\n");
     assert!(site.nodes[0].ok("rollout history").lines().nth(1).unwrap().ends_with("  complete"));
 
-    site.nodes[2].ok("revert-revision --yes 3 --with-global 3");
+    site.nodes[2].ok("revert-revision --yes 3");
     site.pull(0);
     assert!(
         site.files()[0] == "first" && !site.nodes[0].has("global/b.conf"),
@@ -214,8 +215,9 @@ fn stopped_change_holds_back_other_commits_until_it_is_reverted() {
     assert!(status.contains("To revert it, run `eccfg revert-revision 3`."), "{status}");
     assert!(site.follow_runbook("### 2.").contains("mta1"));
     site.nodes[2].write("b.conf", "other\n");
-    let printed = text(&site.nodes[2].run("commit --add-all --wait -m Other"));
+    let printed = site.nodes[2].fails(12, "commit --add-all --wait -m Other");
     assert!(printed.contains("Committed revision 4.\nThe change is held back"), "{printed}");
+    let printed = site.nodes[2].fails(1, "rollout wait");
     assert!(
         printed.contains("error: rollout of revision 3 stopped in wave 1 of 2\n  mta1: "),
         "{printed}"
@@ -288,6 +290,26 @@ fn stopped_change_can_be_fixed() {
     site.follow_runbook("**Fix**");
     assert_eq!(site.files(), ["fixed"; 3]);
     site.nodes[1].ok("rollout wait 3");
+}
+
+#[test]
+fn only_an_answer_on_a_terminal_retries_a_stop() {
+    let site = Site::new("bake = 0");
+    site.nodes[2].commit_file("a.conf", "second\n");
+    site.nodes[1].ok("rollout abort");
+    let node = &site.nodes[1];
+    node.write("b.txt", "1\n");
+    let output = node.run("commit --add-all --yes --quiet --format json -m Other");
+    assert!(text(&output).contains("The change is held back"), "{}", text(&output));
+    let result: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(output.status.code() == Some(12) && result["held_back"] == true, "{result}");
+
+    node.write("c.txt", "1\n");
+    let replies = [("in their place? (y/n) ", "n"), ("roll out all of these? (y/n) ", "y")];
+    let (code, shown) = node.interact("commit --add-all -m Third", &replies);
+    assert!(code == Some(0) && shown.contains("r3 | admin | Change a.conf"), "{shown}");
+    succeeds(site.run_while_pulling("rollout wait"));
+    assert_eq!(site.files(), ["second"; 3]);
 }
 
 #[test]

@@ -176,6 +176,20 @@ fn direct_edit_is_not_lost_and_other_commands_accept_the_name_of_a_secret() {
 }
 
 #[test]
+fn secret_can_be_reverted_after_a_key_rotation_but_not_after_another_change() {
+    let server = Server::start();
+    let desk = Machine::named(&server, "mta1");
+    for content in ["first\n", "second\n", "third\n"] {
+        add(&desk, KEY, content);
+        desk.ok("commit -m 'Change the key'");
+    }
+    succeeds(desk.run("secret rotate-key --yes"));
+    desk.fails(1, "revert-revision --yes 3");
+    succeeds(desk.run("revert-revision --yes 4"));
+    assert_eq!(desk.read(KEY), "second\n");
+}
+
+#[test]
 fn edits_are_not_lost_silently() {
     let server = Server::start();
     let desk = Machine::named(&server, "mta1");

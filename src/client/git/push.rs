@@ -27,6 +27,7 @@ const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pac
 
 impl Remote {
     /// Atomically moves `branch` from `old` to `new` in one request. If `old` is `None`, the branch must not exist yet.
+    /// A proposal must never exist yet, and its `old` is the revision that it is based on.
     /// If the response is lost, queries the branch to find out whether the push succeeded.
     ///
     /// # Errors
@@ -42,12 +43,9 @@ impl Remote {
         progress: &mut dyn FnMut(TransferProgress<'_>),
     ) -> Result<PushResult, Error> {
         let name = format!("refs/heads/{branch}");
+        let known = old;
+        let old = old.filter(|_| !branch.starts_with("proposals/"));
         let command = RefCommand { old: old.map_or(Id::ZERO, Id::from), new: Id::from(new), name };
-        let known = match branch.starts_with("proposals/") {
-            // A proposal is a single commit on top of a revision.
-            true => repository.find_commit(new).and_then(|commit| commit.parent_id(0)).ok(),
-            false => old,
-        };
         let head = encode_push_head(&command, &self.push_options);
         let mut spool = spooled_tempfile_in(MAX_IN_MEMORY, repository.path());
         append_push(&mut spool, repository, &head, known, new, progress)?;

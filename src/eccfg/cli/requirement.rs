@@ -54,8 +54,9 @@ impl EccfgCommand {
             }
             Self::Login(_) | Self::Logout(_) | Self::Checkout(_) => User,
             Self::Log(_) | Self::Blame(_) | Self::Ls(_) | Self::Cat { .. } => History,
-            // It creates a temporary checkout itself, as the caller.
-            Self::CherryPick(_) => Server,
+            // They create a temporary checkout themselves, as the caller.
+            Self::CherryPick(_) | Self::RevertRevision(_) => Server,
+            Self::Subcluster(_) => Server,
             Self::Diff(options) if SubclusterPair::parse(options).is_some() => Server,
             Self::Secret(Recipient(_) | Keys { .. } | DestroyKey { .. }) => Server,
             Self::Changes(options) | Self::Proposals(options) | Self::Scheduled(options)
@@ -81,7 +82,7 @@ impl EccfgCommand {
             | Self::Check(_)
             | Self::Eval(_)
             | Self::Files(_) => WorkingCopy,
-            _ if self.commits() => WorkingCopy,
+            _ if self.submit_options().is_some() => WorkingCopy,
             _ => Server,
         }
     }

@@ -1,15 +1,15 @@
 //! One file per command. `eccfg watch` is in `agent`.
 
 pub mod audit;
-mod change;
+pub mod change;
 mod changes;
 mod helper;
 mod inspect;
 pub mod nodes;
-mod promote;
+pub mod promote;
 mod proposals;
 mod pull;
-mod rollout;
+pub mod rollout;
 mod scheduled;
 mod secret;
 mod setup;
@@ -36,14 +36,14 @@ use crate::cli::time::resolve_time;
 use crate::commit::signer::Signer;
 use crate::connection::own_subcluster;
 use crate::credentials::{run_account_command, run_token_command};
-use crate::history::reversal::Extent;
 use crate::login::privileges::drop_privileges;
 use crate::session::Session;
 
 /// Runs a command. Root first switches to the service user, who could otherwise plant links in the working copy to make
 /// root read or write any file.
 pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
-    session.scheduled_at.set(command.schedule().map(resolve_time).transpose()?);
+    let at = command.submit_options().and_then(|options| options.at.as_deref());
+    session.scheduled_at.set(at.map(resolve_time).transpose()?);
     let files = CallerFiles::read(&command)?;
     if matches!(command, EccfgCommand::Log(_) | EccfgCommand::Diff(_) | EccfgCommand::Blame(_)) {
         session.prepare_pager();
@@ -73,7 +73,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
     let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
     ecconfigd_base::files::check_available(&tree).map_err(|error| Error::refused(error, []))?;
-    if command.commits() {
+    if command.submit_options().is_some() {
         session.signer.replace(Signer::start(session.options.signing_key.as_deref())?);
     }
     let switch = match &command {
@@ -139,13 +139,8 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Reject { name, reason } => {
             proposals::reject(session, &name, reason.as_deref())
         }
-        EccfgCommand::Rollback { options, only } => {
-            let extent = if only { Extent::OneRevision } else { Extent::LaterRevisions };
-            rollback::run(session, &options, extent, false)
-        }
-        EccfgCommand::RevertRevision { options, manual } => {
-            rollback::run(session, &options, Extent::OneRevision, manual)
-        }
+        EccfgCommand::Rollback(options) => rollback::roll_back(session, &options),
+        EccfgCommand::RevertRevision(options) => rollback::revert(session, &options),
         EccfgCommand::Clone(options) => copy_directory::run(session, &options, ExtraFiles::Delete),
         EccfgCommand::Overlay(options) => copy_directory::run(session, &options, ExtraFiles::Keep),
         EccfgCommand::Put(options) => put::run(session, &options, &files.source),

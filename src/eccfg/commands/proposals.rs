@@ -6,10 +6,12 @@ use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 
+use super::rollout::request_status;
 use crate::Error;
 use crate::cli::args::ApproveOptions;
 use crate::commit::next_step::{add_notice, print_next_steps};
-use crate::commit::record_revision;
+use crate::commit::review::WaitingChanges;
+use crate::commit::{finish, record_revision};
 use crate::login::LoginAs;
 use crate::output::patch::remote_patch;
 use crate::output::require_confirmation;
@@ -49,13 +51,24 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     }
     // Printed even with `--quiet`, because approving an unseen change is dangerous.
     print_warnings(&shown);
-    require_confirmation(session, !is_interactive, "Approve this proposal?")?;
-    if is_interactive {
+    let mut push_options = options.deploy.push_options();
+    let may_ask = WaitingChanges::may_ask(session, &options.deploy);
+    if is_interactive || may_ask || options.dry_run {
+        let waiting = WaitingChanges::of(request_status(&mut remote, &shown.subcluster)?);
+        waiting.print(session, &options.deploy);
+        if options.dry_run {
+            session.output.info("Dry run: nothing was approved.");
+            return Ok(());
+        }
+        if may_ask && waiting.need_consent() {
+            push_options.extend(waiting.confirm(session, &options.deploy)?);
+        }
+        require_confirmation(session, !is_interactive, "Approve this proposal?")?;
         // The server may have closed the idle connection during the prompt.
         (remote, _) = session.connect_to_any(LoginAs::Password)?;
     }
     let (commit, digest) = (shown.commit, shown.digest);
-    let approval = ApprovalRequest { commit, digest, options: options.deploy.push_options() };
+    let approval = ApprovalRequest { commit, digest, options: push_options };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
     let name = sanitize(approved.name.as_bytes());
     let subcluster = sanitize(approved.subcluster.as_bytes());
@@ -89,7 +102,11 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     approved.warnings.iter().for_each(|warning| print_warning(&warning.message));
     add_notice(session, approved.rollout.as_deref().unwrap_or_default());
     print_next_steps(session);
-    Ok(())
+    let Some(revision) = approved.revision else { return Ok(()) };
+    let global =
+        approved.global_revision.map(|revision| (ecconfigd_worktree::GLOBAL.to_owned(), revision));
+    let revisions = [(approved.subcluster, revision)].into_iter().chain(global);
+    finish(session, &options.wait, &Vec::from_iter(revisions))
 }
 
 /// Compares the proposal with `--commit` and `--digest`, which name what the user has reviewed earlier.

@@ -1,17 +1,16 @@
 //! `eccfg subcluster`: lists and manages subclusters on the server.
 
 use ecconfigd_api::{
-    CopyRequest, Done, ErrorCode, Followers, Leader, NodeState, OverrideRequest, SubclusterDeletion,
+    Done, ErrorCode, Followers, Leader, NodeState, OverrideRequest, SubclusterDeletion,
 };
 use ecconfigd_base::json;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 
-use super::promote::copy_preview;
+use super::promote::SubclusterCopy;
 use crate::Error;
 use crate::cli::args::{PinOptions, SubclusterCommand};
 use crate::login::LoginAs;
-use crate::output::require_confirmation;
 use crate::session::Session;
 
 pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> {
@@ -94,11 +93,9 @@ fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         {
             return Err(unknown_subcluster(source));
         }
-        SubclusterCommand::Copy { with_history, yes, dry_run, source, destination } => {
-            let existing = subclusters.iter().find(|head| head.name == *destination);
-            let (with_history, is_dry_run, heads) = (*with_history, *dry_run, &subclusters[..]);
-            let copy = Copy { source, destination, with_history, is_dry_run, heads, existing };
-            copy_subcluster(session, &mut remote, &copy, *yes)?;
+        SubclusterCommand::Copy { with_history, submit, source, destination } => {
+            let copy = SubclusterCopy { session, submit, source, destination };
+            copy.run(&mut remote, subclusters, *with_history)?;
         }
         SubclusterCommand::Master { cluster } => {
             let Leader { leader, .. } = remote.get(&path(&or_default(cluster), "/leader"))?;
@@ -167,94 +164,6 @@ fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Resul
         Some(_) => Err(Error::refused("canceled\nnote: nothing was deleted", [])),
         None => Err(Error::Unconfirmed("nothing was deleted")),
     }
-}
-
-struct Copy<'a> {
-    source: &'a str,
-    destination: &'a str,
-    with_history: bool,
-    is_dry_run: bool,
-    /// The current state of all subclusters.
-    heads: &'a [SubclusterHead],
-    /// The current state of the destination, if it exists.
-    existing: Option<&'a SubclusterHead>,
-}
-
-/// Creates the destination with the source's history, or copies the source's latest files over an existing
-/// destination. On a terminal, overwriting requires confirmation.
-fn copy_subcluster(
-    session: &Session,
-    remote: &mut Remote,
-    copy: &Copy<'_>,
-    is_confirmed: bool,
-) -> Result<(), Error> {
-    let Copy { source, destination, with_history, is_dry_run, heads, existing } = copy;
-    let before = existing.and_then(|head| head.revision);
-    match (with_history, existing) {
-        (true, Some(_)) => {
-            return Err(Error::refused(
-                format!("subcluster {destination:?} already exists"),
-                [&format!("to copy the latest files of {source} over it, omit `--with-history`")],
-            ));
-        }
-        _ if *is_dry_run => {
-            session.output.info(
-                match copy_preview::print(session, remote, heads, [source, destination])? {
-                    _ if existing.is_none() => {
-                        format!("Dry run: subcluster {destination} was not created.")
-                    }
-                    true => "Dry run: nothing was copied.".to_owned(),
-                    false => format!("Subcluster {destination} already has the files of {source}."),
-                },
-            );
-            return Ok(());
-        }
-        (false, None) if is_confirmed || session.output.can_prompt() => {
-            let question = format_args!(
-                "Subcluster {destination} does not exist. Create it with the history of {source}?"
-            );
-            require_confirmation(session, is_confirmed, question)?;
-        }
-        (false, None) => {
-            return Err(Error::refused(
-                format!("subcluster {destination:?} does not exist"),
-                ["to create it, add `--with-history`"],
-            ));
-        }
-        (false, Some(_)) if is_confirmed || !session.output.can_prompt() => {}
-        (false, Some(_)) => {
-            if !copy_preview::print(session, remote, heads, [source, destination])? {
-                session
-                    .output
-                    .info(format!("Subcluster {destination} already has the files of {source}."));
-                return Ok(());
-            }
-            let question = format_args!(
-                "Subcluster {destination} already exists, at revision {}. Copy the files of {source} over it?",
-                before.unwrap_or_default()
-            );
-            require_confirmation(session, false, question)?;
-            copy_preview::ensure_unchanged(remote, heads, [source, destination])?;
-        }
-        (true, None) => {}
-    }
-    let with_history = existing.is_none();
-    let body = CopyRequest { to: (*destination).to_owned(), history: with_history };
-    let SubclusterHead { revision, .. } =
-        remote.send(Method::POST, &path(source, "/copy"), &body)?;
-    if let Some(revision) = revision.filter(|revision| Some(*revision) != before) {
-        crate::commit::record_revision(destination, revision);
-    }
-    json::changed(with_history);
-    session.output.info(match (with_history, revision) {
-        (true, _) => format!("Created subcluster {destination} with the history of {source}."),
-        (false, Some(revision)) if Some(revision) != before => format!(
-            "Copied the files of {source} to {destination} as revision {revision}.\n\
-             To undo this, run `eccfg revert-revision {revision}` on a node of {destination}."
-        ),
-        (false, _) => format!("Subcluster {destination} already has the files of {source}."),
-    });
-    Ok(())
 }
 
 /// Prints all names on one line, with `!` before each subcluster in CONFLICT.

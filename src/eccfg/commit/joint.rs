@@ -1,93 +1,26 @@
 //! Commits to a subcluster and to `global` atomically, so that no node gets half of the change.
 
-use ecconfigd_agent::{fetch_commit, request_heads};
+use ecconfigd_agent::fetch_commit;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{BootUpdate, ConnectionError, PushResult, Remote, SubclusterHead};
-use ecconfigd_worktree::{BOOT, Checkout, TreeFiles};
+use ecconfigd_worktree::Checkout;
 use git2::{ObjectType, Oid};
 
-use super::retry::Retries;
+use super::push::{UnpushedCommit, revision_number, with_progress};
 use super::saved::with_saved_copy;
-use super::{
-    NewCommit, PushedCommit, create_commit, must_propose, revision_number, schedule, with_progress,
-};
+use super::schedule;
 use crate::Error;
 use crate::error::CreatedProposal;
 use crate::session::Session;
 
-/// One half of a joint push: a commit that exists only in the working copy's repository.
-#[derive(Clone, Copy)]
-pub struct UnpushedCommit<'a> {
-    pub checkout: &'a Checkout,
-    /// The server's newest revision, on which the commit is based.
-    pub parent: Oid,
-    pub commit: Oid,
-}
-
-impl<'a> UnpushedCommit<'a> {
-    fn update(self) -> BootUpdate<'a> {
-        let Checkout { subcluster, repository, .. } = self.checkout;
-        BootUpdate { subcluster, repository, old: self.parent, new: self.commit }
-    }
-}
-
-/// Like [`super::commit_and_push`] for a subcluster and `global`, in that order. `edit` turns the latest files of both
-/// into the new ones. Returns `None`, with nothing committed, if only one half changes anything.
-///
-/// # Errors
-/// [`Error::Proposed`] if the change became a proposal, an error from `edit` or the server, or [`Error::Refused`] after
-/// too many retries.
-pub fn commit_and_push_both(
-    session: &Session,
-    remote: &mut Remote,
-    checkouts: [&Checkout; 2],
-    message: &str,
-    mut edit: impl FnMut(&[TreeFiles; 2]) -> Result<[TreeFiles; 2], Error>,
-) -> Result<Option<[PushedCommit; 2]>, Error> {
-    let names = checkouts.map(|checkout| checkout.subcluster.as_str());
-    remote.check_joint_push_access(names[0])?;
-    let mut retries = Retries::new(names.join(" or "));
-    loop {
-        let heads = request_heads(remote, &names)?;
-        let mut fetch = |half: usize| fetch_head(session, remote, checkouts[half], &heads);
-        let (Some(own), Some(global)) = (fetch(0)?, fetch(1)?) else { return Ok(None) };
-        let parents = [own, global];
-        let before = [checkouts[0].files(Some(own))?, checkouts[1].files(Some(global))?];
-        let files = edit(&before)?;
-        if files.iter().zip(&before).any(|(files, before)| files == before) {
-            return Ok(None);
-        }
-        let create = |half: usize| -> Result<_, Error> {
-            let (checkout, parent) = (checkouts[half], parents[half]);
-            let new = NewCommit { checkout, branch: BOOT, message };
-            let commit = create_commit(session, &new, Some(parent), &files[half])?;
-            Ok(UnpushedCommit { checkout, parent, commit })
-        };
-        let commits = [create(0)?, create(1)?];
-        let propose = |remote: &mut Remote| {
-            let proposals = vec![propose_both(session, remote, commits)?];
-            Err(Error::Proposed { proposals, options: String::new() })
-        };
-        if must_propose(session) {
-            return propose(remote);
-        }
-        match push_both(session, remote, commits) {
-            Ok(results) => {
-                for UnpushedCommit { checkout, commit, .. } in commits {
-                    checkout.set_upstream(commit)?;
-                }
-                let pushed = |half: usize, before| {
-                    let (commit, revision) = (commits[half].commit, results[half].revision);
-                    PushedCommit { commit, before, revision }
-                };
-                let [own, global] = before;
-                return Ok(Some([pushed(0, own), pushed(1, global)]));
-            }
-            Err(client::Error::Stale { .. }) => retries.back_off()?,
-            Err(client::Error::NeedsApproval(_)) => return propose(remote),
-            Err(error) => return Err(error.into()),
-        }
+fn update(half: UnpushedCommit<'_>) -> BootUpdate<'_> {
+    let Checkout { subcluster, repository, .. } = half.checkout;
+    BootUpdate {
+        subcluster,
+        repository,
+        old: half.parent.unwrap_or(Oid::ZERO_SHA1),
+        new: half.commit,
     }
 }
 
@@ -102,7 +35,7 @@ pub fn push_both(
     remote: &mut Remote,
     commits: [UnpushedCommit<'_>; 2],
 ) -> Result<[PushResult; 2], client::Error> {
-    let updates = commits.map(UnpushedCommit::update);
+    let updates = commits.map(update);
     let [own, global] = updates.map(|update| update.subcluster);
     let send = |remote: &mut Remote| {
         with_progress(session, |progress| {
@@ -137,10 +70,9 @@ pub fn propose_both(
     remote: &mut Remote,
     commits: [UnpushedCommit<'_>; 2],
 ) -> Result<CreatedProposal, Error> {
-    schedule::prepare(session, remote);
     let both = commits.map(|half| half.commit.to_string()).concat();
     let name = format!("{:.7}", Oid::hash_object(ObjectType::Blob, both.as_bytes())?);
-    let updates = commits.map(UnpushedCommit::update);
+    let updates = commits.map(update);
     with_saved_copy(session, &name, &commits, || {
         match with_progress(session, |progress| remote.propose_joint(&name, updates, progress)) {
             // Running the same command twice within a second produces the same commits.

@@ -5,7 +5,7 @@ use ecconfigd_base::print::{self, printable, printable_truncated_list};
 use ecconfigd_client as client;
 use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock};
 
-use super::joint::UnpushedCommit;
+use super::push::UnpushedCommit;
 use crate::Error;
 use crate::session::Session;
 

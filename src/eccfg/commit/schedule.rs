@@ -19,7 +19,7 @@ pub fn scheduled_path(subcluster: &str) -> String {
 }
 
 /// With `--at`, adds the push option for the next proposal.
-pub(super) fn prepare(session: &Session, remote: &mut Remote) {
+pub fn prepare(session: &Session, remote: &mut Remote) {
     if let Some(at) = session.scheduled_at.get() {
         remote.push_options.push(format!("{AT}={}", format_utc("%FT%TZ", at)));
     }
@@ -29,7 +29,7 @@ pub(super) fn prepare(session: &Session, remote: &mut Remote) {
 ///
 /// # Errors
 /// With `--at`, unless the server has stored that time.
-pub(super) fn approvals(
+pub fn approvals(
     session: &Session,
     remote: &mut Remote,
     (subcluster, name): (&str, &str),

@@ -340,27 +340,6 @@ impl<'w> Comparison<'w> {
         }
         Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
     }
-
-    /// Compares two commits of each checkout.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a commit cannot be read.
-    pub fn of_commits(
-        working_copy: &'w WorkingCopy,
-        before: &[Oid],
-        after: &[Oid],
-    ) -> Result<Self, Error> {
-        let mut parts = Vec::new();
-        for (checkout, (&before, &after)) in
-            working_copy.checkouts.iter().zip(before.iter().zip(after))
-        {
-            let base = Some(before);
-            let (before, after) = (checkout.files(base)?, checkout.files(Some(after))?);
-            let (repository, prefix) = (&checkout.repository, prefix(checkout));
-            parts.push(Part { repository, prefix, base, before, after });
-        }
-        Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
-    }
 }
 
 /// The prefix of a checkout's paths on a node.

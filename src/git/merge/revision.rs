@@ -25,16 +25,6 @@ pub fn trees_of(repository: &Repository, commit: Oid) -> Result<[Oid; 2], Error>
     Ok([before, commit.tree_id()])
 }
 
-/// The files of the commit `newest` without the changes of the earlier `commit`.
-///
-/// # Errors
-/// If the repository cannot be read or written.
-pub fn revert(repository: &Repository, commit: Oid, newest: Oid) -> Result<MergeResult, Error> {
-    let [before, after] = trees_of(repository, commit)?;
-    let newest = repository.find_commit(newest)?.tree_id();
-    merge(repository, [after, newest, before], MergeStrategy::Abort)
-}
-
 /// The tree of a commit, which is empty for the zero ID.
 ///
 /// # Errors

@@ -1,6 +1,8 @@
 //! `eccfg rollback` and `eccfg revert-revision`.
 
-use crate::fixture::Server;
+use serde_json::json;
+
+use crate::fixture::{Server, fails, succeeds};
 use crate::machine::Machine;
 
 const QUESTION: &str = "Undo these changes? (y/n) ";
@@ -50,7 +52,11 @@ fn rollback_shows_its_plan_and_needs_confirmation() {
         shown[1].ends_with(" | Subject line") && shown[2].contains("    r2 | admin | "),
         "{printed}"
     );
-    assert_eq!(shown[4..6], ["    A    default/common.conf", "    D    default/new.conf"]);
+    assert!(
+        printed.contains("\n    A    default/common.conf\n    D    default/new.conf\n"),
+        "{printed}"
+    );
+    assert!(printed.contains("\n-2\n"), "the diff comes before the question: {printed}");
     assert!(printed.contains("without a terminal\nnote: nothing was changed\nhint: to proceed without confirmation, add `--yes`"), "{printed}");
     let (code, shown) = machine.interact("rollback 1", &[(QUESTION, "n")]);
     assert!(code == Some(1) && shown.contains("nothing was changed"), "{shown}");
@@ -208,4 +214,76 @@ fn failed_pull_after_a_rollback_reports_that_the_commit_succeeded() {
         (server.revision("default"), machine.read("default/new.conf")),
         (3, "mine\n".into())
     );
+}
+
+/// Commits `value` to a file of the subcluster and to one of `global`, as one change.
+fn commit_both(machine: &Machine, value: &str) {
+    machine.write("own.txt", value);
+    machine.write("global/shared.txt", value);
+    machine.ok("commit --add-all -m Both");
+}
+
+#[test]
+fn joint_change_is_undone_as_a_whole_by_eccfg_and_the_api() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    let both = || [machine.read("own.txt"), machine.read("global/shared.txt")];
+    commit_both(&machine, "1\n");
+    commit_both(&machine, "2\n");
+    let stdout = machine.ok("revert-revision --yes --global 3");
+    assert!(
+        stdout.contains("Committed revision 4.\nCommitted revision 4 of global.\n"),
+        "{stdout}"
+    );
+    assert_eq!(both(), ["1\n", "1\n"]);
+
+    machine.commit_file("global/ecconfigd.conf", "nodes { confirm = 1 }\n");
+    let request = json!({ "expected_revision": 4, "message": "Back", "undo": { "after": 3 } });
+    let commit = |request: &serde_json::Value| {
+        server.curl("/subclusters/default/commits").json("POST", request.to_string())
+    };
+    let response: serde_json::Value = serde_json::from_str(&commit(&request).text()).unwrap();
+    assert_eq!([&response["revision"], &response["global_revision"]], [5, 6], "{response}");
+    assert_eq!(commit(&request).status, 409, "a repeated request undoes nothing else");
+    machine.ok("pull");
+    assert_eq!(both(), ["2\n", "2\n"]);
+
+    let stdout = machine.warns("rollback --yes --global 2");
+    assert!(stdout.contains("the settings in global/ecconfigd.conf stay as they are"), "{stdout}");
+    assert_eq!(both(), ["1\n", "1\n"]);
+    assert!(machine.has("global/ecconfigd.conf"));
+}
+
+#[test]
+fn push_cannot_claim_an_undo_that_leaves_the_other_half() {
+    let server = Server::start();
+    commit_both(&Machine::of(&server), "1\n");
+    let clone = server.git().clone_of("default");
+    succeeds(clone.git(&["revert", "--no-edit", "HEAD"]));
+    let printed = fails(clone.git(&["push", "-o", "undo=default:revision=2"]));
+    assert!(printed.contains("does not undo the changes that it names"), "{printed}");
+    assert_eq!(server.revision("default"), 2);
+}
+
+#[test]
+fn dry_run_of_each_committing_command_shows_the_diff_and_changes_nothing() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.commit_file("one/a.txt", "committed\n");
+    machine.write("b.txt", "local\n");
+    let source = machine.conf.join("b.txt");
+    for (command, line) in [
+        ("commit --add-all".to_owned(), "+local"),
+        (format!("put {} c.txt", source.display()), "+local"),
+        ("clone one two".to_owned(), "+committed"),
+        ("overlay one two".to_owned(), "+committed"),
+        ("rollback 1".to_owned(), "-committed"),
+        ("revert-revision 2".to_owned(), "-committed"),
+    ] {
+        let stdout = machine.ok(&format!("{command} --dry-run --now"));
+        assert!(stdout.contains(&format!("\n{line}\n")), "{command}: {stdout}");
+        assert!(stdout.ends_with("Dry run: nothing was committed.\n"), "{command}: {stdout}");
+    }
+    assert_eq!(server.revision("default"), 2);
+    assert_eq!(machine.ok("status"), "?    b.txt\n");
 }

@@ -1,6 +1,6 @@
 //! `eccfg subcluster`.
 
-use crate::fixture::Server;
+use crate::fixture::{Server, text};
 use crate::machine::Machine;
 
 #[test]
@@ -18,7 +18,7 @@ fn subclusters_can_be_created_copied_and_listed() {
     assert_eq!(server.revision("east"), 2);
     let stdout = machine.ok("subcluster copy default west");
     assert!(stdout.starts_with("Copied the files of default to west as revision 2."), "{stdout}");
-    assert!(stdout.ends_with("`eccfg revert-revision 2` on a node of west.\n"), "{stdout}");
+    assert!(stdout.ends_with("`eccfg revert-revision --subcluster west 2`.\n"), "{stdout}");
     let stdout = machine.ok("subcluster copy default west");
     assert_eq!(stdout, "Subcluster west already has the files of default.\n");
     assert_eq!(server.curl("/config/west/boot/default/new.conf").send().text(), "1\n");
@@ -31,6 +31,29 @@ fn subclusters_can_be_created_copied_and_listed() {
     assert!(printed.contains("west"), "{printed}");
     let printed = machine.fails(1, "subcluster conflict nowhere");
     assert!(printed.contains("nowhere"), "{printed}");
+}
+
+#[test]
+fn copy_takes_the_options_of_a_commit_and_waits_behind_a_stop() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.ok("subcluster create west");
+    server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { freeze = yes }\n");
+    let stopped = server.git().clone_of("west").push_file("default/bad.conf", "# bad\n");
+    machine.ok("rollout abort --subcluster west");
+    let source = server.git().clone_of("default");
+    source.push_file("default/new.conf", "# 1\n");
+    assert!(machine.fails(12, "subcluster copy --quiet default west").contains("held back"));
+
+    source.push_file("default/new.conf", "# 2\n");
+    assert!(machine.ok("subcluster copy --at +90m default west").contains("Scheduled change"));
+    source.push_file("default/other.conf", "# 3\n");
+    let retried =
+        machine.run(&format!("subcluster copy -m Promote --retry {stopped} default west"));
+    assert!(retried.status.success(), "{}", text(&retried));
+    assert_eq!(server.bare("west", &["log", "-1", "--format=%s", "boot"]).trim(), "Promote");
+    assert!(!machine.ok("rollout --subcluster west").contains("stopped"));
+    machine.fails(2, "subcluster copy --with-history --now default east");
 }
 
 #[test]

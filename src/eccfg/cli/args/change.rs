@@ -13,21 +13,36 @@ pub struct CommitOptions {
     /// Delete all missing files without prompting.
     #[arg(long)]
     pub delete_all: bool,
-    /// Commit message [default: prompt for it, or list the changed files if there is no terminal].
-    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub message: Option<String>,
     /// Create a proposal for another administrator to approve, even if no approval is required.
     #[arg(long, conflicts_with = "at")]
     pub propose: bool,
     #[command(flatten)]
-    pub schedule: ScheduleOptions,
+    pub submit: SubmitOptions,
+    /// Files and directories to commit [default: all local changes]. Ignored files are committed only if named.
+    #[arg(value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+}
+
+// The options of every command that commits.
+#[derive(Debug, Args)]
+pub struct SubmitOptions {
+    /// Commit message [default: a summary of the change].
+    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
+    pub message: Option<String>,
+    /// Do not prompt for confirmation. This never includes waiting changes or retries a stop.
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Show what would change and what else would go out, without changing anything.
+    #[arg(short = 'n', long, alias = "preview", conflicts_with = "wait")]
+    pub dry_run: bool,
+    /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
+    /// 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg changes`.
+    #[arg(long, value_name = "TIME", alias = "schedule", conflicts_with_all = ["wait", "retry"])]
+    pub at: Option<String>,
     #[command(flatten)]
     pub deploy: DeployOptions,
     #[command(flatten)]
     pub wait: CommitWaitOptions,
-    /// Files and directories to commit [default: all local changes]. Ignored files are committed only if named.
-    #[arg(value_name = "FILE")]
-    pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -35,16 +50,21 @@ pub struct DeployOptions {
     /// Accept the change even if it fails validation. The reason is recorded.
     #[arg(long, value_name = "REASON", value_parser = reason)]
     pub force_invalid: Option<String>,
-    #[command(flatten)]
-    pub waves: WaveOptions,
-}
-
-#[derive(Debug, Args)]
-pub struct ScheduleOptions {
-    /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
-    /// 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg changes`.
-    #[arg(long, value_name = "TIME", alias = "schedule", conflicts_with = "wait")]
-    pub at: Option<String>,
+    /// Deploy to all nodes immediately, overriding any waves, freeze or maintenance window. The override is recorded.
+    #[arg(long, conflicts_with_all = ["waves", "bake", "retry"])]
+    pub now: bool,
+    /// Roll out in these waves: groups or percentages of nodes, such as canary,10%,50%. The override is recorded.
+    #[arg(long, value_name = "LIST")]
+    pub waves: Option<String>,
+    /// Monitor each wave for this long before starting the next. The override is recorded.
+    #[arg(long, value_name = "SECONDS")]
+    pub bake: Option<u32>,
+    /// Let --now, --waves and --bake also cover the waiting changes up to this one, which --dry-run shows.
+    #[arg(long, value_name = "ID")]
+    pub include: Option<String>,
+    /// End this stop, and roll out the stopped changes together with this one. `eccfg rollout` shows the ID.
+    #[arg(long, value_name = "ID")]
+    pub retry: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -57,47 +77,37 @@ pub struct CommitWaitOptions {
     pub timeout: u64,
 }
 
-#[derive(Debug, Args)]
-pub struct WaveOptions {
-    /// Deploy to all nodes immediately, overriding any waves, freeze or maintenance window. The override is recorded.
-    #[arg(long, conflicts_with_all = ["waves", "bake", "retry"])]
-    pub now: bool,
-    /// Roll out in these waves: groups or percentages of nodes, such as canary,10%,50%. The override is recorded.
-    #[arg(long, value_name = "LIST")]
-    pub waves: Option<String>,
-    /// Monitor each wave for this long before starting the next. The override is recorded.
-    #[arg(long, value_name = "SECONDS")]
-    pub bake: Option<u32>,
-    /// Let --now, --waves and --bake also cover the waiting changes up to this one.
-    #[arg(long, value_name = "ID")]
-    pub include: Option<String>,
-    /// End this stop, and roll out the stopped changes together with this one. `eccfg rollout` shows the ID.
-    #[arg(long, value_name = "ID")]
-    pub retry: Option<String>,
+impl SubmitOptions {
+    /// Whether any option is given that only makes sense for a revision.
+    pub fn needs_revision(&self) -> bool {
+        self.dry_run
+            || self.at.is_some()
+            || self.wait.wait
+            || !self.deploy.push_options().is_empty()
+    }
 }
 
 impl DeployOptions {
+    /// Whether these options replace the rollout settings.
+    pub fn overrides_rollout(&self) -> bool {
+        self.now || self.waves.is_some() || self.bake.is_some()
+    }
+
     /// Formats these options for a suggested command, each preceded by a space.
     pub fn to_arguments(&self) -> String {
-        to_arguments(self.push_options())
-    }
-
-    /// These options in the form that `git push -o` sends.
-    pub fn push_options(&self) -> Vec<String> {
-        let forced = self.force_invalid.as_ref().map(|reason| format!("{FORCE_INVALID}={reason}"));
-        forced.into_iter().chain(self.waves.push_options()).collect()
-    }
-}
-
-impl WaveOptions {
-    /// Same as [`DeployOptions::to_arguments`].
-    pub fn to_arguments(&self) -> String {
-        to_arguments(self.push_options())
+        let to_argument = |option: String| match option.split_once('=') {
+            Some((name, value)) => {
+                format!(" --{name} {}", shlex::try_quote(value).unwrap_or_default())
+            }
+            None => format!(" --{option}"),
+        };
+        self.push_options().into_iter().map(to_argument).collect()
     }
 
     /// These options in the form that `git push -o` sends.
     pub fn push_options(&self) -> Vec<String> {
         let options = [
+            self.force_invalid.as_ref().map(|reason| format!("{FORCE_INVALID}={reason}")),
             self.now.then(|| NOW.to_owned()),
             self.waves.as_ref().map(|waves| format!("{WAVES}={waves}")),
             self.bake.map(|seconds| format!("{BAKE}={seconds}")),
@@ -106,14 +116,6 @@ impl WaveOptions {
         ];
         options.into_iter().flatten().collect()
     }
-}
-
-fn to_arguments(push_options: Vec<String>) -> String {
-    let to_argument = |option: String| match option.split_once('=') {
-        Some((name, value)) => format!(" --{name} {}", shlex::try_quote(value).unwrap_or_default()),
-        None => format!(" --{option}"),
-    };
-    push_options.into_iter().map(to_argument).collect()
 }
 
 /// Validates a reason and collapses it to one line.
@@ -129,53 +131,47 @@ fn reason(text: &str) -> Result<String, String> {
 }
 
 #[derive(Debug, Args)]
-pub struct UndoOptions {
-    /// Do not prompt for confirmation. Fails if this would undo a revision that this node has not pulled, unless you
-    /// named it or `eccfg rollout` shows it.
-    #[arg(short, long)]
-    pub yes: bool,
-    /// Commit message.
-    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub message: Option<String>,
+pub struct RollbackOptions {
     /// Act on `global` instead of this node's subcluster.
     #[arg(long)]
     pub global: bool,
-    /// Do the same with this revision of `global`, in one release. Use it to undo a change that spans both.
-    #[arg(long, value_name = "REVISION", conflicts_with = "global")]
-    pub with_global: Option<String>,
+    /// Undo only REVISION itself, like `eccfg revert-revision`.
+    #[arg(long)]
+    pub only: bool,
     #[command(flatten)]
-    pub schedule: ScheduleOptions,
-    #[command(flatten)]
-    pub waves: WaveOptions,
-    #[command(flatten)]
-    pub wait: CommitWaitOptions,
+    pub submit: SubmitOptions,
     /// Revision number, or at least seven digits of a commit ID.
     pub revision: String,
 }
 
 #[derive(Debug, Args)]
+pub struct RevertRevisionOptions {
+    /// Act on `global` instead of this node's subcluster.
+    #[arg(long)]
+    pub global: bool,
+    /// Undo all changes that this stop holds back. `eccfg rollout` shows the ID.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["revision", "manual"])]
+    pub stop: Option<String>,
+    /// If later revisions changed the same lines, leave conflict markers in the working copy and commit nothing.
+    #[arg(long, conflicts_with_all = ["at", "dry_run"])]
+    pub manual: bool,
+    #[command(flatten)]
+    pub submit: SubmitOptions,
+    /// Revision number, or at least seven digits of a commit ID.
+    #[arg(required_unless_present = "stop")]
+    pub revision: Option<String>,
+}
+
+#[derive(Debug, Args)]
 pub struct CherryPickOptions {
-    /// Do not prompt for confirmation.
-    #[arg(short, long)]
-    pub yes: bool,
-    /// Show what would change, without changing anything.
-    #[arg(short = 'n', long, alias = "preview", conflicts_with_all = ["manual", "wait"])]
-    pub dry_run: bool,
-    /// Commit message [default: that of the revision]. The origin is appended to it.
-    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub message: Option<String>,
     /// If there are conflicts, leave conflict markers in the working copy and commit nothing.
-    #[arg(long, conflicts_with = "at")]
+    #[arg(long, conflicts_with_all = ["at", "dry_run"])]
     pub manual: bool,
     // Another spelling: `12 --from staging`.
     #[arg(long, hide = true, value_name = "SUBCLUSTER")]
     pub from: Option<String>,
     #[command(flatten)]
-    pub schedule: ScheduleOptions,
-    #[command(flatten)]
-    pub deploy: DeployOptions,
-    #[command(flatten)]
-    pub wait: CommitWaitOptions,
+    pub submit: SubmitOptions,
     /// Revision to apply, such as staging:12. The name of a subcluster alone lists its latest revisions.
     #[arg(value_name = "SUBCLUSTER:REVISION")]
     pub revision: String,
@@ -186,12 +182,8 @@ pub struct CherryPickOptions {
 
 #[derive(Debug, Args)]
 pub struct CopyDirectoryOptions {
-    /// Do not prompt before overwriting DESTINATION.
-    #[arg(short, long)]
-    pub yes: bool,
-    /// Commit message.
-    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub message: Option<String>,
+    #[command(flatten)]
+    pub submit: SubmitOptions,
     /// Directory to copy, such as a node's directory.
     pub source: PathBuf,
     /// Directory to create or overwrite.
@@ -200,13 +192,12 @@ pub struct CopyDirectoryOptions {
 
 #[derive(Debug, Args)]
 pub struct PutOptions {
-    /// Commit message.
-    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub message: Option<String>,
     /// Command that prints the running configuration [default: $ECCFG_RUNNING, or
     /// ec_console /tmp/2025 config showrecurse].
     #[arg(long, value_name = "COMMAND")]
     pub running_command: Option<String>,
+    #[command(flatten)]
+    pub submit: SubmitOptions,
     /// A local file, or the word "running".
     pub source: PathBuf,
     /// Path of the file in the repository.

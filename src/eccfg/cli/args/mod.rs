@@ -23,7 +23,8 @@ pub use self::access::{AccessCommand, ExplainOptions};
 pub use self::account::{AccountCommand, NewAccountOptions, PasswordOptions, RevocationOptions};
 pub use self::change::{
     AcceptedSide, AddOptions, CherryPickOptions, CommitOptions, CommitWaitOptions,
-    CopyDirectoryOptions, DeployOptions, PutOptions, ResolveOptions, RestoreOptions, UndoOptions,
+    CopyDirectoryOptions, DeployOptions, PutOptions, ResolveOptions, RestoreOptions,
+    RevertRevisionOptions, RollbackOptions, SubmitOptions,
 };
 pub use self::inspect::{
     BlameOptions, CheckOptions, DiffOptions, EvalOptions, FilesOptions, InspectionOptions,
@@ -395,32 +396,27 @@ pub enum EccfgCommand {
     },
     /// Roll all nodes back to an earlier revision.
     ///
-    /// Lists the revisions to undo and the affected files, asks for confirmation, and commits the result as a new
-    /// revision. To undo one revision and keep the later ones, use `eccfg revert-revision`. Returning to the stable
-    /// release or the one before it skips waves, freezes and maintenance windows.
+    /// Undoes all later changes, including their halves in global. If other files change, global/ecconfigd.conf stays.
+    /// Shows the result, asks for confirmation, and commits it as a new revision. With --yes, fails if it would undo a
+    /// revision that this node has not pulled, unless `eccfg rollout` shows it. To undo one change and keep the later
+    /// ones, use `eccfg revert-revision`. Returning to the stable release or the one before it skips waves, freezes
+    /// and maintenance windows.
     #[command(after_help = examples(&["eccfg rollback 46", "eccfg rollback --now 41", "eccfg rollback --global --yes 12"]))]
-    Rollback {
-        #[command(flatten)]
-        options: UndoOptions,
-        /// Undo only REVISION itself, like `eccfg revert-revision`.
-        #[arg(long)]
-        only: bool,
-    },
-    /// Undo one revision on all nodes, keeping the later ones.
+    Rollback(RollbackOptions),
+    /// Undo one change on all nodes, keeping the later ones.
     ///
-    /// Lists the affected files, asks for confirmation, commits the result as a new revision, and pulls it.
-    #[command(after_help = examples(&["eccfg revert-revision 47", "eccfg revert-revision HEAD"]))]
-    RevertRevision {
-        #[command(flatten)]
-        options: UndoOptions,
-        /// If later revisions changed the same lines, leave conflict markers in the working copy and commit nothing.
-        #[arg(long, conflicts_with = "with_global")]
-        manual: bool,
-    },
+    /// The change is everything that was committed together with REVISION, in the subcluster and in global. Shows the
+    /// result, asks for confirmation, commits it as a new revision, and pulls it.
+    #[command(after_help = examples(&[
+        "eccfg revert-revision 47",
+        "eccfg revert-revision HEAD",
+        "eccfg revert-revision --stop 3f2a91c",
+    ]))]
+    RevertRevision(RevertRevisionOptions),
     /// Promote one revision from another subcluster.
     ///
-    /// Merges the changes of that revision into this subcluster, or into the one that --subcluster names. Shows the
-    /// result, asks for confirmation, commits it, and pulls it. The commit message records the origin. Secrets are
+    /// Merges the change that has this revision into this subcluster, or into the one that --subcluster names. Shows the
+    /// result, asks for confirmation, commits it, and pulls it. The commit message is that of the revision, and records the origin. Secrets are
     /// encrypted for this subcluster, provided that you may show them in both.
     #[command(after_help = examples(&[
         "eccfg cherry-pick staging:12",
@@ -501,29 +497,18 @@ pub enum EccfgCommand {
 }
 
 impl EccfgCommand {
-    /// Whether the command can create a revision.
-    pub fn commits(&self) -> bool {
-        matches!(
-            self,
-            Self::Commit(_)
-                | Self::Rollback { .. }
-                | Self::RevertRevision { .. }
-                | Self::CherryPick(_)
-                | Self::Clone(_)
-                | Self::Overlay(_)
-                | Self::Secret(SecretCommand::RotateKey(_))
-                | Self::Put(PutOptions { destination: Some(_), .. })
-        )
-    }
-
-    /// The value of `--at`.
-    pub fn schedule(&self) -> Option<&str> {
+    /// The options of a command that can create a revision.
+    pub fn submit_options(&self) -> Option<&SubmitOptions> {
         match self {
-            Self::Commit(options) => options.schedule.at.as_deref(),
-            Self::CherryPick(options) => options.schedule.at.as_deref(),
-            Self::Rollback { options, .. } | Self::RevertRevision { options, .. } => {
-                options.schedule.at.as_deref()
-            }
+            Self::Commit(CommitOptions { submit, .. })
+            | Self::Rollback(RollbackOptions { submit, .. })
+            | Self::RevertRevision(RevertRevisionOptions { submit, .. })
+            | Self::CherryPick(CherryPickOptions { submit, .. })
+            | Self::Clone(CopyDirectoryOptions { submit, .. })
+            | Self::Overlay(CopyDirectoryOptions { submit, .. })
+            | Self::Secret(SecretCommand::RotateKey(RotateKeyOptions { submit, .. }))
+            | Self::Subcluster(SubclusterCommand::Copy { submit, .. })
+            | Self::Put(PutOptions { submit, destination: Some(_), .. }) => Some(submit),
             _ => None,
         }
     }

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use ecconfigd_base::help::examples;
 
-use super::{DeployOptions, OutputFormat};
+use super::{CommitWaitOptions, DeployOptions, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -69,8 +69,13 @@ pub struct ApproveOptions {
     /// Approve only if the changes still have this digest, which `eccfg changes NAME` prints.
     #[arg(long, value_name = "DIGEST")]
     pub digest: Option<String>,
+    /// Show the proposal and what else would go out, without approving it.
+    #[arg(short = 'n', long, conflicts_with = "wait")]
+    pub dry_run: bool,
     #[command(flatten)]
     pub deploy: DeployOptions,
+    #[command(flatten)]
+    pub wait: CommitWaitOptions,
     /// Proposal to approve, as NAME or SUBCLUSTER/NAME.
     pub name: String,
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use ecconfigd_base::help::examples;
 
-use super::{DeployOptions, OutputFormat};
+use super::{OutputFormat, SubmitOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum SecretCommand {
@@ -102,9 +102,6 @@ pub struct KeyOwner {
 pub struct RotateKeyOptions {
     #[command(flatten)]
     pub owner: KeyOwner,
-    /// Commit message.
-    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub message: Option<String>,
     #[command(flatten)]
-    pub deploy: DeployOptions,
+    pub submit: SubmitOptions,
 }

@@ -3,6 +3,8 @@
 use clap::{Args, Subcommand};
 use ecconfigd_base::help::examples;
 
+use super::SubmitOptions;
+
 #[derive(Debug, Args)]
 pub struct PinOptions {
     /// Name of the subcluster.
@@ -36,12 +38,8 @@ pub enum SubclusterCommand {
         /// Create DESTINATION with the full history of SOURCE. DESTINATION must not exist.
         #[arg(long)]
         with_history: bool,
-        /// Do not prompt before creating or overwriting DESTINATION.
-        #[arg(short, long)]
-        yes: bool,
-        /// Show what would change, without changing anything.
-        #[arg(short = 'n', long)]
-        dry_run: bool,
+        #[command(flatten)]
+        submit: SubmitOptions,
         /// Subcluster to copy.
         source: String,
         /// Subcluster to create or overwrite.

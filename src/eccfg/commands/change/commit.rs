@@ -1,16 +1,13 @@
 //! `eccfg commit`: commits the local changes.
 
-use std::path::PathBuf;
-
 use ecconfigd_agent::{
     AgentState, UpdateMode, check_own_commit, checked_out, is_node_working_copy, is_reload_enabled,
     pull, reload_command, report_status, secrets,
 };
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
-use ecconfigd_client::Remote;
 use ecconfigd_worktree::{
-    BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, SecretCache, TreeFiles,
-    WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
+    Checkout, FileEdits, FileStatus, FileVersion, LocalChange, SecretCache, TreeFiles, WorkingCopy,
+    WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
@@ -18,12 +15,12 @@ use crate::Error;
 use crate::cli::args::CommitOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::selected_changes;
-use crate::commands::rollout::wait_for_commit;
 use crate::commands::secret::ensure_no_edited_plaintext;
-use crate::commit::joint::commit_and_push_both;
+use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::message::message_or_prompt;
 use crate::commit::next_step::print_next_steps;
-use crate::commit::{NewCommit, PushedCommit, commit_and_push, print_revision};
+use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::{PushedCommit, Submitter, finish, revisions_of};
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
 use crate::session::{Session, only_on_node};
@@ -37,52 +34,49 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     if changes.is_empty() {
         session.output.info("Nothing to commit");
         drop(lock);
-        return wait_for_commit(session, &options.wait, &[]);
+        return finish(session, &options.submit.wait, &[]);
     }
     validate_changes(session, options, &working_copy, &changes)?;
     let default = default_message(&working_copy, &changes);
     let summary = summary(&working_copy, &changes);
-    let message = options.message.as_deref();
-    let (message, lock, working_copy) = match message.is_none() && session.output.can_prompt() {
-        false => (message_or_prompt(session, message, default, &summary)?, lock, working_copy),
-        true => {
-            let heads = working_copy.heads()?;
+    let heads = working_copy.heads()?;
+    let edits = store_edits(&working_copy, &changes)?;
+    let mut lock = Some(lock);
+    let message = match &options.submit.message {
+        None if options.submit.dry_run => default,
+        None if session.output.can_prompt() => {
             // Do not block updates while the user is typing.
-            drop(lock);
-            let message = message_or_prompt(session, None, default, &summary)?;
-            let (lock, working_copy) = session.lock_working_copy()?;
-            ensure_not_updated(&heads, &working_copy)?;
-            (message, lock, working_copy)
+            lock = None;
+            message_or_prompt(session, None, default, &summary)?
         }
+        message => message_or_prompt(session, message.as_deref(), default, &summary)?,
     };
-    let changes_in = |number| changes.iter().filter(|c| c.checkout == number).collect();
-    let mut parts: Vec<Vec<&LocalChange>> =
-        (0..working_copy.checkouts.len()).map(changes_in).collect();
-    parts.retain(|changes| !changes.is_empty());
     session.proposes.set(options.propose);
-    let (mut proposals, mut revisions) = (Vec::new(), Vec::new());
-    if let [own, global] = &parts[..] {
-        let checkout = &working_copy.checkouts[0];
-        let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-        remote.push_options = options.deploy.push_options();
-        match commit_both(session, &mut remote, &lock, &working_copy, [own, global], &message) {
-            Ok(None) => {}
-            Ok(Some(committed)) => (revisions, parts) = (committed, Vec::new()),
-            Err(Error::Proposed { proposals: new, .. }) => (proposals, parts) = (new, Vec::new()),
-            Err(error) => return Err(error),
-        }
+    let first = edits.first().map_or(&working_copy.checkouts[0], |local| local.checkout);
+    let remote = session.connect(&working_copy, first, LoginAs::Caller)?;
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let edit = |checkout: &Checkout, newest: &TreeFiles| {
+        let local = edits_of(&edits, checkout);
+        local.map_or_else(|| Ok(newest.clone()), |local| apply_edits(session, local, newest))
+    };
+    let checkouts = edits.iter().map(|local| local.checkout).collect();
+    let recipe = ChangeRecipe { checkouts, undo: None, edit: &edit };
+    let draft = submitter.draft(recipe)?;
+    let validation = DraftValidation::Skip;
+    let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
+    if !submitter.review(&draft, &review)? {
+        return Ok(());
     }
-    for changes in parts {
-        let checkout = &working_copy.checkouts[changes[0].checkout];
-        let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-        remote.push_options = options.deploy.push_options();
-        match commit_checkout(session, &mut remote, &lock, &working_copy, &changes, &message) {
-            Err(Error::Proposed { proposals: new, .. }) => proposals.extend(new),
-            result => revisions.extend(result?.map(|number| (checkout.subcluster.clone(), number))),
-        }
-    }
-    update_plaintexts(session, &lock, &working_copy);
-    drop(lock);
+    submitter.lock()?;
+    let current = session.working_copy()?;
+    ensure_not_updated(&heads, &current)?;
+    print_changes(session, &working_copy, &changes, &draft);
+    let pushed = submitter.push(draft, &message)?;
+    let lock = submitter.lock()?;
+    record_commits(session, lock, &current, &edits, &pushed)?;
+    update_plaintexts(session, lock, &current);
+    drop(submitter);
+    let revisions = revisions_of(&pushed);
     let has_committed = !revisions.is_empty();
     let is_in_rollout = print_next_steps(session);
     if has_committed && !is_in_rollout {
@@ -91,19 +85,15 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
             "{nodes} will apply the change on their next pull (see `eccfg nodes`)."
         ));
     }
-    if !proposals.is_empty() {
-        return Err(Error::Proposed { proposals, options: options.deploy.to_arguments() });
-    }
     let awaits_this_node =
-        options.wait.wait && is_node_working_copy(session.agent(), &working_copy)?;
+        options.submit.wait.wait && is_node_working_copy(session.agent(), &current)?;
     if awaits_this_node
         && !is_in_rollout
         && is_reload_enabled(session.agent())?
         && reload_command(session.agent())?.is_some()
     {
         load_commit(session)?;
-    } else if has_committed
-        && let Err(error) = print_reload_hint(session, &working_copy, is_in_rollout)
+    } else if has_committed && let Err(error) = print_reload_hint(session, &current, is_in_rollout)
     {
         // The commit has succeeded, so this must not change the exit code.
         tracing::debug!("cannot check the commit on this node: {error}");
@@ -112,7 +102,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     if awaits_this_node {
         report_status(session.agent(), &session.working_copy()?)?;
     }
-    wait_for_commit(session, &options.wait, &revisions)
+    finish(session, &options.submit.wait, &revisions)
 }
 
 /// Checks the commit and has this node's mail server load it. Without rollouts, a pull leaves that to the user, and
@@ -148,7 +138,7 @@ fn validate_changes(
     }
     let report = comparison.validate_change()?;
     print_diagnostics(session, &comparison, &report);
-    match report.has_errors() && options.deploy.force_invalid.is_none() {
+    match report.has_errors() && options.submit.deploy.force_invalid.is_none() {
         false => {
             print_effective_changes(session, &comparison);
             Ok(())
@@ -175,7 +165,7 @@ fn ensure_not_updated(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Resu
     match working_copy.heads()? == heads {
         true => Ok(()),
         false => Err(Error::refused(
-            "commit aborted: the working copy was updated while you were writing the message",
+            "commit aborted: the working copy was updated while eccfg was waiting for your input",
             ["review the changes with `eccfg status`, and commit again with --message"],
         )),
     }
@@ -231,91 +221,47 @@ fn summary(working_copy: &WorkingCopy, changes: &[LocalChange]) -> Vec<String> {
     changes.iter().map(line).collect()
 }
 
-/// Commits the changes of one checkout, and returns the new revision, if any.
-fn commit_checkout(
-    session: &Session,
-    remote: &mut Remote,
-    lock: &WorkingCopyLock,
-    working_copy: &WorkingCopy,
-    changes: &[&LocalChange],
-    message: &str,
-) -> Result<Option<u64>, Error> {
-    let checkout = &working_copy.checkouts[changes[0].checkout];
-    let base = checkout.files(Some(working_copy.head(checkout)?))?;
-    let edits = store_edits(working_copy, changes)?;
-    let new = NewCommit { checkout, branch: BOOT, message };
-    let mut is_printed = false;
-    let pushed = commit_and_push(session, remote, &new, |newest| {
-        let files = apply_edits(session, checkout, &base, newest, &edits)?;
-        if !std::mem::replace(&mut is_printed, true) && files != *newest {
-            print_changes(session, working_copy, changes);
-        }
-        Ok(files)
-    })?;
-    let Some(pushed) = pushed else {
-        session.output.info("Nothing to commit: the server already has these changes");
-        working_copy.editor(lock).record_commit(checkout, &edits, None)?;
-        return Ok(None);
-    };
-    let head = new_head(&pushed, &base);
-    working_copy.editor(lock).record_commit(checkout, &edits, head)?;
-    if let Some(revision) = pushed.revision {
-        print_revision(session.output, checkout, revision);
-    }
-    if head.is_none() {
-        print_behind(session);
-    }
-    Ok(pushed.revision)
+/// The local changes to one checkout.
+struct LocalEdits<'a> {
+    checkout: &'a Checkout,
+    /// The files of the checked-out commit.
+    base: TreeFiles,
+    edits: FileEdits,
 }
 
-/// Commits the changes to the subcluster and to `global` atomically, and returns the new revisions. Returns `None` if
-/// they have to be committed separately.
-fn commit_both(
-    session: &Session,
-    remote: &mut Remote,
-    lock: &WorkingCopyLock,
-    working_copy: &WorkingCopy,
-    parts: [&[&LocalChange]; 2],
-    message: &str,
-) -> Result<Option<Vec<(String, u64)>>, Error> {
-    let checkouts = parts.map(|changes| &working_copy.checkouts[changes[0].checkout]);
-    let base = |half: usize| -> Result<_, Error> {
-        Ok(checkouts[half].files(Some(working_copy.head(checkouts[half])?))?)
-    };
-    let bases = [base(0)?, base(1)?];
-    let edits = [store_edits(working_copy, parts[0])?, store_edits(working_copy, parts[1])?];
-    let mut is_printed = false;
-    let pushed = commit_and_push_both(session, remote, checkouts, message, |newest| {
-        let edit = |half: usize| {
-            apply_edits(session, checkouts[half], &bases[half], &newest[half], &edits[half])
-        };
-        let files = [edit(0)?, edit(1)?];
-        let changes_both = files.iter().zip(newest).all(|(files, newest)| files != newest);
-        if changes_both && !std::mem::replace(&mut is_printed, true) {
-            print_changes(session, working_copy, &parts.concat());
-        }
-        Ok(files)
-    })?;
-    let Some(pushed) = pushed else { return Ok(None) };
-    let heads = [0, 1].map(|half| new_head(&pushed[half], &bases[half]));
-    let mut revisions = Vec::new();
-    for (half, checkout) in checkouts.into_iter().enumerate() {
-        working_copy.editor(lock).record_commit(checkout, &edits[half], heads[half])?;
-        if let Some(revision) = pushed[half].revision {
-            print_revision(session.output, checkout, revision);
-            revisions.push((checkout.subcluster.clone(), revision));
-        }
-    }
-    if heads.contains(&None) {
-        print_behind(session);
-    }
-    Ok(Some(revisions))
+fn edits_of<'a>(all: &'a [LocalEdits<'a>], checkout: &Checkout) -> Option<&'a LocalEdits<'a>> {
+    all.iter().find(|local| local.checkout.subcluster == checkout.subcluster)
 }
 
-/// The commit to record as checked out. `None` if others have committed since `base`, because the new commit then
-/// contains files that this node has not pulled.
-fn new_head(pushed: &PushedCommit, base: &TreeFiles) -> Option<Oid> {
-    (pushed.before == *base).then_some(pushed.commit)
+/// Marks the edits as committed in the working copy, and prints the new revisions.
+fn record_commits(
+    session: &Session,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    edits: &[LocalEdits<'_>],
+    pushed: &[PushedCommit<'_>],
+) -> Result<(), Error> {
+    let mut is_behind = false;
+    for checkout in &working_copy.checkouts {
+        let pushed = pushed.iter().find(|pushed| pushed.checkout.subcluster == checkout.subcluster);
+        if let Some(local) = edits_of(edits, checkout) {
+            // If others have committed since, the new commit contains files that this node has not pulled.
+            let head =
+                pushed.filter(|pushed| pushed.base == local.base).map(|pushed| pushed.commit);
+            working_copy.editor(lock).record_commit(checkout, &local.edits, head)?;
+            is_behind |= pushed.is_some() && head.is_none();
+            if pushed.is_none() {
+                session.output.info("Nothing to commit: the server already has these changes");
+            }
+        }
+        if let Some(pushed) = pushed {
+            pushed.print(session.output);
+        }
+    }
+    if is_behind {
+        print_behind(session);
+    }
+    Ok(())
 }
 
 /// Says nothing during a rollout, when a pull would not get the other changes yet.
@@ -327,12 +273,21 @@ fn print_behind(session: &Session) {
     }
 }
 
-fn print_changes(session: &Session, working_copy: &WorkingCopy, changes: &[&LocalChange]) {
+fn print_changes(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    changes: &[LocalChange],
+    draft: &DraftChange<'_>,
+) {
     for change in changes {
-        let path = working_copy.path_of(change);
-        session.output.info(format_args!("{:<15}{}", verb(change.status), printable(&path)));
+        if draft.part(&working_copy.checkouts[change.checkout]).is_some() {
+            let path = working_copy.path_of(change);
+            session.output.info(format_args!("{:<15}{}", verb(change.status), printable(&path)));
+        }
     }
-    session.output.info("Transmitting file data.");
+    if !draft.parts.is_empty() {
+        session.output.info("Transmitting file data.");
+    }
 }
 
 fn verb(status: FileStatus) -> &'static str {
@@ -343,20 +298,32 @@ fn verb(status: FileStatus) -> &'static str {
     }
 }
 
-/// Writes the changed files to the object database.
-fn store_edits(working_copy: &WorkingCopy, changes: &[&LocalChange]) -> Result<FileEdits, Error> {
-    let edit = |change: &&LocalChange| Ok((change.path.clone(), working_copy.store(change)?));
-    changes.iter().map(edit).collect()
+/// Writes the changed files to the object database, and groups them by checkout.
+fn store_edits<'a>(
+    working_copy: &'a WorkingCopy,
+    changes: &[LocalChange],
+) -> Result<Vec<LocalEdits<'a>>, Error> {
+    let mut all = Vec::new();
+    for (index, checkout) in working_copy.checkouts.iter().enumerate() {
+        let mut edits = FileEdits::new();
+        for change in changes.iter().filter(|change| change.checkout == index) {
+            edits.insert(change.path.clone(), working_copy.store(change)?);
+        }
+        if !edits.is_empty() {
+            let base = checkout.files(Some(working_copy.head(checkout)?))?;
+            all.push(LocalEdits { checkout, base, edits });
+        }
+    }
+    Ok(all)
 }
 
-/// Applies the edits to the latest files. Fails if the same files have changed since `base`, the checked-out commit.
+/// Applies the edits to the latest files. Fails if the same files have changed since the checked-out commit.
 fn apply_edits(
     session: &Session,
-    checkout: &Checkout,
-    base: &TreeFiles,
+    local: &LocalEdits<'_>,
     newest: &TreeFiles,
-    edits: &FileEdits,
 ) -> Result<TreeFiles, Error> {
+    let LocalEdits { checkout, base, edits } = local;
     let overlapping_path = |(path, edited): (&Vec<u8>, &Option<FileVersion>)| {
         let current = newest.get(path);
         let is_changed_by_others = current != edited.as_ref() && current != base.get(path);
@@ -391,8 +358,7 @@ pub fn changes_to_commit(
     options: &CommitOptions,
     working_copy: &WorkingCopy,
 ) -> Result<Vec<LocalChange>, Error> {
-    let resolve = |file: &PathBuf| resolve(working_copy, file);
-    let named: Vec<Vec<u8>> = options.files.iter().map(resolve).collect::<Result<_, _>>()?;
+    let named = named_paths(options, working_copy)?;
     let is_named = |change: &LocalChange| named.contains(&working_copy.path_of(change));
     let mut changes = selected_changes(working_copy, &options.files)?;
     if !named.is_empty() {
@@ -428,6 +394,10 @@ pub fn changes_to_commit(
         true => Ok(working_copy.secrets().ensure_no_plaintext(&accepted).map(|()| accepted)?),
         false => Err(Error::Undecided(prompter.undecided)),
     }
+}
+
+fn named_paths(options: &CommitOptions, working_copy: &WorkingCopy) -> Result<Vec<Vec<u8>>, Error> {
+    options.files.iter().map(|file| resolve(working_copy, file)).collect()
 }
 
 /// Asks the user about new and missing files.

@@ -2,15 +2,15 @@
 
 use ecconfigd_base::print::printable;
 use ecconfigd_momentum::is_subversion_metadata;
-use ecconfigd_worktree::{BOOT, FileVersion, TreeFiles, blocking_file};
+use ecconfigd_worktree::{Checkout, FileVersion, TreeFiles, blocking_file};
 
 use crate::Error;
 use crate::cli::args::CopyDirectoryOptions;
 use crate::cli::paths::{is_within, resolve};
-use crate::commit::next_step::print_next_steps;
-use crate::commit::{NewCommit, PushedCommit, commit_and_push, print_result};
+use crate::commit::draft::ChangeRecipe;
+use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::{PushedCommit, Submitter, finish, revisions_of};
 use crate::login::LoginAs;
-use crate::output::require_confirmation;
 use crate::session::Session;
 
 /// How to handle files that exist only in the destination.
@@ -27,7 +27,7 @@ pub fn run(
     options: &CopyDirectoryOptions,
     extra: ExtraFiles,
 ) -> Result<(), Error> {
-    let (_lock, working_copy) = session.lock_working_copy()?;
+    let (lock, working_copy) = session.lock_working_copy()?;
     let source = resolve(&working_copy, &options.source)?;
     let destination = resolve(&working_copy, &options.destination)?;
     let (checkout, from) = working_copy.locate(&source);
@@ -56,28 +56,34 @@ pub fn run(
     }
     let action = if extra == ExtraFiles::Delete { "Clone" } else { "Overlay" };
     let default = format!("{action} {} to {}", printable(&source), printable(&destination));
-    let message = options.message.clone().unwrap_or(default);
-    let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-    let new = NewCommit { checkout, branch: BOOT, message: &message };
-    let (mut is_confirmed, mut is_replaced) = (options.yes || !session.output.can_prompt(), false);
-    let pushed = commit_and_push(session, &mut remote, &new, |files| {
-        let copied = copy_directory(files, from, to, extra)?;
-        is_replaced = files.keys().any(|path| is_within(path, to));
-        if is_replaced && copied != *files {
-            let (from, to) = (printable(&source), printable(&destination));
-            let loss = match extra {
-                ExtraFiles::Delete => " and delete its extra files",
-                ExtraFiles::Keep => "",
-            };
-            let question = format_args!("{to} already exists. Copy {from} over it{loss}?");
-            require_confirmation(session, is_confirmed, question)?;
-            is_confirmed = true;
-        }
-        Ok(copied)
-    })?;
-    print_result(session.output, checkout, pushed.as_ref());
-    print_next_steps(session);
-    if let Some(PushedCommit { revision: Some(revision), .. }) = pushed {
+    let remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let edit = |_: &Checkout, files: &TreeFiles| copy_directory(files, from, to, extra);
+    let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
+    let mut existing = draft.parts.iter().flat_map(|part| part.before.keys());
+    let is_replaced = existing.any(|path| is_within(path, to));
+    let loss = match extra {
+        ExtraFiles::Delete => " and delete its extra files",
+        ExtraFiles::Keep => "",
+    };
+    let question = format!(
+        "{} already exists. Copy {} over it{loss}?",
+        printable(&destination),
+        printable(&source)
+    );
+    // The original asks nothing, and scripts rely on that.
+    let asks = is_replaced && !options.submit.yes && session.output.can_prompt();
+    let review = ReviewRequest {
+        working_copy: &working_copy,
+        question: asks.then_some(question.as_str()),
+        validation: DraftValidation::Enforce,
+    };
+    if !submitter.review(&draft, &review)? {
+        return Ok(());
+    }
+    let pushed = submitter.push(draft, options.submit.message.as_deref().unwrap_or(&default))?;
+    submitter.report(&pushed);
+    if let [PushedCommit { revision: Some(revision), .. }] = pushed[..] {
         let destination = printable(&destination);
         let global = if checkout.prefix.is_empty() { "" } else { "--global " };
         session.output.info(match is_replaced {
@@ -87,7 +93,7 @@ pub fn run(
             false => format!("Created {destination}. To get it on this node, run `eccfg pull`."),
         });
     }
-    Ok(())
+    finish(session, &options.submit.wait, &revisions_of(&pushed))
 }
 
 /// Returns `files` with the directory `from` copied to `to`.

@@ -7,17 +7,18 @@ use ecconfigd_agent::{
     ShellCommand, compare_running, configured_name, console_command, has_succeeded, load_redactor,
 };
 use ecconfigd_base::print::printable;
-use ecconfigd_client::{PasswordSource, RedactedFile, Remote, SaveResult};
+use ecconfigd_client::{PasswordSource, RedactedFile, SaveResult};
 use ecconfigd_validation::RUNNING_FILE;
 use ecconfigd_worktree::{
-    BOOT, FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories,
+    Checkout, FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories,
 };
 
 use crate::Error;
 use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
-use crate::commit::next_step::print_next_steps;
-use crate::commit::{NewCommit, RUNNING, commit_and_push, print_commit, print_result};
+use crate::commit::draft::ChangeRecipe;
+use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::{RUNNING, Submitter, finish, print_commit, revisions_of};
 use crate::login::LoginAs;
 use crate::session::Session;
 
@@ -47,7 +48,7 @@ fn put_file(
     destination: &Path,
     content: &[u8],
 ) -> Result<(), Error> {
-    let (_lock, working_copy) = session.lock_working_copy()?;
+    let (lock, working_copy) = session.lock_working_copy()?;
     let tree_path = resolve(&working_copy, destination)?;
     let (checkout, path) = working_copy.locate(&tree_path);
     if path.is_empty() {
@@ -57,15 +58,29 @@ fn put_file(
         ));
     }
     working_copy.secrets().ensure_not_secret(&tree_path, content)?;
-    let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+    let remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let edit = |checkout: &Checkout, files: &TreeFiles| with_file(checkout, files, path, content);
+    let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
+    let validation = DraftValidation::Enforce;
+    let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
+    if !submitter.review(&draft, &review)? {
+        return Ok(());
+    }
     let default = format!("Put {}", printable(&tree_path));
-    let message = options.message.as_deref().unwrap_or(&default);
-    let new = NewCommit { checkout, branch: BOOT, message };
-    put(session, &mut remote, &new, path, content)
+    let pushed = submitter.push(draft, options.submit.message.as_deref().unwrap_or(&default))?;
+    submitter.report(&pushed);
+    finish(session, &options.submit.wait, &revisions_of(&pushed))
 }
 
 /// Saves the running configuration if it has changed since it was last saved.
 fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
+    if options.submit.needs_revision() {
+        return Err(Error::usage(
+            "`put running` creates no revision, so it takes no options for one",
+            ["to save the running configuration, run `eccfg put running`"],
+        ));
+    }
     let heads = session.working_copy()?.heads()?;
     let command = match (&options.running_command, session.agent().variable(VARIABLE)?) {
         (Some(command), _) => command.clone(),
@@ -101,7 +116,7 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         tracing::debug!("cannot compare the running configuration: {error}");
     }
     let content = RedactedFile::configuration(&content, &load_redactor(session.agent())?);
-    if options.message.is_none() {
+    let Some(message) = &options.submit.message else {
         let checkout = &working_copy.checkouts[0];
         let mut remote = session.connect(&working_copy, checkout, login)?;
         match remote.save_file(&checkout.subcluster, &path, &content)? {
@@ -109,42 +124,39 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
             SaveResult::Committed(commit) => print_commit(session.output, commit),
         }
         return Ok(());
-    }
-    let (_lock, working_copy) = session.lock_working_copy()?;
+    };
+    let (lock, working_copy) = session.lock_working_copy()?;
     let checkout = &working_copy.checkouts[0];
-    let mut remote = session.connect(&working_copy, checkout, login)?;
-    let default = format!("Running configuration of {name}");
-    let message = options.message.as_deref().unwrap_or(&default);
-    let new = NewCommit { checkout, branch: RUNNING, message };
-    put(session, &mut remote, &new, path.as_bytes(), content.as_bytes())
+    let remote = session.connect(&working_copy, checkout, login)?;
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    submitter.branch = RUNNING;
+    let edit = |checkout: &Checkout, files: &TreeFiles| {
+        let mut files = files.clone();
+        // An imported history may store the running configuration in a file named after the node.
+        parent_directories(path.as_bytes()).for_each(|node| _ = files.remove(node));
+        with_file(checkout, &files, path.as_bytes(), content.as_bytes())
+    };
+    let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
+    let pushed = submitter.push(draft, message)?;
+    submitter.report(&pushed);
+    Ok(())
 }
 
-fn put(
-    session: &Session,
-    remote: &mut Remote,
-    new: &NewCommit<'_>,
+fn with_file(
+    checkout: &Checkout,
+    files: &TreeFiles,
     path: &[u8],
     content: &[u8],
-) -> Result<(), Error> {
-    let id = new.checkout.repository.blob(content)?;
-    let pushed = commit_and_push(session, remote, new, |files| {
-        let mut files: TreeFiles = files.clone();
-        if new.branch == RUNNING {
-            // An imported history may store the running configuration in a file named after the node.
-            parent_directories(path).for_each(|node| _ = files.remove(node));
-        }
-        if let Some(other) = blocking_file(&files, path) {
-            return Err(Error::refused(
-                format!("cannot create {}: {} is in the way", printable(path), printable(other)),
-                [],
-            ));
-        }
-        let current_mode = files.get(path).map(|version| version.mode);
-        let mode = current_mode.filter(|&mode| mode != LINK).unwrap_or(FILE);
-        files.insert(path.to_owned(), FileVersion { id, mode });
-        Ok(files)
-    })?;
-    print_result(session.output, new.checkout, pushed.as_ref());
-    print_next_steps(session);
-    Ok(())
+) -> Result<TreeFiles, Error> {
+    if let Some(other) = blocking_file(files, path) {
+        return Err(Error::refused(
+            format!("cannot create {}: {} is in the way", printable(path), printable(other)),
+            [],
+        ));
+    }
+    let current_mode = files.get(path).map(|version| version.mode);
+    let mode = current_mode.filter(|&mode| mode != LINK).unwrap_or(FILE);
+    let mut files = files.clone();
+    files.insert(path.to_owned(), FileVersion { id: checkout.repository.blob(content)?, mode });
+    Ok(files)
 }

@@ -1,40 +1,35 @@
-//! `eccfg cherry-pick`: commits the changes of another subcluster's revision, and pulls the result.
+//! `eccfg cherry-pick`: commits a change of another subcluster, and pulls the result.
 
 use ecconfigd_agent::fetch_newest;
-use ecconfigd_api::ErrorCode;
+use ecconfigd_api::{ChangeSelector, ErrorCode, SelectedSpan};
 use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
-use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_git::merge::revision::{
     CherryPick, PickSide, origin_of, origin_trailer, with_origin,
 };
-use ecconfigd_worktree::{BOOT, Checkout, GLOBAL, WorkingCopy, WorkingCopyLock, revisions};
+use ecconfigd_worktree::{Checkout, GLOBAL, TreeChange, TreeFiles, revisions};
 use git2::{Oid, Repository};
 
 use super::{
-    FetchedRevision, FileChanges, ScratchRepository, ensure_same_kind, repository_path,
-    same_secrets,
+    FetchedRevision, ScratchRepository, ensure_same_kind, repository_path, same_secrets,
+    warn_if_stopped,
 };
 use crate::Error;
 use crate::cli::args::CherryPickOptions;
 use crate::cli::paths::{is_within, shell_quoted};
-use crate::commands::change::commit::print_effective_changes;
 use crate::commands::change::rollback::{
-    ensure_at_newest, ensure_no_local_conflicts, print_conflicts, pull_new_revision,
+    ensure_at_newest, merge_on_disk, prepare_checkout, print_conflicts, pull_result,
 };
-use crate::commands::rollout::wait_for_commit;
 use crate::commands::secret::{current_recipient, encrypt};
-use crate::commands::setup::checkout::create_temporary_if_needed;
-use crate::commit::next_step::print_next_steps;
-use crate::commit::{NewCommit, create_commit, print_commit, print_revision, push_commit};
+use crate::commit::draft::{ChangeRecipe, outdated};
+use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::undo::request_selection;
+use crate::commit::{Submitter, finish, revisions_of};
 use crate::history::reversal::summary;
 use crate::history::{History, decode, is_revision};
 use crate::login::LoginAs;
-use crate::output::diagnostics::print_diagnostics;
-use crate::output::{changes, require_confirmation};
-use crate::session::{Session, only_on_node};
-use crate::validate::Comparison;
+use crate::session::Session;
 
 /// How many of the target's revisions are searched for an earlier cherry-pick.
 const MAX_SEARCHED: usize = 1000;
@@ -90,35 +85,34 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
     if source != GLOBAL || session.options.subcluster.is_some() {
         ensure_same_kind(source, &own)?;
     }
-    create_temporary_if_needed(session)?;
+    prepare_checkout(session, options.manual)?;
     let is_temporary = session.temporary_checkout.get().is_some();
-    if options.manual && is_temporary {
-        let hint = format!("run `eccfg checkout {own}`, then repeat the command in that directory");
-        return Err(Error::usage(format!("--manual requires a working copy of {own}"), [&hint]));
-    }
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
-    let mut commits = fetch_newest(session.agent(), &mut remote, &working_copy)?;
+    let commits = fetch_newest(session.agent(), &mut remote, &working_copy)?;
     let number = if source == GLOBAL { working_copy.checkouts.len() - 1 } else { 0 };
     let (checkout, onto) = (&working_copy.checkouts[number], commits[number]);
     let (target, repository) = (checkout.subcluster.as_str(), &checkout.repository);
 
     let mut scratch = ScratchRepository::new()?;
     scratch.borrow_commit(checkout, onto)?;
-    let picked =
+    let named =
         scratch.fetch(session, &mut remote, &heads, (source, revision.unwrap_or("HEAD")))?;
     if revision.is_none() {
-        return Err(list_revisions(session, scratch.repository(), picked, target));
+        return Err(list_revisions(session, scratch.repository(), named, target));
     }
+    let change = whole_change(&mut remote, named)?;
+    let picked = FetchedRevision { number: change.last, commit: change.commit.into(), ..named };
     let origin = format!("{source}:{}", picked.number);
     json::set("from", serde_json::json!({ "subcluster": source, "revision": picked.number }));
-    if options.dry_run {
+    let submit = &options.submit;
+    if submit.dry_run {
         checkout.keep_new_objects_in_memory()?;
     }
-    let mut pick = read_changes(&mut remote, &scratch, picked, (checkout, onto), paths)?;
+    let mut pick = read_changes(&mut remote, &scratch, source, change, (checkout, onto), paths)?;
     let commit = scratch.repository().find_commit(picked.commit)?;
     let original = decode(&commit, commit.message_bytes());
-    let text = options.message.as_deref().unwrap_or(&original);
+    let text = submit.message.as_deref().unwrap_or(&original);
     let earlier = find_earlier_pick(repository, onto, &origin)?;
     let merged = pick.merge(repository)?;
 
@@ -133,10 +127,12 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
     if !merged.conflicts.is_empty() {
         ensure_at_newest(&working_copy, &commits)?;
         reencrypt(&mut remote, &mut pick, picked, checkout)?;
-        let trees = pick.trees(repository)?;
+        let [from, to] = pick.trees(repository)?;
         let subject = text.trim_start().lines().next().unwrap_or_default();
         let message = format!("{subject} ({})", origin_trailer(source, picked.number));
-        return merge_on_disk(session, &lock, working_copy, (number, trees), &message);
+        let command = format!("eccfg commit -m {}", shell_quoted(message.as_bytes()));
+        let change = TreeChange { checkout: number, from, to };
+        return merge_on_disk(session, &lock, working_copy, &[change], &command);
     }
     if merged.files == pick.onto {
         drop(lock);
@@ -148,59 +144,79 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
             session.output.note("to apply it to another subcluster, add `--subcluster NAME`");
         }
         // An earlier attempt may have committed it and timed out while waiting.
-        return wait_for_commit(session, &options.wait, &[]);
+        return finish(session, &submit.wait, &[]);
     }
-    // Do not block other commands while waiting for confirmation.
-    drop(lock);
-
-    let is_optional = options.yes && !options.dry_run;
-    if !(is_optional && session.output.is_quiet) {
-        let revision = History::at_head(scratch.repository(), picked.commit)?.find("HEAD")?;
-        session
-            .output
-            .print(format_args!("Revision of {source} to apply:\n    {}", summary(&revision)));
+    if !(submit.yes && !submit.dry_run && session.output.is_quiet) {
+        let history = History::at_head(scratch.repository(), picked.commit)?;
+        let noun = if change.first == change.last { "Revision" } else { "Revisions" };
+        session.output.print(format_args!("{noun} of {source} to apply:"));
+        for number in (change.first..=change.last).rev() {
+            session
+                .output
+                .print(format_args!("    {}", summary(&history.find(&number.to_string())?)));
+        }
     }
-    let changes = FileChanges { checkout, before: &pick.onto, after: &merged.files };
-    changes.preview(session, target, is_optional)?;
     if let Some(earlier) = earlier {
         session
             .output
             .warn(format_args!("revision {earlier} of {target} was already picked from {origin}"));
     }
-    validate(session, &working_copy, &commits, &changes, options)?;
-    if options.dry_run {
-        session.output.info("Dry run: nothing was committed.");
+    warn_if_stopped(session, &mut remote, source, change.last)?;
+    let reviewed = pick.onto.clone();
+    let replace = |files: TreeFiles| {
+        let reviewed = &reviewed;
+        move |other: &Checkout, newest: &TreeFiles| {
+            if other.subcluster != target {
+                Ok(newest.clone())
+            } else if newest == reviewed {
+                Ok(files.clone())
+            } else {
+                Err(outdated("cherry-pick", other))
+            }
+        }
+    };
+    let mut submitter = Submitter::new(session, submit, remote, lock);
+    let checkouts = working_copy.checkouts.iter().collect();
+    let preview = ChangeRecipe { checkouts, undo: None, edit: &replace(merged.files) };
+    let draft = submitter.draft(preview.clone())?;
+    let review = ReviewRequest {
+        working_copy: &working_copy,
+        question: Some(&format!("Commit these changes to {target}?")),
+        validation: DraftValidation::Enforce,
+    };
+    if !submitter.review(&draft, &review)? {
         return Ok(());
     }
-    require_confirmation(session, options.yes, format_args!("Commit these changes to {target}?"))?;
-
-    reencrypt(&mut remote, &mut pick, picked, checkout)?;
-    let message = &with_origin(text, source, picked.number, picked.commit);
-    let new = NewCommit { checkout, branch: BOOT, message };
-    commits[number] = create_commit(session, &new, Some(onto), &pick.merge(repository)?.files)?;
-    let (lock, current) = session.lock_working_copy()?;
-    ensure_no_local_conflicts(session, &current, &commits, "cherry-pick")?;
-    drop(lock);
-    let revision = push(session, remote, &new, [onto, commits[number]], options)?;
-    if !is_temporary {
-        pull_new_revision(session)?;
-    }
-    wait_for_commit(
-        session,
-        &options.wait,
-        &Vec::from_iter(revision.map(|it| (target.to_owned(), it))),
-    )
+    // Reading a secret is audited, so it waits for the confirmation.
+    reencrypt(&mut submitter.remote, &mut pick, picked, checkout)?;
+    submitter.lock()?;
+    let recipe = ChangeRecipe { edit: &replace(pick.merge(repository)?.files), ..preview };
+    let draft = submitter.draft(recipe)?;
+    submitter.ensure_no_local_conflicts(&session.working_copy()?, &draft, "cherry-pick")?;
+    let pushed = submitter.push(draft, &with_origin(text, source, picked.number, picked.commit))?;
+    submitter.report(&pushed);
+    pull_result(session, true)?;
+    finish(session, &submit.wait, &revisions_of(&pushed))
 }
 
-/// Reads the revision's changes to `paths`, and copies their blobs into the target's repository.
+/// The revisions that were committed together with `named`. Their half in `global` needs no copy.
+fn whole_change(remote: &mut Remote, named: FetchedRevision<'_>) -> Result<SelectedSpan, Error> {
+    let FetchedRevision { subcluster, number, .. } = named;
+    let selected = request_selection(remote, subcluster, &ChangeSelector::Revision(number))?;
+    let span = selected.part(subcluster).and_then(|part| part.spans.first().copied());
+    span.ok_or_else(|| Error::refused(format!("{subcluster} has no revision {number}"), []))
+}
+
+/// Reads what the change does to `paths`, and copies their blobs into the target's repository.
 fn read_changes(
     remote: &mut Remote,
     scratch: &ScratchRepository,
-    picked: FetchedRevision<'_>,
+    source: &str,
+    change: SelectedSpan,
     (checkout, onto): (&Checkout, Oid),
     paths: &[String],
 ) -> Result<CherryPick, Error> {
-    let (source, target) = (picked.subcluster, checkout.subcluster.as_str());
+    let target = checkout.subcluster.as_str();
     let selected = Vec::from_iter(paths.iter().map(|path| repository_path(path.as_bytes())));
     let is_selected = |file: &[u8]| {
         let plain = ecconfigd_base::secret_path::decrypted(file);
@@ -211,12 +227,11 @@ fn read_changes(
         PickSide::Target(commit) => (target, commit),
     };
     let same = |sides: [PickSide; 2]| same_secrets(remote, sides.map(locate));
-    let parent = scratch.repository().find_commit(picked.commit)?.parent_ids().next();
-    let commits = [parent.unwrap_or(Oid::ZERO_SHA1).into(), picked.commit.into()];
+    let commits = [change.parent, change.commit];
     let pick = CherryPick::new(scratch.repository(), commits, onto, is_selected, same);
     let pick = pick?.map_err(|error| match error {
         Error::Remote(ref denied) if denied.code() == ErrorCode::Forbidden => {
-            let origin = format!("{source}:{}", picked.number);
+            let origin = format!("{source}:{}", change.last);
             let hints = vec![
                 format!("{origin} changes secrets; ask an administrator who may show them in {source} and {target}"),
                 format!("to apply only its other files, run `eccfg cherry-pick {origin} FILE...`"),
@@ -226,7 +241,8 @@ fn read_changes(
         error => error,
     })?;
     if pick.is_empty() && !selected.is_empty() {
-        let (number, paths) = (picked.number, printable_truncated_list(&selected, MAX_LISTED));
+        let number = change.last;
+        let paths = printable_truncated_list(&selected, MAX_LISTED);
         return Err(Error::refused(
             format!("{source}:{number} does not change {paths}"),
             [
@@ -259,58 +275,6 @@ fn reencrypt(
         Ok::<_, Error>(())
     })?;
     Ok(())
-}
-
-/// Prints the diagnostics for the change to the newest `commits`, and fails if the server would reject it.
-fn validate(
-    session: &Session,
-    working_copy: &WorkingCopy,
-    commits: &[Oid],
-    changes: &FileChanges<'_>,
-    options: &CherryPickOptions,
-) -> Result<(), Error> {
-    let mut differences = Vec::new();
-    for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
-        let before = checkout.files(Some(commit))?;
-        let is_changed = checkout.subcluster == changes.checkout.subcluster;
-        let after = if is_changed { changes.after } else { &before }.clone();
-        differences.push((checkout, before, after));
-    }
-    let comparison = Comparison::of_files(working_copy, differences)?;
-    let report = comparison.validate_change()?;
-    print_diagnostics(session, &comparison, &report);
-    if report.has_errors() && options.deploy.force_invalid.is_none() {
-        return Err(Error::InvalidCommit);
-    }
-    print_effective_changes(session, &comparison);
-    Ok(())
-}
-
-/// Pushes the commit, prints the result, and returns the new revision.
-fn push(
-    session: &Session,
-    mut remote: Remote,
-    new: &NewCommit<'_>,
-    [parent, commit]: [Oid; 2],
-    options: &CherryPickOptions,
-) -> Result<Option<u64>, Error> {
-    remote.push_options = options.deploy.push_options();
-    let pushed = push_commit(session, &mut remote, new, Some(parent), commit).map_err(|error| match error {
-        Error::Proposed { proposals, .. } => {
-            Error::Proposed { proposals, options: options.deploy.to_arguments() }
-        }
-        Error::Remote(client::Error::Stale { subcluster }) => Error::refused(
-            format!("cannot cherry-pick: {subcluster} has just received a new revision\nnote: nothing was committed"),
-            ["run the command again to see what it would change now"],
-        ),
-        error => error,
-    })?;
-    match pushed.revision {
-        Some(revision) => print_revision(session.output, new.checkout, revision),
-        None => print_commit(session.output, commit),
-    }
-    print_next_steps(session);
-    Ok(pushed.revision)
 }
 
 /// The number of the newest revision whose message names this origin.
@@ -387,27 +351,6 @@ fn conflict(
             &format!("to apply only some of its files, run `eccfg cherry-pick {origin} FILE...`"),
         ],
     )
-}
-
-/// Merges the change into the working copy only, so that the user can resolve the conflicts. Always fails.
-fn merge_on_disk(
-    session: &Session,
-    lock: &WorkingCopyLock,
-    mut working_copy: WorkingCopy,
-    (number, trees): (usize, [Oid; 2]),
-    message: &str,
-) -> Result<(), Error> {
-    let updated = working_copy.updater(lock).merge_change(number, trees)?;
-    json::changed(true);
-    changes::print_files(session.output, &updated);
-    print_conflicts(session, &updated.conflicts);
-    let message = shell_quoted(message.as_bytes());
-    let reload =
-        only_on_node(session, ", and the mail server was not reloaded").unwrap_or_default();
-    Err(Error::refused(
-        format!("the files marked C have conflicts\nnote: nothing was committed{reload}"),
-        [&format!("edit the files, then run `eccfg resolve` and `eccfg commit -m {message}`")],
-    ))
 }
 
 #[cfg(test)]

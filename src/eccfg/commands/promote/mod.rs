@@ -3,7 +3,7 @@
 
 pub mod cherry_pick;
 pub mod compare;
-pub mod copy_preview;
+mod copy;
 
 use std::collections::BTreeSet;
 use std::fs::Permissions;
@@ -19,6 +19,8 @@ use git2::{Oid, Repository};
 use hyper::Method;
 use tempfile::TempDir;
 
+pub use self::copy::SubclusterCopy;
+use super::rollout::request_status;
 use super::subcluster::unknown_subcluster;
 use crate::Error;
 use crate::history::History;
@@ -112,6 +114,22 @@ impl ScratchRepository {
     }
 }
 
+/// A stop does not travel with the files, so the user has to know that they are the ones that have stopped.
+fn warn_if_stopped(
+    session: &Session,
+    remote: &mut Remote,
+    source: &str,
+    revision: u64,
+) -> Result<(), Error> {
+    if request_status(remote, source)?.holds_back(revision) {
+        session.output.warn(format_args!(
+            "this includes changes that a stop holds back in {source}\n\
+             hint: to see why, run `eccfg rollout --subcluster {source}`"
+        ));
+    }
+    Ok(())
+}
+
 /// `global` has the same paths as a subcluster, but nodes put its files elsewhere.
 fn ensure_same_kind(one: &str, other: &str) -> Result<(), Error> {
     match (one == GLOBAL) == (other == GLOBAL) {
@@ -160,10 +178,10 @@ fn keep_secrets<'n>(
 }
 
 /// The files before and after a change.
-struct FileChanges<'a> {
-    checkout: &'a Checkout,
-    before: &'a TreeFiles,
-    after: &'a TreeFiles,
+pub struct FileChanges<'a> {
+    pub checkout: &'a Checkout,
+    pub before: &'a TreeFiles,
+    pub after: &'a TreeFiles,
 }
 
 impl FileChanges<'_> {
@@ -190,7 +208,7 @@ impl FileChanges<'_> {
     }
 
     /// Prints the patch and then the list of files, which stays in sight. With `is_optional`, `--quiet` omits both.
-    fn preview(&self, session: &Session, target: &str, is_optional: bool) -> Result<(), Error> {
+    pub fn preview(&self, session: &Session, target: &str, is_optional: bool) -> Result<(), Error> {
         let list = self.list();
         list.iter().for_each(|(status, path)| json::push("files", file_json(status.word(), path)));
         if is_optional && session.output.is_quiet {

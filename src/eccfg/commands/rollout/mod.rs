@@ -18,7 +18,9 @@ use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
 use hyper::Method;
 
+pub use self::status::included_line;
 use self::status::{StatusContext, included_lines};
+pub use self::stop::offer_retry;
 pub use self::wait::wait_for_commit;
 use self::wait::{AwaitedChange, NodeTally};
 use super::nodes::parse_revision;

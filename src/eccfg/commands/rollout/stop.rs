@@ -1,13 +1,22 @@
 //! Explains a stopped rollout: why it stopped, and the commands that end the stop.
 
-use ecconfigd_api::{FailedNode, NodeFailure, RolloutStatus, RolloutStop, StoppedRange};
+use std::collections::BTreeSet;
+
+use ecconfigd_api::{
+    ChangeSelector, FailedNode, NodeFailure, RolloutAction, RolloutRequest, RolloutStatus,
+    RolloutStop,
+};
 use ecconfigd_base::print::printable;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
+use hyper::Method;
 
-use super::gates;
-use super::status::{clean, wrap};
+use super::status::{clean, included_lines, progress, wrap};
+use super::{gates, path, request_status};
+use crate::Error;
 use crate::commands::nodes::WIDTH;
+use crate::login::LoginAs;
+use crate::session::Session;
 
 /// Who aborted the rollout, the gates' figures, or the failed nodes with their output, as indented lines.
 pub fn cause(stop: &RolloutStop) -> Vec<String> {
@@ -36,18 +45,52 @@ fn failed_node(FailedNode { node, reason, failure }: &FailedNode) -> Vec<String>
 
 /// How to undo the stopped change, starting with "run". `local` is the subcluster of this node's working copy.
 pub fn revert_command(status: &RolloutStatus, local: Option<&str>) -> Option<String> {
-    let stop = status.stop.as_ref()?;
-    let (own, global) = (stop.own_range(), stop.global_range(&status.includes));
-    // `revert-revision` is preferred, because it keeps the commits that are queued behind the stop.
-    let is_single = own.into_iter().chain(global).all(StoppedRange::is_single);
-    let command = if is_single { "eccfg revert-revision" } else { "eccfg rollback" };
-    let number = |range: StoppedRange| if is_single { range.newest } else { range.base };
-    let arguments = match (own.map(number), global.map(number)) {
-        (Some(own), Some(global)) => format!("{own} --with-global {global}"),
-        (Some(own), None) => own.to_string(),
-        (None, global) => format!("--global {}", global?),
+    let (subcluster, selector) = status.stop.as_ref()?.selector(&status.includes);
+    let place = match subcluster {
+        _ if Some(subcluster) == local => String::new(),
+        GLOBAL => "--global ".to_owned(),
+        _ => format!("--subcluster {} ", clean(subcluster)),
     };
-    Some(format!("run `{command} {arguments}`{}", location(status, local)))
+    let change = match selector {
+        ChangeSelector::Stop(id) => format!("--stop {id}"),
+        ChangeSelector::Revision(number) | ChangeSelector::After(number) => number.to_string(),
+    };
+    Some(format!("run `eccfg revert-revision {place}{change}`"))
+}
+
+/// On a terminal, offers to retry each stop that holds back a new revision of `subcluster`. Returns whether none is
+/// left.
+///
+/// # Errors
+/// If a request fails.
+pub fn offer_retry(session: &Session, subcluster: &str) -> Result<bool, Error> {
+    if !session.output.can_prompt() {
+        return Ok(false);
+    }
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let status = request_status(&mut remote, subcluster)?;
+    let stops = status.subclusters.iter().chain([&status]).filter_map(|part| part.stop.as_ref());
+    let names: BTreeSet<&str> = stops
+        .map(|stop| if subcluster == GLOBAL { stop.subcluster.as_str() } else { subcluster })
+        .collect();
+    for name in names {
+        let stopped = request_status(&mut remote, name)?;
+        if stopped.stop.is_none() {
+            continue;
+        }
+        session.output.print(format_args!("A retry in {} starts at the first wave.", clean(name)));
+        included_lines(&stopped).iter().for_each(|line| session.output.print(line));
+        if session.output.confirm("Retry the stop, and roll out all of these?") != Some(true) {
+            return Ok(false);
+        }
+        // The server may have closed the idle connection during the prompt.
+        (remote, _) = session.connect_to_any(LoginAs::Caller)?;
+        let command = RolloutAction::Retry;
+        let request = RolloutRequest { command, release: stopped.target(command), node: None };
+        let retried: RolloutStatus = remote.send(Method::POST, &path(name), &request)?;
+        session.output.info(format_args!("Rollout of {}.", progress(&retried)));
+    }
+    Ok(true)
 }
 
 /// How to commit a fix, starting with "run".

@@ -444,28 +444,46 @@ fn many_nodes_fit_the_width_and_hostile_text_is_sanitized() {
 
 #[test]
 fn revert_command_covers_exactly_the_stopped_change() {
+    let by_stop = "`eccfg revert-revision --stop ID`";
     for (own, global, changed_global, expected) in [
         (14, 3, &[][..], "`eccfg revert-revision 14`"),
-        (16, 3, &[], "`eccfg rollback 13`"),
+        (16, 3, &[], by_stop),
         (14, 4, &[], "`eccfg revert-revision 14`"),
         (13, 5, &[5], "`eccfg revert-revision --global 5`"),
-        (13, 6, &[6, 5], "`eccfg rollback --global 4`"),
-        (14, 4, &[4], "`eccfg revert-revision 14 --with-global 4`"),
-        (15, 4, &[4], "`eccfg rollback 13 --with-global 3`"),
+        (13, 6, &[6, 5], by_stop),
+        (14, 4, &[4], by_stop),
+        (15, 4, &[4], by_stop),
     ] {
         let mut status = stopped();
         status.stop.as_mut().unwrap().release = release(own, global);
         status
             .includes
             .extend(changed_global.iter().map(|revision| included("global", *revision, "")));
+        let id = format!("{:.7}", status.stop.as_ref().unwrap().change);
         assert_eq!(
             stop::revert_command(&status, Some("default")).unwrap(),
-            format!("run {expected}")
+            format!("run {}", expected.replace("ID", &id))
         );
     }
-    assert!(
-        stop::revert_command(&stopped(), Some("west")).unwrap().ends_with("` on a node of default")
+    assert_eq!(
+        stop::revert_command(&stopped(), Some("west")).unwrap(),
+        "run `eccfg revert-revision --subcluster default 14`"
     );
+}
+
+#[test]
+fn stopped_joint_change_is_reverted_by_its_revision() {
+    let mut status = stopped();
+    let stop = status.stop.as_mut().unwrap();
+    stop.release = release(14, 4);
+    let change = stop.change;
+    status.includes =
+        vec![included("default", 14, ""), IncludedRevision { change, ..included("global", 4, "") }];
+    let separate = stop::revert_command(&status, Some("default"));
+    assert_eq!(separate.unwrap(), format!("run `eccfg revert-revision --stop {change:.7}`"));
+    status.includes[0].change = change;
+    let joint = stop::revert_command(&status, Some("default"));
+    assert_eq!(joint.unwrap(), "run `eccfg revert-revision 14`");
 }
 
 fn change(revision: u64, global: Option<u64>) -> AwaitedChange {

@@ -10,15 +10,16 @@ use ecconfigd_base::secret_path;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{Remote, sanitize};
 use ecconfigd_secrets::Recipient;
-use ecconfigd_worktree::{BOOT, Checkout, FileVersion, GLOBAL, LocalSecret, WorkingCopy};
+use ecconfigd_worktree::{Checkout, FileVersion, GLOBAL, LocalSecret, TreeFiles, WorkingCopy};
 use git2::Oid;
 
 use super::files::encrypt;
 use crate::Error;
 use crate::cli::args::{KeyOwner, OutputFormat, RotateKeyOptions};
 use crate::commands::nodes::fitted_lines;
-use crate::commit::next_step::print_next_steps;
-use crate::commit::{NewCommit, commit_and_push, print_result};
+use crate::commit::draft::ChangeRecipe;
+use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::{Submitter, finish, revisions_of};
 use crate::login::LoginAs;
 use crate::output::require_confirmation;
 use crate::session::Session;
@@ -111,7 +112,7 @@ fn table(keys: &[SecretKeyStatus]) -> Vec<String> {
 }
 
 pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<(), Error> {
-    let (_lock, working_copy) = session.lock_working_copy()?;
+    let (lock, working_copy) = session.lock_working_copy()?;
     let checkout = options.owner.checkout(&working_copy);
     let subcluster = &checkout.subcluster;
     // An uncommitted secret uses the old key, and would conflict with its re-encrypted version.
@@ -131,32 +132,47 @@ pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<()
             ["to store the first secret, run `eccfg secret add FILE`"],
         ));
     };
-    let new = remote.create_secret_key(subcluster, Some(&old.recipient))?;
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    // The key is created only after the review, which never shows a ciphertext.
+    let placeholder = checkout.repository.blob(b"")?;
+    let preview = |_: &Checkout, files: &TreeFiles| Ok(with_secrets(files, |_| placeholder));
+    let draft = submitter.draft(ChangeRecipe::of(checkout, &preview))?;
+    let validation = DraftValidation::Skip;
+    let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
+    if !submitter.review(&draft, &review)? {
+        return Ok(());
+    }
+    let new = submitter.remote.create_secret_key(subcluster, Some(&old.recipient))?;
     json::changed(true);
     json::set("recipient", &new.recipient);
     session.output.info(format_args!("Created key {} for {subcluster}.", short(&new)));
-    let recipient = recipient_of(&remote, &new)?;
-    let blobs = reencrypt(session, &mut remote, checkout, &recipient)?;
-    let default = format!("Re-encrypt the secrets with key {}", short(&new));
-    let message = options.message.as_deref().unwrap_or(&default);
-    remote.push_options = options.deploy.push_options();
-    let commit = NewCommit { checkout, branch: BOOT, message };
+    let recipient = recipient_of(&submitter.remote, &new)?;
+    let blobs = reencrypt(session, &mut submitter.remote, checkout, &recipient)?;
     // A secret that someone else has changed in the meantime is left alone. The key list shows if it needs the old key.
-    let pushed = commit_and_push(session, &mut remote, &commit, |files| {
-        let replace = |(path, version): (&Vec<u8>, &FileVersion)| {
-            let id = secret_path::decrypted(path).and(blobs.get(&version.id));
-            (path.clone(), FileVersion { id: *id.unwrap_or(&version.id), ..*version })
-        };
-        Ok(files.iter().map(replace).collect())
-    })?;
-    print_result(session.output, checkout, pushed.as_ref());
-    print_next_steps(session);
+    let edit = |_: &Checkout, files: &TreeFiles| {
+        Ok(with_secrets(files, |blob| blobs.get(&blob).copied().unwrap_or(blob)))
+    };
+    let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
+    let default = format!("Re-encrypt the secrets with key {}", short(&new));
+    let pushed = submitter.push(draft, options.submit.message.as_deref().unwrap_or(&default))?;
+    submitter.report(&pushed);
     session.output.info(format_args!(
         "To destroy the old key once no node needs it, run `eccfg secret destroy-key{} {}`.",
         options.owner.argument(),
         short(&old)
     ));
-    Ok(())
+    finish(session, &options.submit.wait, &revisions_of(&pushed))
+}
+
+/// Replaces the blob of each secret.
+fn with_secrets(files: &TreeFiles, replace: impl Fn(Oid) -> Oid) -> TreeFiles {
+    let mut files = files.clone();
+    for (path, FileVersion { id, .. }) in &mut files {
+        if secret_path::decrypted(path).is_some() {
+            *id = replace(*id);
+        }
+    }
+    files
 }
 
 /// Encrypts the secrets of the latest revision to `recipient`. Returns the new blobs by the old ones.

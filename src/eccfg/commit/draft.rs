@@ -1,0 +1,152 @@
+//! Applies a command's edits to the newest files on the server.
+
+use ecconfigd_agent::{fetch_commit, request_heads};
+use ecconfigd_worktree::{Checkout, MergeStrategy, TreeFiles, WorkingCopy, write_tree};
+use git2::{Oid, Signature};
+
+use super::undo::Undo;
+use super::{RUNNING, Submitter};
+use crate::Error;
+use crate::output::changes;
+
+/// Turns the newest files of a checkout into the new ones. It is called again if somebody else commits first.
+pub type TreeEdit<'a> = dyn Fn(&Checkout, &TreeFiles) -> Result<TreeFiles, Error> + 'a;
+
+/// What a command wants to commit.
+#[derive(Clone)]
+pub struct ChangeRecipe<'a> {
+    /// The repositories that may change, with `global` last.
+    pub checkouts: Vec<&'a Checkout>,
+    /// Changes to undo before `edit` is applied.
+    pub undo: Option<&'a Undo<'a>>,
+    pub edit: &'a TreeEdit<'a>,
+}
+
+/// A recipe, applied to the newest files.
+pub struct DraftChange<'a> {
+    pub recipe: ChangeRecipe<'a>,
+    /// The newest commit of each of the recipe's checkouts, if it has one.
+    pub(super) heads: Vec<Option<Oid>>,
+    /// The repositories that change.
+    pub parts: Vec<DraftPart<'a>>,
+}
+
+pub struct DraftPart<'a> {
+    pub checkout: &'a Checkout,
+    pub parent: Option<Oid>,
+    /// The files of `parent`.
+    pub before: TreeFiles,
+    /// The files after the undo, if there is one, and before the edit.
+    pub undone: TreeFiles,
+    pub after: TreeFiles,
+}
+
+impl<'a> ChangeRecipe<'a> {
+    pub fn of(checkout: &'a Checkout, edit: &'a TreeEdit<'a>) -> Self {
+        Self { checkouts: vec![checkout], undo: None, edit }
+    }
+
+    pub(super) fn apply(self, heads: Vec<Option<Oid>>) -> Result<DraftChange<'a>, Error> {
+        let mut parts = Vec::new();
+        for (&checkout, &parent) in self.checkouts.iter().zip(&heads) {
+            let before = checkout.files(parent)?;
+            let undone = match self.undo.and_then(|undo| undo.part(checkout)) {
+                Some(part) if parent == Some(part.selected.newest.commit.into()) => {
+                    part.merged.files.clone()
+                }
+                Some(_) => return Err(outdated("undo", checkout)),
+                None => before.clone(),
+            };
+            let after = (self.edit)(checkout, &undone)?;
+            if undone != before || after != before {
+                parts.push(DraftPart { checkout, parent, before, undone, after });
+            }
+        }
+        Ok(DraftChange { recipe: self, heads, parts })
+    }
+}
+
+/// The error for a change that was reviewed against a revision which is no longer the newest.
+pub fn outdated(verb: &str, checkout: &Checkout) -> Error {
+    let subcluster = &checkout.subcluster;
+    Error::refused(
+        format!(
+            "cannot {verb}: {subcluster} has just received a new revision\nnote: nothing was committed"
+        ),
+        ["run the command again to see what it would change now"],
+    )
+}
+
+impl Submitter<'_> {
+    /// Applies the recipe to the newest files on the server.
+    pub fn draft<'a>(&mut self, recipe: ChangeRecipe<'a>) -> Result<DraftChange<'a>, Error> {
+        let heads = self.fetch_heads(&recipe.checkouts)?;
+        recipe.apply(heads)
+    }
+
+    /// Fetches the branch's newest commit for each checkout. `None` if the branch does not exist yet.
+    pub(super) fn fetch_heads(
+        &mut self,
+        checkouts: &[&Checkout],
+    ) -> Result<Vec<Option<Oid>>, Error> {
+        let names = Vec::from_iter(checkouts.iter().map(|checkout| checkout.subcluster.as_str()));
+        let heads = request_heads(&mut self.remote, &names)?;
+        let mut commits = Vec::new();
+        for checkout in checkouts {
+            let head = heads.iter().find(|head| head.name == checkout.subcluster);
+            let newest = match self.branch {
+                RUNNING => head.and_then(|head| head.running),
+                _ => head.and_then(|head| head.commit),
+            };
+            if let Some(newest) = newest {
+                fetch_commit(self.session.agent(), &mut self.remote, checkout, newest.into())?;
+            }
+            commits.push(newest.map(Oid::from));
+        }
+        Ok(commits)
+    }
+
+    /// Fails if local changes would prevent pulling the result. The draft must cover all checkouts.
+    pub fn ensure_no_local_conflicts(
+        &self,
+        working_copy: &WorkingCopy,
+        draft: &DraftChange<'_>,
+        verb: &str,
+    ) -> Result<(), Error> {
+        let mut commits = Vec::new();
+        for (checkout, head) in draft.recipe.checkouts.iter().zip(&draft.heads) {
+            commits.extend(
+                draft.part(checkout).map(DraftPart::unsigned_commit).transpose()?.or(*head),
+            );
+        }
+        let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
+        if plan.conflicts.is_empty() {
+            return Ok(());
+        }
+        changes::print_conflicts(self.session.output, &plan.conflicts);
+        Err(Error::refused(
+            format!(
+                "cannot {verb}: the result conflicts with local changes\nnote: nothing was committed"
+            ),
+            ["commit the local changes, or discard them with `eccfg revert FILE`"],
+        ))
+    }
+}
+
+impl<'a> DraftChange<'a> {
+    /// `None` if the checkout does not change.
+    pub fn part(&self, checkout: &Checkout) -> Option<&DraftPart<'a>> {
+        self.parts.iter().find(|part| part.checkout.subcluster == checkout.subcluster)
+    }
+}
+
+impl DraftPart<'_> {
+    /// Stands in for the real commit, whose signature may need the user's attention.
+    fn unsigned_commit(&self) -> Result<Oid, Error> {
+        let repository = &self.checkout.repository;
+        let tree = repository.find_tree(write_tree(repository, &self.after)?)?;
+        let parent = self.parent.map(|id| repository.find_commit(id)).transpose()?;
+        let author = Signature::now("eccfg", "eccfg@localhost")?;
+        Ok(repository.commit(None, &author, &author, "Draft", &tree, &Vec::from_iter(&parent))?)
+    }
+}

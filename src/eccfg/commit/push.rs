@@ -1,0 +1,241 @@
+//! Turns a draft into commits, and pushes them: to the branch, or as a proposal.
+
+use ecconfigd_base::time::timed;
+use ecconfigd_client as client;
+use ecconfigd_client::{PushResult, TransferProgress};
+use ecconfigd_worktree::{BOOT, Checkout, TreeFiles, revisions, write_tree};
+use git2::{Oid, Signature};
+
+use super::draft::{DraftChange, DraftPart};
+use super::joint::{propose_both, push_both};
+use super::retry::{Retries, find_applied};
+use super::saved::with_saved_copy;
+use super::{PushedCommit, Submitter, schedule};
+use crate::Error;
+use crate::error::CreatedProposal;
+use crate::output::diagnostics::print_server_messages;
+use crate::session::Session;
+
+/// The commits of a change in one repository, which the server does not have yet.
+#[derive(Clone, Copy)]
+pub struct UnpushedCommit<'a> {
+    pub checkout: &'a Checkout,
+    /// The newest commit of the branch, on which they are based.
+    pub parent: Option<Oid>,
+    /// The last of them.
+    pub commit: Oid,
+}
+
+impl Submitter<'_> {
+    /// Commits the draft and pushes it. If the branch has moved, applies its recipe again. Returns one commit for
+    /// each repository that has changed.
+    ///
+    /// # Errors
+    /// [`Error::Proposed`] if the change became a proposal, or an error from the recipe or the server.
+    pub fn push<'a>(
+        &mut self,
+        mut draft: DraftChange<'a>,
+        message: &str,
+    ) -> Result<Vec<PushedCommit<'a>>, Error> {
+        self.lock()?;
+        self.remote.push_options.extend(draft.recipe.undo.map(|undo| undo.push_option()));
+        let checkouts = draft.recipe.checkouts.clone();
+        let names = Vec::from_iter(checkouts.iter().map(|checkout| checkout.subcluster.as_str()));
+        let mut retries = Retries::new(names.join(" or "));
+        let mut sent = Vec::new();
+        loop {
+            let undo_message = draft.recipe.undo.map_or(message, |undo| &undo.message);
+            let mut commits = Vec::new();
+            for part in &draft.parts {
+                commits.push(create_commits(self.session, part, undo_message, message)?);
+            }
+            let results = match self.send(&commits) {
+                Err(Error::Remote(client::Error::Stale { .. })) => None,
+                results => Some(results?),
+            };
+            let attempt = draft.parts.into_iter().zip(commits).map(|(part, unpushed)| {
+                let DraftPart { checkout, undone: base, .. } = part;
+                PushedCommit { checkout, commit: unpushed.commit, base, revision: None }
+            });
+            let attempt: Vec<PushedCommit<'a>> = attempt.collect();
+            if let Some(results) = results {
+                return self.accept(attempt, &results);
+            }
+            // A joint push finds out by itself whether it was applied.
+            if attempt.len() == 1 {
+                sent.extend(attempt);
+            }
+            retries.back_off()?;
+            let heads = self.fetch_heads(&checkouts)?;
+            for (checkout, head) in checkouts.iter().zip(&heads) {
+                if let Some(newest) = *head
+                    && let Some(earlier) = take_applied(checkout, newest, &mut sent)?
+                {
+                    let revision = revision_number(checkout, newest, earlier.commit)?;
+                    return self.accept(vec![earlier], &[PushResult { revision }]);
+                }
+            }
+            draft = draft.recipe.apply(heads)?;
+        }
+    }
+
+    /// Whether commits must stay off `boot`, even if they need no approval.
+    pub(super) fn must_propose(&self) -> bool {
+        self.session.proposes.get() || self.session.scheduled_at.get().is_some()
+    }
+
+    fn accept<'a>(
+        &self,
+        mut pushed: Vec<PushedCommit<'a>>,
+        results: &[PushResult],
+    ) -> Result<Vec<PushedCommit<'a>>, Error> {
+        if self.branch == BOOT {
+            for (pushed, result) in pushed.iter_mut().zip(results) {
+                pushed.checkout.set_upstream(pushed.commit)?;
+                pushed.revision = result.revision;
+            }
+        }
+        Ok(pushed)
+    }
+
+    /// Pushes the commits together, as a proposal if they need approval.
+    fn send(&mut self, commits: &[UnpushedCommit<'_>]) -> Result<Vec<PushResult>, Error> {
+        let session = self.session;
+        let Some(&first) = commits.first() else { return Ok(Vec::new()) };
+        let both = <[UnpushedCommit<'_>; 2]>::try_from(commits).ok();
+        if both.is_some() {
+            self.remote.check_joint_push_access(&first.checkout.subcluster)?;
+        }
+        if !self.must_propose() {
+            let pushed = match both {
+                Some(both) => push_both(session, &mut self.remote, both).map(Vec::from),
+                None => self.push_one(self.branch, first).map(|result| vec![result]),
+            };
+            if !matches!(pushed, Err(client::Error::NeedsApproval(_))) {
+                return Ok(pushed?);
+            }
+        }
+        schedule::prepare(session, &mut self.remote);
+        let proposal = match both {
+            Some(both) => propose_both(session, &mut self.remote, both)?,
+            None => self.propose_one(first)?,
+        };
+        let options = self.options.deploy.to_arguments();
+        Err(Error::Proposed { proposals: vec![proposal], options })
+    }
+
+    fn push_one(
+        &mut self,
+        branch: &str,
+        unpushed: UnpushedCommit<'_>,
+    ) -> Result<PushResult, client::Error> {
+        let UnpushedCommit { checkout, parent, commit } = unpushed;
+        let Checkout { subcluster, repository, .. } = checkout;
+        with_progress(self.session, |progress| {
+            timed(format_args!("send {commit} to {subcluster}"), || {
+                self.remote.push(subcluster, repository, branch, parent, commit, progress)
+            })
+        })
+    }
+
+    fn propose_one(&mut self, unpushed: UnpushedCommit<'_>) -> Result<CreatedProposal, Error> {
+        let name = format!("{:.7}", unpushed.commit);
+        with_saved_copy(self.session, &name, &[unpushed], || {
+            match self.push_one(&format!("proposals/{name}"), unpushed) {
+                // Running the same command twice within a second produces the same commit.
+                Ok(_) | Err(client::Error::Stale { .. }) => Ok(()),
+                Err(error) => Err(error),
+            }
+        })?;
+        let subcluster = unpushed.checkout.subcluster.clone();
+        let approvals = schedule::approvals(self.session, &mut self.remote, (&subcluster, &name))?;
+        Ok(CreatedProposal { subcluster, name, approvals })
+    }
+}
+
+/// Removes and returns the earlier attempt that is in the history of `newest`.
+fn take_applied<'a>(
+    checkout: &Checkout,
+    newest: Oid,
+    sent: &mut Vec<PushedCommit<'a>>,
+) -> Result<Option<PushedCommit<'a>>, Error> {
+    let own = sent.iter().filter(|sent| sent.checkout.subcluster == checkout.subcluster);
+    let commits: Vec<Oid> = own.map(|sent| sent.commit).collect();
+    let applied = find_applied(&checkout.repository, newest, &commits)?;
+    let index = sent.iter().position(|sent| Some(sent.commit) == applied);
+    Ok(index.map(|index| sent.swap_remove(index)))
+}
+
+/// The number of a commit among the revisions up to `newest`.
+pub(super) fn revision_number(
+    checkout: &Checkout,
+    newest: Oid,
+    commit: Oid,
+) -> Result<Option<u64>, Error> {
+    let newest_first = revisions(&checkout.repository, newest)?;
+    Ok(newest_first.iter().rev().position(|id| *id == commit).map(|index| index as u64 + 1))
+}
+
+/// Shows the progress of a push, and then the server's messages.
+pub(super) fn with_progress<T>(
+    session: &Session,
+    push: impl FnOnce(&mut dyn FnMut(TransferProgress<'_>)) -> Result<T, client::Error>,
+) -> Result<T, client::Error> {
+    let mut display = session.output.progress();
+    let mut server_output = String::new();
+    let progress = &mut |progress: TransferProgress<'_>| match progress {
+        // It is repeated in the user's time zone.
+        TransferProgress::Server(line) if line.starts_with(ecconfigd_api::SCHEDULED_NOTICE) => {}
+        TransferProgress::Server(line) => server_output.extend([line, "\n"]),
+        other => display.update(other),
+    };
+    let pushed = push(progress);
+    drop(display);
+    print_server_messages(session, &server_output, &pushed);
+    pushed
+}
+
+/// An undo gets a commit of its own, so that the server can verify it.
+fn create_commits<'a>(
+    session: &Session,
+    part: &DraftPart<'a>,
+    undo_message: &str,
+    message: &str,
+) -> Result<UnpushedCommit<'a>, Error> {
+    let DraftPart { checkout, parent, .. } = *part;
+    let commit = if part.undone == part.before {
+        create_commit(session, checkout, parent, &part.after, message)?
+    } else if part.undone == part.after {
+        create_commit(session, checkout, parent, &part.undone, undo_message)?
+    } else {
+        let undo = create_commit(session, checkout, parent, &part.undone, undo_message)?;
+        create_commit(session, checkout, Some(undo), &part.after, message)?
+    };
+    Ok(UnpushedCommit { checkout, parent, commit })
+}
+
+fn create_commit(
+    session: &Session,
+    checkout: &Checkout,
+    parent: Option<Oid>,
+    files: &TreeFiles,
+    message: &str,
+) -> Result<Oid, Error> {
+    let repository = &checkout.repository;
+    let tree = repository.find_tree(write_tree(repository, files)?)?;
+    let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
+    let author = signature(session.author())?;
+    let parents: Vec<_> = parent.iter().collect();
+    let Some(signer) = &mut *session.signer.borrow_mut() else {
+        return Ok(repository.commit(None, &author, &author, message, &tree, &parents)?);
+    };
+    let commit = repository.commit_create_buffer(&author, &author, message, &tree, &parents)?;
+    let commit = String::from_utf8_lossy(&commit);
+    Ok(repository.commit_signed(&commit, &signer.sign(&commit)?, None)?)
+}
+
+/// The author with this machine's host name and the current time.
+fn signature(author: &str) -> Result<Signature<'static>, Error> {
+    let host = nix::unistd::gethostname().unwrap_or_else(|_| "localhost".into());
+    Ok(Signature::now(author, &format!("{author}@{}", host.to_string_lossy()))?)
+}

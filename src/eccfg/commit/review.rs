@@ -1,0 +1,189 @@
+//! Shows a drafted change and what else would go out with it, and asks for the user's consent.
+
+use ecconfigd_api::{IncludedRevision, RolloutStatus};
+use ecconfigd_base::json;
+use ecconfigd_git::protocol::INCLUDE;
+use ecconfigd_validation::counted;
+use ecconfigd_worktree::WorkingCopy;
+
+use super::Submitter;
+use super::draft::DraftChange;
+use crate::Error;
+use crate::cli::args::DeployOptions;
+use crate::commands::change::commit::print_effective_changes;
+use crate::commands::promote::FileChanges;
+use crate::commands::rollout::{included_line, request_status};
+use crate::output::diagnostics::print_diagnostics;
+use crate::output::require_confirmation;
+use crate::session::Session;
+use crate::validate::Comparison;
+
+/// How a command wants its change to be reviewed.
+pub struct ReviewRequest<'a> {
+    pub working_copy: &'a WorkingCopy,
+    /// The question that `--yes` answers. Without one, the change is shown only if another question comes up.
+    pub question: Option<&'a str>,
+    pub validation: DraftValidation,
+}
+
+/// What to do with validation errors in a change that is shown. The server validates every change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum DraftValidation {
+    /// The command has validated the change itself, or its content is not known yet.
+    Skip,
+    Report,
+    Enforce,
+}
+
+/// The earlier changes that have not reached all nodes.
+pub struct WaitingChanges {
+    revisions: Vec<IncludedRevision>,
+    /// The number of older ones, which the server has not listed.
+    omitted: usize,
+    /// The ID with which `--include` confirms them.
+    newest: Option<String>,
+}
+
+impl Submitter<'_> {
+    /// Returns whether to push the draft, which is false for a dry run.
+    ///
+    /// # Errors
+    /// If the user declines, or there is a question and no terminal.
+    pub fn review(
+        &mut self,
+        draft: &DraftChange<'_>,
+        request: &ReviewRequest<'_>,
+    ) -> Result<bool, Error> {
+        let Self { session, options, .. } = *self;
+        let is_shown = options.dry_run || request.question.is_some();
+        // The options of a proposal apply at another time, to other waiting changes.
+        let may_ask = WaitingChanges::may_ask(session, &options.deploy) && !self.must_propose();
+        if draft.parts.is_empty() || !(is_shown || may_ask) {
+            return Ok(!options.dry_run);
+        }
+        let waiting = self.waiting_changes(draft)?;
+        let asks = may_ask && waiting.need_consent();
+        if is_shown || asks {
+            let is_optional = options.yes && !options.dry_run && !asks;
+            self.show(draft, is_optional)?;
+            self.validate(draft, request)?;
+            if !(is_optional && session.output.is_quiet) {
+                waiting.print(session, &options.deploy);
+            }
+        }
+        if options.dry_run {
+            session.output.info("Dry run: nothing was committed.");
+            return Ok(false);
+        }
+        if asks {
+            self.lock = None;
+            self.remote.push_options.extend(waiting.confirm(session, &options.deploy)?);
+        }
+        if let Some(question) = request.question.filter(|_| !options.yes) {
+            self.lock = None;
+            require_confirmation(session, false, question)?;
+        }
+        Ok(true)
+    }
+
+    fn show(&self, draft: &DraftChange<'_>, is_optional: bool) -> Result<(), Error> {
+        for part in &draft.parts {
+            let changes =
+                FileChanges { checkout: part.checkout, before: &part.before, after: &part.after };
+            changes.preview(self.session, &part.checkout.subcluster, is_optional)?;
+        }
+        Ok(())
+    }
+
+    fn validate(&self, draft: &DraftChange<'_>, request: &ReviewRequest<'_>) -> Result<(), Error> {
+        if request.validation == DraftValidation::Skip {
+            return Ok(());
+        }
+        let mut differences = Vec::new();
+        for (&checkout, &head) in draft.recipe.checkouts.iter().zip(&draft.heads) {
+            let before = checkout.files(head)?;
+            let after = draft.part(checkout).map_or(&before, |part| &part.after).clone();
+            differences.push((checkout, before, after));
+        }
+        let comparison = Comparison::of_files(request.working_copy, differences)?;
+        let report = comparison.validate_change()?;
+        print_diagnostics(self.session, &comparison, &report);
+        let is_enforced = request.validation == DraftValidation::Enforce
+            && self.options.deploy.force_invalid.is_none();
+        if is_enforced && report.has_errors() {
+            return Err(Error::InvalidCommit);
+        }
+        print_effective_changes(self.session, &comparison);
+        Ok(())
+    }
+
+    fn waiting_changes(&mut self, draft: &DraftChange<'_>) -> Result<WaitingChanges, Error> {
+        let Some(first) = draft.parts.first() else {
+            return Ok(WaitingChanges::of(RolloutStatus::default()));
+        };
+        let mut status = request_status(&mut self.remote, &first.checkout.subcluster)?;
+        if let Some(undo) = draft.recipe.undo {
+            status.includes.retain(|included| !undo.covers(included));
+        }
+        Ok(WaitingChanges::of(status))
+    }
+}
+
+impl WaitingChanges {
+    pub fn of(status: RolloutStatus) -> Self {
+        let newest = status.newest_waiting.map(|id| format!("{id:.7}"));
+        Self { omitted: status.omitted_revisions(), revisions: status.includes, newest }
+    }
+
+    /// Whether the user has to be asked if there are waiting changes.
+    pub fn may_ask(session: &Session, options: &DeployOptions) -> bool {
+        options.overrides_rollout() && options.include.is_none() && session.output.can_prompt()
+    }
+
+    pub fn need_consent(&self) -> bool {
+        self.newest.is_some() && !self.revisions.is_empty()
+    }
+
+    pub fn print(&self, session: &Session, options: &DeployOptions) {
+        if self.revisions.is_empty() {
+            return;
+        }
+        json::set("includes", &self.revisions);
+        json::set("newest_waiting", &self.newest);
+        session.output.print("Earlier changes that would go out with this one:");
+        for included in &self.revisions {
+            session.output.print(format_args!("    {}", included_line(included, "")));
+        }
+        if self.omitted > 0 {
+            session
+                .output
+                .print(format_args!("    and {}", counted(self.omitted, "earlier revision")));
+        }
+        if let Some(id) = &self.newest
+            && options.overrides_rollout()
+            && options.include.is_none()
+        {
+            let text =
+                format!("the option `--include {id}` applies your rollout options to them too");
+            session.output.note(text);
+        }
+    }
+
+    /// Asks whether the rollout options cover these changes too, and returns the push option that says so.
+    ///
+    /// # Errors
+    /// If the user declines for `--now`, which cannot overtake them.
+    pub fn confirm(
+        &self,
+        session: &Session,
+        options: &DeployOptions,
+    ) -> Result<Option<String>, Error> {
+        if options.now {
+            require_confirmation(session, false, "Deploy these changes to all nodes now, too?")?;
+        } else if session.output.confirm("Roll out these changes by your plan, too?") != Some(true)
+        {
+            return Ok(None);
+        }
+        Ok(self.newest.as_ref().map(|id| format!("{INCLUDE}={id}")))
+    }
+}
