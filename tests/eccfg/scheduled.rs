@@ -197,6 +197,47 @@ fn change_that_is_due_behind_a_stop_is_reported() {
 }
 
 #[test]
+fn line_is_changed_and_changed_back_while_others_edit_its_file() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.commit_file("relay.txt", "closed\n2\n3\n");
+    node.write("relay.txt", "open\n2\n3\n");
+    let open = name_in(&node.ok("commit --at +60m -m Open"));
+    node.write("relay.txt", "ajar\n2\n3\n");
+    let warning = node.warns("commit --at +63m -m Ajar");
+    assert!(warning.contains(&format!("conflicts in relay.txt with change {open}")), "{warning}");
+    let after = |options: &str| format!("commit --after {open} {options}");
+    assert!(node.fails(1, &after("--at +61m")).contains("nothing would change"));
+    assert!(node.fails(1, &after("--at +59m relay.txt")).contains("choose a later time"));
+    let ajar = list(&server)[1]["name"].as_str().unwrap().to_owned();
+    node.ok(&format!("changes cancel {ajar}"));
+    name_in(&node.ok(&after("--at +61m relay.txt")));
+    node.assert_clean();
+    node.commit_file("relay.txt", "closed\n2\nthree\n");
+
+    let server = restart_later(server, 61);
+    wait_until_none_is_pending(&server);
+    let content = |revision| server.bare("default", &["show", &format!("{revision}:relay.txt")]);
+    assert_eq!([content("boot^"), content("boot")], ["open\n2\nthree\n", "closed\n2\nthree\n"]);
+}
+
+#[test]
+fn follow_up_does_not_bring_back_what_was_pulled_and_then_reverted() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.commit_file("relay.txt", "closed\n2\n3\n");
+    node.write("relay.txt", "open\n2\n3\n");
+    let open = name_in(&node.ok("commit --at +60m -m Open"));
+    node.commit_file("relay.txt", "closed\n2\nbad\n");
+    name_in(&node.ok(&format!("commit --after {open} --at +61m relay.txt")));
+    node.ok("revert-revision --yes 3");
+
+    let server = restart_later(server, 61);
+    wait_until_none_is_pending(&server);
+    assert_eq!(server.bare("default", &["show", "boot:relay.txt"]), "closed\n2\n3\n");
+}
+
+#[test]
 fn pending_change_neither_vanishes_nor_returns_silently() {
     let mut server = Server::start();
     let node = Machine::of(&server);

@@ -2,6 +2,7 @@
 //! report what happens next.
 
 pub mod draft;
+pub mod follow_up;
 mod joint;
 pub mod message;
 pub mod next_step;

@@ -16,6 +16,10 @@ pub struct CommitOptions {
     /// Create a proposal for another administrator to approve, even if no approval is required.
     #[arg(long, conflicts_with = "at")]
     pub propose: bool,
+    /// With --at, build on this scheduled change: after it, give the changed and the named files the content that they
+    /// have in the working copy. To undo it at a later time, name its files.
+    #[arg(long, value_name = "ID", requires = "at")]
+    pub after: Option<String>,
     #[command(flatten)]
     pub submit: SubmitOptions,
     /// Files and directories to commit [default: all local changes]. Ignored files are committed only if named.

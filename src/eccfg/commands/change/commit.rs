@@ -17,6 +17,7 @@ use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::selected_changes;
 use crate::commands::secret::ensure_no_edited_plaintext;
 use crate::commit::draft::{ChangeRecipe, DraftChange};
+use crate::commit::follow_up::EarlierChange;
 use crate::commit::message::message_or_prompt;
 use crate::commit::next_step::print_next_steps;
 use crate::commit::review::{DraftValidation, ReviewRequest};
@@ -31,13 +32,16 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     working_copy.ensure_no_conflicts()?;
     ensure_no_edited_plaintext(&working_copy)?;
     let changes = changes_to_commit(session, options, &working_copy)?;
-    if changes.is_empty() {
+    if changes.is_empty() && options.after.is_none() {
         session.output.info("Nothing to commit");
         drop(lock);
         return finish(session, &options.submit.wait, &[]);
     }
     validate_changes(session, options, &working_copy, &changes)?;
-    let default = default_message(&working_copy, &changes);
+    let default = match &options.after {
+        Some(earlier) if changes.is_empty() => format!("Undo change {earlier}"),
+        _ => default_message(&working_copy, &changes),
+    };
     let summary = summary(&working_copy, &changes);
     let heads = working_copy.heads()?;
     let edits = store_edits(&working_copy, &changes)?;
@@ -55,13 +59,29 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let first = edits.first().map_or(&working_copy.checkouts[0], |local| local.checkout);
     let remote = session.connect(&working_copy, first, LoginAs::Caller)?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let earlier = options.after.as_deref().map(|name| {
+        let named = named_paths(options, &working_copy)?;
+        EarlierChange::fetch(&mut submitter, &working_copy, name, named)
+    });
+    let earlier = earlier.transpose()?;
     let edit = |checkout: &Checkout, newest: &TreeFiles| {
         let local = edits_of(&edits, checkout);
+        if let Some(earlier) = &earlier
+            && let Some(files) = earlier.edit(checkout, newest, local.map(|local| &local.edits))?
+        {
+            return Ok(files);
+        }
         local.map_or_else(|| Ok(newest.clone()), |local| apply_edits(session, local, newest))
     };
     let checkouts = edits.iter().map(|local| local.checkout).collect();
     let recipe = ChangeRecipe { checkouts, undo: None, edit: &edit };
-    let draft = submitter.draft(recipe)?;
+    let draft = match &earlier {
+        Some(earlier) => {
+            let checkouts = working_copy.checkouts.iter().collect();
+            earlier.draft(&mut submitter, ChangeRecipe { checkouts, ..recipe })?
+        }
+        None => submitter.draft(recipe)?,
+    };
     let validation = DraftValidation::Skip;
     let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
     if !submitter.review(&draft, &review)? {
