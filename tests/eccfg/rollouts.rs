@@ -293,6 +293,22 @@ fn stopped_change_can_be_fixed() {
 }
 
 #[test]
+fn edits_on_the_stable_release_can_replace_the_stopped_change() {
+    let site = Site::new("bake = 0");
+    site.stop();
+    let node = &site.nodes[1];
+    node.write("a.conf", "fixed\n");
+    let printed = node.fails(1, "commit --yes -m Fix");
+    assert!(printed.contains("changes first, run `eccfg revert-revision 3`"), "{printed}");
+
+    let (code, shown) = node.interact("commit -m Fix", &[("in their place? (y/n) ", "y")]);
+    assert!(code == Some(0) && shown.contains("Committed revision 5."), "{shown}");
+    node.assert_clean();
+    succeeds(site.run_while_pulling("rollout wait"));
+    assert_eq!(site.files(), ["fixed"; 3]);
+}
+
+#[test]
 fn only_an_answer_on_a_terminal_retries_a_stop() {
     let site = Site::new("bake = 0");
     site.nodes[2].commit_file("a.conf", "second\n");

@@ -86,6 +86,14 @@ impl Submitter<'_> {
         Ok(true)
     }
 
+    /// Shows the draft, and asks a question that `--yes` does not answer.
+    pub fn offer(&mut self, draft: &DraftChange<'_>, question: &str) -> Result<bool, Error> {
+        self.show(draft, false)?;
+        self.waiting_changes(draft)?.print(self.session, &self.options.deploy);
+        self.lock = None;
+        Ok(self.session.output.confirm(question) == Some(true))
+    }
+
     fn show(&self, draft: &DraftChange<'_>, is_optional: bool) -> Result<(), Error> {
         for part in &draft.parts {
             let changes =

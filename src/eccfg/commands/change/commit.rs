@@ -11,6 +11,7 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
+use super::replace_stopped;
 use crate::Error;
 use crate::cli::args::CommitOptions;
 use crate::cli::paths::{is_within, resolve};
@@ -75,12 +76,13 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     };
     let checkouts = edits.iter().map(|local| local.checkout).collect();
     let recipe = ChangeRecipe { checkouts, undo: None, edit: &edit };
+    let stopped = replace_stopped::find(&mut submitter, &working_copy);
     let draft = match &earlier {
         Some(earlier) => {
             let checkouts = working_copy.checkouts.iter().collect();
             earlier.draft(&mut submitter, ChangeRecipe { checkouts, ..recipe })?
         }
-        None => submitter.draft(recipe)?,
+        None => replace_stopped::draft(&mut submitter, &working_copy, recipe, stopped.as_ref())?,
     };
     let validation = DraftValidation::Skip;
     let review = ReviewRequest { working_copy: &working_copy, question: None, validation };

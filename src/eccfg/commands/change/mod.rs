@@ -6,6 +6,7 @@ pub mod copy_directory;
 pub mod delete;
 pub mod mv_cp;
 pub mod put;
+mod replace_stopped;
 pub mod resolve;
 pub mod restore;
 pub mod revert;

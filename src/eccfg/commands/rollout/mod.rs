@@ -20,7 +20,7 @@ use hyper::Method;
 
 pub use self::status::included_line;
 use self::status::{StatusContext, included_lines};
-pub use self::stop::offer_retry;
+pub use self::stop::{offer_retry, revert_command};
 pub use self::wait::wait_for_commit;
 use self::wait::{AwaitedChange, NodeTally};
 use super::nodes::parse_revision;

@@ -1,0 +1,82 @@
+//! Lets `eccfg commit` put the local edits in the place of stopped changes. After a stop, nodes return to the stable
+//! release, so that is what the user has edited and tested.
+
+use ecconfigd_api::ChangeSelector;
+use ecconfigd_worktree::WorkingCopy;
+
+use crate::Error;
+use crate::commands::rollout::{request_status, revert_command};
+use crate::commit::Submitter;
+use crate::commit::draft::{ChangeRecipe, DraftChange};
+use crate::commit::undo::Undo;
+use crate::history::History;
+
+const QUESTION: &str = "Revert the stopped changes, and commit your edits in their place?";
+
+/// The undo of the stopped changes, if the working copy has none of them and a person is there to decide.
+pub fn find<'a>(submitter: &mut Submitter<'_>, working_copy: &'a WorkingCopy) -> Option<Undo<'a>> {
+    let options = submitter.options;
+    let is_decided = options.dry_run || options.at.is_some() || options.deploy.retry.is_some();
+    if is_decided || !submitter.session.output.can_prompt() {
+        return None;
+    }
+    // Without the offer, the commit waits behind the stop, and the user is told so.
+    try_find(submitter, working_copy).unwrap_or_else(|error| {
+        tracing::debug!("cannot offer to revert the stopped changes: {error}");
+        None
+    })
+}
+
+fn try_find<'a>(
+    submitter: &mut Submitter<'_>,
+    working_copy: &'a WorkingCopy,
+) -> Result<Option<Undo<'a>>, Error> {
+    let Submitter { session, remote, .. } = submitter;
+    let subcluster = &working_copy.checkouts[0].subcluster;
+    let Some(stop) = request_status(remote, subcluster)?.stop else { return Ok(None) };
+    let selector = ChangeSelector::Stop(stop.change.to_string());
+    let undo = Undo::new(session, remote, working_copy, subcluster, selector)?;
+    for part in &undo.parts {
+        let checked_out = History::of(working_copy, part.checkout)?.checked_out()?.number;
+        if part.selected.revisions().any(|revision| revision <= checked_out as u64) {
+            return Ok(None);
+        }
+    }
+    Ok(undo.conflicts().is_empty().then_some(undo))
+}
+
+/// Drafts the commit: in the place of the `stopped` changes if the user agrees, and otherwise on top of them.
+pub fn draft<'a>(
+    submitter: &mut Submitter<'_>,
+    working_copy: &'a WorkingCopy,
+    recipe: ChangeRecipe<'a>,
+    stopped: Option<&'a Undo<'a>>,
+) -> Result<DraftChange<'a>, Error> {
+    let Some(undo) = stopped else {
+        return submitter.draft(recipe).map_err(|error| with_hint(submitter, working_copy, error));
+    };
+    let checkouts = working_copy.checkouts.iter().collect();
+    let replacing = submitter.draft(ChangeRecipe { checkouts, undo: Some(undo), ..recipe })?;
+    let output = submitter.session.output;
+    output.print("A rollout has stopped, and your working copy does not have the stopped changes.");
+    for part in &undo.parts {
+        part.description(&[])?.iter().for_each(|line| output.print(line));
+    }
+    if submitter.offer(&replacing, QUESTION)? {
+        return Ok(replacing);
+    }
+    draft(submitter, working_copy, recipe, None)
+}
+
+/// A pull does not help with edits that overlap stopped changes, because it does not get those.
+fn with_hint(submitter: &mut Submitter<'_>, working_copy: &WorkingCopy, error: Error) -> Error {
+    let Error::Refused { message, mut hints } = error else { return error };
+    let subcluster = &working_copy.checkouts[0].subcluster;
+    if let Ok(status) = request_status(&mut submitter.remote, subcluster)
+        && let Some(command) = revert_command(&status, Some(subcluster))
+    {
+        hints.truncate(1);
+        hints.insert(0, format!("to revert the stopped changes first, {command}"));
+    }
+    Error::Refused { message, hints }
+}
