@@ -1,14 +1,15 @@
 //! Previews and commits the changes that administrators make. They follow the same rules as a push.
 
-use ecconfigd_api::{CommitOutcome, CommitResponse, ErrorCode, Problem};
+use ecconfigd_api::{CommitOutcome, CommitResponse, ErrorCode, Problem, SelectedChanges};
 use ecconfigd_control::Error;
-use ecconfigd_control::push::{DraftCommit, DraftContent, Push};
+use ecconfigd_control::push::{DraftCommit, DraftContent, Push, select};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::Subcluster;
 use hyper::Response;
 
+use super::rollouts::choice;
 use super::{preview, proposal};
 use crate::html::{ButtonStyle, Card, HtmlForm, Notice, Page, Phrase, Tone, see_other};
 use crate::parameters::url;
@@ -37,12 +38,22 @@ impl ConsoleDraft<'_> {
     fn run(&self, message: &str, dry_run: bool) -> Result<CommitResponse, Error> {
         let (app, caller) = (&*self.visit.app, &self.visit.visitor.caller);
         app.authorize(caller.actor(), Action::Push(self.subcluster.name().as_str()))?;
+        let options = if dry_run { Vec::new() } else { choice::push_options(self.visit) };
         let Self { parent, content, .. } = *self;
-        let draft = DraftCommit { parent, content, message, options: &[], propose: false, dry_run };
+        let draft =
+            DraftCommit { parent, content, message, options: &options, propose: false, dry_run };
         match (Push { app, subcluster: self.subcluster, caller }).commit_draft(&draft) {
             Err(Error::Problem(problem)) if problem.code == ErrorCode::Stale => Err(outdated()),
             accepted => Ok(accepted?.response),
         }
+    }
+
+    /// The revisions that the change undoes. Empty if they cannot be determined, which the preview reports.
+    fn undone(&self) -> SelectedChanges {
+        let DraftContent::Undo(selector) = self.content else { return SelectedChanges::default() };
+        let Visit { app, visitor, .. } = self.visit;
+        let selection = select(app, &visitor.caller, self.subcluster.name().as_str(), selector);
+        selection.map(|selection| selection.changes).unwrap_or_default()
     }
 
     /// What committing would do. Changes nothing.
@@ -74,22 +85,29 @@ impl ConsoleDraft<'_> {
             if response.needs_approval {
                 confirmation.style = ButtonStyle::Primary;
             }
-            page.add(confirmation.card(self.visit, self.parent));
+            let may_choose = !response.needs_approval;
+            page.add(confirmation.card(self, may_choose.then_some(response.subcluster.as_str())));
         }
         add_dry_run(page, &response.subcluster, &response);
     }
 }
 
 impl ConfirmationForm {
-    /// The form names `parent`, so that it never acts on a revision that the preview did not include.
-    pub(super) fn card(self, visit: &Visit, parent: u64) -> Card {
+    /// The form names the draft's parent, so that it never acts on a revision that the preview did not include. It
+    /// offers the ways to roll out a change to `rollout_of`.
+    pub(super) fn card(self, draft: &ConsoleDraft<'_>, rollout_of: Option<&str>) -> Card {
+        let ConsoleDraft { visit, parent, .. } = *draft;
         let typed = Some(visit.parameters.get("message")).filter(|typed| !typed.is_empty());
         // A link must not choose the message.
         let typed =
             typed.filter(|_| visit.visitor.check_token(visit.parameters.get("token")).is_ok());
         let form = self.form.hidden("newest", parent);
         let form = form.field("text", "message", "Commit message", typed.unwrap_or(&self.message));
-        Card::new("").with(form.growing().button(self.style, "commit", self.label))
+        let mut form = form.growing();
+        if let Some(subcluster) = rollout_of {
+            form = choice::add(form, visit, subcluster, &draft.undone());
+        }
+        Card::new("").with(form.button(self.style, "commit", self.label))
     }
 }
 

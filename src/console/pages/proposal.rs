@@ -23,6 +23,7 @@ use crate::html::{
     ButtonRow, ButtonStyle, Card, DiffView, FactList, HtmlForm, Notice, Page, Paragraph, Phrase,
     Preformatted, Tone, see_other,
 };
+use crate::pages::rollouts::choice;
 use crate::parameters::url;
 use crate::visit::Visit;
 
@@ -182,7 +183,14 @@ fn with_decision(card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
                 "approve",
                 label,
             )));
-            card.with(Paragraph::of(format!("You approve exactly the diff above. {effect}")))
+            let text = format!("You approve exactly the diff above. {effect}");
+            let mut card = card.with(Paragraph::of(text));
+            let waiting = choice::waiting_revisions(visit, &status.subcluster);
+            if !waiting.is_empty() && !is_scheduled {
+                card = card.with(Paragraph::of("These earlier changes go out together with it."));
+                card = waiting.into_iter().fold(card, Card::with);
+            }
+            card
         }
     };
     if may_discard(visit, status) {

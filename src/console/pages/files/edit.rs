@@ -22,6 +22,7 @@ use crate::html::{
 use crate::pages::draft::{ConsoleDraft, add_dry_run, add_failure};
 use crate::pages::history::changes::ROWS;
 use crate::pages::preview::{can_commit, commit_label, source_link};
+use crate::pages::rollouts::choice;
 use crate::placeholders;
 use crate::visit::{BrowsedLocation, Visit};
 
@@ -250,7 +251,8 @@ impl<'a> EditSession<'a> {
         let form = form
             .block(TextEditor::new(text, &self.marks))
             .field("text", "message", "Commit message", visit.parameters.get("message"))
-            .growing()
+            .growing();
+        let form = choice::add(form, visit, self.at.name, &Default::default())
             .button(preview, "preview", "Preview")
             .button(commit, "commit", label);
         self.page.add(card.with(form));

@@ -102,7 +102,7 @@ fn add_preview(
         (false, true) => draft.add_preview(page, confirmation),
         // Without the secrets, a dry run cannot decide whether the commit will be accepted.
         (has_only_secrets, false) => {
-            page.add(confirmation.card(visit, merged.parent));
+            page.add(confirmation.card(&draft, Some(to)));
             page.add(secrets_notice(to, &merged.pending_secrets));
             match (!has_only_secrets).then(|| draft.dry_run("")) {
                 Some(Ok(response)) => add_dry_run(page, to, &response),

@@ -1,6 +1,7 @@
 //! Rollouts: the list, the live page of one rollout, and the commands that control it.
 
 mod badges;
+pub(super) mod choice;
 mod commands;
 mod gates;
 mod list;

@@ -1,0 +1,77 @@
+//! The part of a commit form that decides what else goes out: it can retry a stop, or skip the waves together with the
+//! waiting changes. The choice names what was listed, so the server rejects it if that has changed.
+
+use ecconfigd_api::{IncludedRevision, RolloutStatus, SelectedChanges};
+use ecconfigd_control::included;
+use ecconfigd_control::rollouts::local_status;
+use ecconfigd_git::protocol::{INCLUDE, NOW, RETRY};
+use ecconfigd_validation::counted;
+
+use crate::html::{HtmlForm, Paragraph, Phrase};
+use crate::pages::phrases::revision_link;
+use crate::visit::Visit;
+
+const FIELD: &str = "rollout";
+
+/// Adds the list of waiting changes and the choice, if there is one. `undone` does not go out. Blocks.
+pub(in crate::pages) fn add(
+    mut form: HtmlForm,
+    visit: &Visit,
+    subcluster: &str,
+    undone: &SelectedChanges,
+) -> HtmlForm {
+    let status = local_status(&visit.app, subcluster);
+    let mut waiting = included::revisions(&visit.app, &status);
+    let newest_waiting = included::newest_waiting(&visit.app, subcluster, &waiting);
+    waiting.retain(|included| !undone.contains(&included.subcluster, included.revision));
+    let rules = visit.app.settings().settings.rollout.of(subcluster).clone();
+    let (default, other, label) = match (&status.stop, newest_waiting) {
+        (Some(_), _) if waiting.is_empty() => return form,
+        (Some(stop), _) => (
+            "Do not retry the stop",
+            format!("{RETRY}={}", stop.change),
+            "Retry the stop, and roll out these changes too",
+        ),
+        (None, Some(id)) if !waiting.is_empty() => (
+            "Follow the rollout plan",
+            format!("{NOW} {INCLUDE}={id}"),
+            "Deploy to all nodes now, with these changes",
+        ),
+        (None, _) if rules.waves.is_empty() && !rules.is_frozen => return form,
+        (None, _) => ("Follow the rollout plan", NOW.to_owned(), "Deploy to all nodes now"),
+    };
+    for line in describe(&status, waiting) {
+        form = form.block(line);
+    }
+    form.select(FIELD, "Rollout", "", [("", default), (&other, label)])
+}
+
+/// One paragraph for each earlier revision that would go out with a commit to the subcluster. Blocks.
+pub(in crate::pages) fn waiting_revisions(visit: &Visit, subcluster: &str) -> Vec<Paragraph> {
+    let status = local_status(&visit.app, subcluster);
+    describe(&status, included::revisions(&visit.app, &status))
+}
+
+fn describe(status: &RolloutStatus, waiting: Vec<IncludedRevision>) -> Vec<Paragraph> {
+    let mut lines = Vec::new();
+    for included in waiting {
+        let text = Phrase::from("Not on all nodes yet: ")
+            + revision_link(&included.subcluster, included.revision)
+            + format!(" by {}: {}", included.author, included.subject);
+        lines.push(Paragraph::of(text));
+    }
+    if let omitted @ 1.. = status.omitted_revisions() {
+        let text = format!("Not on all nodes yet: {}", counted(omitted, "earlier revision"));
+        lines.push(Paragraph::of(text));
+    }
+    lines
+}
+
+/// The push options of the submitted choice.
+pub(in crate::pages) fn push_options(visit: &Visit) -> Vec<String> {
+    let is_offered = |option: &&str| {
+        let name = option.split_once('=').map_or(*option, |(name, _)| name);
+        [NOW, INCLUDE, RETRY].contains(&name)
+    };
+    visit.parameters.get(FIELD).split(' ').filter(is_offered).map(str::to_owned).collect()
+}
