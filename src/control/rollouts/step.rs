@@ -201,6 +201,7 @@ impl LeaderState {
         }
         let input = PlannerInput {
             now: self.time_of(Instant::now()),
+            leading_since: self.started.1,
             epoch: state.epoch(),
             states: &states,
             heads: &self.heads,

@@ -14,7 +14,7 @@ use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::progress::{failure_of, timeout_of};
 use super::state::{ReleaseHeads, Rollout, RolloutState, Stage};
 use super::stops::StopCause;
-use super::waves::{MAX_NAMED, WaveTimers, has_unknown_nodes};
+use super::waves::{MAX_NAMED, UnheardNodes, WaveTimers};
 use crate::OFFLINE_AFTER;
 
 /// What a node says about the candidate.
@@ -39,6 +39,7 @@ struct Vote<'a> {
 /// The votes of the nodes that decide a rollout.
 struct Tally<'a> {
     votes: Vec<Vote<'a>>,
+    unheard: UnheardNodes,
 }
 
 impl<'a> Tally<'a> {
@@ -58,10 +59,11 @@ impl<'a> Tally<'a> {
             let answer = answer(input, state, rollout, node, since);
             votes.extend(answer.map(|answer| Vote { node, answer }));
         }
-        if votes.iter().any(|vote| vote.node.has_mail_server) {
+        let unheard = UnheardNodes::of(input, name, &rollout.plan);
+        if unheard.count > 0 || votes.iter().any(|vote| vote.node.has_mail_server) {
             votes.retain(|vote| vote.node.has_mail_server);
         }
-        Self { votes }
+        Self { votes, unheard }
     }
 
     fn with(&self, answer: Answer) -> impl Iterator<Item = &Vote<'a>> {
@@ -74,9 +76,14 @@ impl<'a> Tally<'a> {
         self.votes.iter().filter(move |vote| !has_dropped_out(vote))
     }
 
+    /// The number of nodes among which a majority is needed.
+    fn total(&self) -> usize {
+        self.counted().count() + self.unheard.count
+    }
+
     /// The nodes to blame if the rollout has to stop.
     fn casualties(&self) -> Vec<&Vote<'a>> {
-        let counted = self.counted().count();
+        let counted = self.total();
         let failed: Vec<_> = self.with(Answer::Failed).collect();
         if 2 * failed.len() > counted {
             failed
@@ -99,6 +106,7 @@ impl<'a> Tally<'a> {
             rollout.superseded.iter().position(|release| release.id() == agent.current)
         };
         let mut positions: Vec<Option<usize>> = self.counted().map(position).collect();
+        positions.resize(self.total(), None);
         positions.sort_unstable();
         let median = (*positions.get(positions.len() / 2)?)?;
         Some(rollout.superseded[median])
@@ -173,13 +181,13 @@ pub(super) fn count(
         return None;
     };
     let since = *timers.majority_since.get_or_insert(input.now);
-    if !input.has_asked_all_members || awaits_unknown_nodes(input, name, rollout, since).is_some() {
+    if !input.has_asked_all_members {
         return None;
     }
     let tally = Tally::of(input, name, state, rollout, since);
     let mut casualties = tally.casualties();
     let confirmed = tally.with(Answer::Confirmed).count();
-    let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.counted().count();
+    let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.total();
     // Other subclusters may still be testing the revision of `global`, and a subcluster with waves waits for them.
     let may_advance = !is_confirmed && !state.is_paused() && rollout.plan.waves.is_empty();
     let stable_global = state.track.as_ref()?.stable.global.content;
@@ -225,17 +233,6 @@ fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     draft.events.push((name.to_owned(), event));
 }
 
-/// The deadline of the registered nodes, if the servers have no report of any of them and it has not passed.
-fn awaits_unknown_nodes(
-    input: &PlannerInput<'_>,
-    name: &str,
-    rollout: &Rollout,
-    since: Timestamp,
-) -> Option<Timestamp> {
-    let deadline = since.plus(rollout.plan.polling_timeout());
-    (has_unknown_nodes(input, name) && input.now <= deadline).then_some(deadline)
-}
-
 /// The nodes whose answer could decide the rollout.
 pub(super) fn waiting_for(
     input: &PlannerInput<'_>,
@@ -245,17 +242,17 @@ pub(super) fn waiting_for(
     since: Timestamp,
 ) -> RolloutWait {
     let mut wait = RolloutWait { reason: WaitReason::Updates, ..RolloutWait::default() };
-    if let Some(deadline) = awaits_unknown_nodes(input, name, rollout, since) {
-        wait.reason = WaitReason::MissingNodes;
-        wait.nodes.count = input.keys.get(name).copied().unwrap_or(0);
-        wait.until = Some(deadline.seconds());
-        return wait;
-    }
-    for vote in Tally::of(input, name, state, rollout, since).votes {
+    let Tally { votes, unheard } = Tally::of(input, name, state, rollout, since);
+    for vote in votes {
         if let Answer::Awaited(deadline) = vote.answer {
             wait.nodes.add(&vote.node.node);
             wait.until = wait.until.into_iter().chain([deadline.seconds()]).min();
         }
+    }
+    if wait.nodes.count == 0 && unheard.count > 0 {
+        wait.reason = WaitReason::MissingNodes;
+        wait.nodes.count = unheard.count;
+        wait.until = Some(unheard.deadline.seconds());
     }
     wait
 }

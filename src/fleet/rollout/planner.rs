@@ -20,6 +20,8 @@ use super::{majority, releases, status, stops};
 pub struct PlannerInput<'a> {
     /// The leader's clock. It must not jump while one [`Planner`] is in use.
     pub now: Timestamp,
+    /// When this leader began to collect reports.
+    pub leading_since: Timestamp,
     /// See [`ecconfigd_api::Assignment::epoch`].
     pub epoch: u64,
     /// The replicated state.

@@ -449,6 +449,7 @@ mod tests {
             settings: &Settings::parse(br#"rollout { waves = ( "50%" ) }"#).unwrap(),
             zones: &Default::default(),
             nodes,
+            leading_since: Default::default(),
             has_asked_all_members: !with_keys.is_empty(),
             has_heard_all_members: !with_keys.is_empty(),
             keys: &with_keys.iter().map(|name| (name.to_string(), 1)).collect(),

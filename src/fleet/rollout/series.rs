@@ -375,6 +375,7 @@ mod tests {
                 heads: &self.heads,
                 settings: &self.settings,
                 nodes: &self.nodes,
+                leading_since: Default::default(),
                 has_asked_all_members: true,
                 has_heard_all_members: true,
                 keys: &BTreeMap::new(),

@@ -321,7 +321,8 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
             .filter_map(|node| timers.deadline(node, rollout))
             .min()
             .map(|time| time.seconds());
-    } else if lacks_mail_server(input, &name, &nodes) && next_mail_server(&nodes, rollout).is_none()
+    } else if lacks_mail_server(input, &name, &rollout.plan, &nodes)
+        && next_mail_server(&nodes, rollout).is_none()
     {
         wait.reason = WaitReason::MailServer;
         nodes
@@ -351,7 +352,7 @@ fn blocked_reason(
         Some(failed) => {
             format!("no mail server has confirmed the release; {}: {}", failed.node, failed.reason)
         }
-        None if mail_servers.count == 0 => "no registered node has reported yet".to_owned(),
+        None if mail_servers.count == 0 => "no registered mail server has reported yet".to_owned(),
         None => {
             "every mail server is held, offline, unhealthy, outdated or without a key".to_owned()
         }

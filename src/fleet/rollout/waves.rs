@@ -14,7 +14,7 @@ use std::time::Duration;
 use ecconfigd_api::Timestamp;
 
 use super::gates::{self, GateAction, GateWatch};
-use super::plan::{Wave, bucket_of};
+use super::plan::{Plan, Wave, bucket_of};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::progress::{self, NodeProgress, Progress};
 use super::state::{Census, PAUSED_BY_GATES, Rollout, RolloutState, Stage, StartedWave, Track};
@@ -244,19 +244,45 @@ fn failed_gates(
     (verdict.is_enforced && gates::has_failed(verdict)).then(|| StopCause::Gates(verdict.clone()))
 }
 
-/// Nodes that have keys exist, even if the servers have lost their reports. Others cannot stand in for them.
-pub(super) fn has_unknown_nodes(input: &PlannerInput<'_>, name: &str) -> bool {
-    input.keys.contains_key(name) && !input.nodes.of(name).any(|(_, node)| node.has_key)
+/// Registered nodes that have had no time to report to a new leader. Any of them may be a mail server.
+#[derive(Clone, Copy)]
+pub(super) struct UnheardNodes {
+    pub(super) count: usize,
+    /// After this time, they are offline.
+    pub(super) deadline: Timestamp,
+}
+
+impl UnheardNodes {
+    /// Reports are not replicated, so they can be lost or outdated after a failover or a restart. Keys are.
+    pub(super) fn of(input: &PlannerInput<'_>, name: &str, plan: &Plan) -> Self {
+        let deadline = input.leading_since.plus(plan.polling_timeout());
+        let Some(keys) = input.keys.get(name).filter(|_| input.now <= deadline) else {
+            return Self { count: 0, deadline };
+        };
+        let state = input.states.get(name);
+        let heard = input.nodes.of(name).filter(|(_, node)| {
+            let is_held = state.is_some_and(|state| state.is_held(&node.node));
+            node.has_key && !is_held && input.now.after(node.seen) <= OFFLINE_AFTER
+        });
+        Self { count: keys.saturating_sub(heard.count()), deadline }
+    }
 }
 
 /// Whether the rollout still needs a mail server to confirm its candidate, and is not waiting for one.
 pub(super) fn lacks_mail_server(
     input: &PlannerInput<'_>,
     name: &str,
+    plan: &Plan,
     nodes: &[NodeProgress<'_>],
 ) -> bool {
     let mut mail_servers = nodes.iter().filter(|node| node.node.has_mail_server).peekable();
-    (has_unknown_nodes(input, name) || mail_servers.peek().is_some())
+    // Nodes without keys cannot stand in for the registered ones.
+    let knows_no_key =
+        input.keys.contains_key(name) && !input.nodes.of(name).any(|(_, node)| node.has_key);
+    let may_have_one = mail_servers.peek().is_some()
+        || knows_no_key
+        || UnheardNodes::of(input, name, plan).count > 0;
+    may_have_one
         && !mail_servers.any(|node| node.progress == Progress::Healthy || node.is_awaited())
 }
 
@@ -427,7 +453,7 @@ fn decide(
         wave.has_nodes |= !next.is_empty();
         return Next::Observe;
     }
-    if lacks_mail_server(input, name, nodes) {
+    if lacks_mail_server(input, name, &rollout.plan, nodes) {
         let was_updating =
             std::mem::replace(&mut rollout.stage, Stage::Updating) == Stage::Updating;
         return match next_mail_server {

@@ -479,6 +479,7 @@ impl TestSite {
             heads: &heads,
             settings: &active.settings,
             nodes: &self.nodes,
+            leading_since: Default::default(),
             has_asked_all_members: has_reports,
             has_heard_all_members: has_reports,
             keys: &BTreeMap::new(),

@@ -5,7 +5,10 @@ use ecconfigd_api::RolloutPhase;
 use ecconfigd_api::RolloutPhase::{Complete, Frozen, Running, Stopped};
 
 use super::decisions::{EAST, Fleet, LAB, LATER, WEST};
-use super::scenario::{CommitSpec, Edit, GLOBAL, Impact, NodeStep, Pace, Policy, Step};
+use super::scenario::{
+    CommitSpec, Edit, GLOBAL, Impact, NodeSpec, NodeStep, Pace, Policy, Scenario, Step,
+};
+use super::world::World;
 
 fn good(repository: usize, file: usize) -> CommitSpec {
     CommitSpec::new(repository, Edit::File { file, effect: Impact::Good, every: 1 })
@@ -180,4 +183,18 @@ fn failure_in_a_subcluster_without_waves_stops_a_change_to_global() {
     let edit = Edit::File { file: 0, effect: Impact::Rejected, every: 4 };
     fleet.then(Step::Commit(CommitSpec::new(GLOBAL, edit))).wait(LATER);
     fleet.expect(WEST, Stopped, &[(1, 1); 2]);
+}
+
+#[test]
+fn cluster_manager_does_not_decide_for_mail_servers_that_a_new_leader_has_not_heard() {
+    let manager = NodeSpec { subcluster: EAST, has_mail_server: false, ..NodeSpec::ORDINARY };
+    let mail_server = NodeSpec { subcluster: EAST, site: 1, ..NodeSpec::ORDINARY };
+    for waves in [&[][..], &["50%"]] {
+        let policy = Policy { waves: [&[], waves, &[], &[]], ..Policy::NO_ROLLOUTS };
+        let nodes = vec![manager, mail_server, mail_server];
+        let mut fleet = Fleet(World::new(&Scenario { policy, nodes, steps: Vec::new() }, false));
+        fleet.wait(5).then(Step::CutOff { site: 1, seconds: 200, is_leader: true });
+        fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
+        assert_eq!(fleet.0.phase(EAST), Stopped, "{waves:?}");
+    }
 }

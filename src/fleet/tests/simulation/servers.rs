@@ -70,6 +70,7 @@ pub struct MemberSite {
 #[derive(Default)]
 pub struct LeaderMemory {
     pub planner: Planner,
+    pub elected: Millis,
     pub nodes: NodeTable,
     pub has_asked_all_members: bool,
 }
@@ -171,6 +172,7 @@ impl Servers {
         let leader = self.leader.as_mut()?;
         let input = PlannerInput {
             now: timestamp(now),
+            leading_since: timestamp(leader.elected),
             epoch: self.view.epoch,
             states: &self.view.states,
             heads: &self.heads,

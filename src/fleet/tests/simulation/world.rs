@@ -116,7 +116,8 @@ impl World {
                 WorldEvent::Elect
                     if self.now == self.elects_at && self.servers.leader.is_none() =>
                 {
-                    self.servers.leader = Some(LeaderMemory::default());
+                    self.servers.leader =
+                        Some(LeaderMemory { elected: self.now, ..LeaderMemory::default() });
                     self.schedule(self.now + SECOND, WorldEvent::AskMembers);
                     self.plan();
                 }
