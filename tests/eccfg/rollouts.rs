@@ -303,6 +303,9 @@ fn edits_on_the_stable_release_can_replace_the_stopped_change() {
 
     let (code, shown) = node.interact("commit -m Fix", &[("in their place? (y/n) ", "y")]);
     assert!(code == Some(0) && shown.contains("Committed revision 5."), "{shown}");
+    assert!(!shown.contains("also rolls out"), "{shown}");
+    let listed = checked_json("eccfg changes", &node.ok("changes --format json"));
+    assert_eq!(listed.as_array().unwrap().len(), 1, "the reverted change is listed: {listed}");
     node.assert_clean();
     succeeds(site.run_while_pulling("rollout wait"));
     assert_eq!(site.files(), ["fixed"; 3]);

@@ -1,9 +1,9 @@
 //! Decides which revisions a revert, a rollback or a cherry-pick acts on. They are always those of whole changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ecconfigd_api::{NumberedCommit, RolloutStop, SelectedChanges, SelectedPart, SelectedSpan};
-use ecconfigd_fleet::rollout::{ChangePart, CommittedChange};
+use ecconfigd_fleet::rollout::{ChangePart, CommittedChange, reverted};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Error, Subcluster, browse};
@@ -103,7 +103,8 @@ impl ChangeHistory<'_> {
                 }
             }
         }
-        let reverted = reverted_by(later);
+        later.sort_by_key(|change| change.number);
+        let reverted = reverted(&later);
         stopped.retain(|change| !change.commits().any(|commit| reverted.contains(&commit)));
         let ids = stopped.iter().map(|change| change.span.commit).collect();
         self.select(&stopped, ids, Settings::Keep)
@@ -223,18 +224,6 @@ impl FoundChange {
 fn recorded_ids(changes: &[FoundChange]) -> Vec<Id> {
     let recorded = changes.iter().filter(|change| change.record.is_some());
     recorded.map(|change| change.span.commit).collect()
-}
-
-/// The changes that these have reverted. A revert that was itself reverted does not count.
-fn reverted_by(mut changes: Vec<CommittedChange>) -> BTreeSet<Id> {
-    changes.sort_by_key(|change| change.number);
-    let mut reverted = BTreeSet::new();
-    for change in changes.into_iter().rev() {
-        if !change.parts.iter().any(|part| reverted.contains(&part.commit)) {
-            reverted.extend(change.options.reverts);
-        }
-    }
-    reverted
 }
 
 fn part_in<'a>(change: &'a CommittedChange, subcluster: &str) -> Option<&'a ChangePart> {

@@ -8,7 +8,7 @@ use ecconfigd_api::{
     RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
 };
 use ecconfigd_base::print::printable;
-use ecconfigd_fleet::rollout::{MAX_RESTARTS, add_window, is_frozen};
+use ecconfigd_fleet::rollout::{MAX_RESTARTS, add_window, is_frozen, reverted};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Applied, BOOT, Head, Subcluster, SubclusterName, browse};
@@ -207,18 +207,23 @@ impl RolloutNotice {
     }
 }
 
-/// Whether all files that `included` has changed are the same in `after` as in `stable`. Blocks.
+/// Whether `included` has been reverted, or all of its files are the same in `after` as in `stable`. Blocks.
 fn is_undone(
     app: &App,
     included: &IncludedRevision,
     stable: Release,
     after: Release,
 ) -> Option<bool> {
-    let subcluster = app.store.get_if_open(&included.subcluster)?.ok()?;
-    let (from, to) = match included.subcluster == GLOBAL {
-        true => (stable.global, after.global),
-        false => (stable.own, after.own),
-    };
+    let name = &included.subcluster;
+    let subcluster = app.store.get_if_open(name)?.ok()?;
+    let half = |release: Release| if name == GLOBAL { release.global } else { release.own };
+    let from = half(stable);
+    let to = half(after);
+    let changes = app.log.state().changes.between(name, from.commit, to.commit);
+    let reverted = reverted(&changes);
+    if changes.iter().any(|change| change.id() == included.change && change.is_among(&reverted)) {
+        return Some(true);
+    }
     let remaining = browse::changed_files(&subcluster, from.revision, to.revision).ok()?;
     let remaining: HashSet<String> = remaining.into_iter().collect();
     let changed =

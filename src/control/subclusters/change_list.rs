@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{ChangeList, ListedChange, ProposalStatus, RevisionSpan, RolloutStatus};
 use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
-use ecconfigd_fleet::rollout::CommittedChange;
+use ecconfigd_fleet::rollout::{CommittedChange, reverted};
 use ecconfigd_git::diff::{Audience, DiffBuilder};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
@@ -154,7 +154,9 @@ impl Collector<'_> {
         let mut changes = BTreeMap::new();
         let mut incomplete = BTreeSet::new();
         for (name, stable, newest) in ranges {
-            let between = state.changes.between(name, stable, newest);
+            let mut between = state.changes.between(name, stable, newest);
+            let reverted = reverted(&between);
+            between.retain(|change| !change.is_among(&reverted));
             if between.len() > MAX_COMMITTED && incomplete.insert(name) {
                 self.list.warnings.push(format!(
                     "only the newest {MAX_COMMITTED} committed changes of {name} are listed"

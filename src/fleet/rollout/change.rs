@@ -119,8 +119,9 @@ pub(super) fn between(
     changes
 }
 
-/// The commits of the changes that one of these has reverted, unless that one was reverted in turn.
-pub(super) fn reverted(changes: &[CommittedChange]) -> Vec<Id> {
+/// The commits of the changes that one of these has reverted, unless that one was reverted in turn. The oldest
+/// of `changes` comes first.
+pub fn reverted(changes: &[CommittedChange]) -> Vec<Id> {
     let mut reverted = Vec::new();
     for change in changes.iter().rev() {
         if !change.is_among(&reverted) {

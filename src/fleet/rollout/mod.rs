@@ -34,7 +34,7 @@ mod stops;
 mod waves;
 mod windows;
 
-pub use change::{ChangeLog, ChangeOptions, ChangePart, CommittedChange, StopId};
+pub use change::{ChangeLog, ChangeOptions, ChangePart, CommittedChange, StopId, reverted};
 pub use command::{CommandError, PlannerCommand};
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
 pub use plan::{Plan, PlanError, PlanRequest, groups_of, has_gates, is_frozen};
