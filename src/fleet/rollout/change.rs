@@ -131,6 +131,20 @@ pub fn reverted(changes: &[CommittedChange]) -> Vec<Id> {
     reverted
 }
 
+/// Whether a change that a release has and `base` lacks reverts one that `base` has.
+pub(super) fn reverts_part_of(
+    log: &dyn ChangeLog,
+    subcluster: &str,
+    base: ReleaseId,
+    release: ReleaseId,
+) -> bool {
+    let changes = between(log, subcluster, base, release);
+    let is_in_base = |commit: &Id| !changes.iter().any(|change| change.is_among(&[*commit]));
+    changes.iter().any(|change| {
+        change.options.reverts.iter().any(is_in_base) && !change.is_settings_only(log)
+    })
+}
+
 /// What the authors of a candidate's changes have asked for.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Requests {

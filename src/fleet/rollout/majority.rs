@@ -218,9 +218,10 @@ pub(super) fn count(
 }
 
 fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
+    let log = draft.input.log;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
-    track.set_stable(release);
+    track.set_stable(log, name, release);
     if let Some(rollout) = &mut track.rollout {
         let earlier = rollout.superseded.iter().take_while(|other| **other != release).count();
         rollout.superseded.drain(..=earlier);

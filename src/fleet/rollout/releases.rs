@@ -17,6 +17,7 @@ use super::{stops, windows};
 
 /// Handles new changes and new settings.
 pub(super) fn follow_commits(draft: &mut Draft<'_>) {
+    let log = draft.input.log;
     // Until its first commit, a site without waves has nothing to plan or to store.
     if delays_releases(draft.input.settings) || draft.track(GLOBAL).is_some() {
         add_tracks(draft);
@@ -25,7 +26,7 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
         && let Some(track) = draft.track_mut(GLOBAL)
         && track.proven.is_restored_by(head)
     {
-        track.proven.advance(head);
+        track.proven.advance(log, head);
     }
     let mut arrivals = BTreeMap::new();
     for name in draft.names() {
@@ -114,7 +115,7 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     }
     let rollout = track.rollout.take();
     if is_undo {
-        track.set_stable(newest);
+        track.set_stable(input.log, name, newest);
     }
     state.revert_nodes();
     if let Some(rollout) = rollout.filter(|_| is_visible) {
@@ -296,6 +297,7 @@ pub(super) fn complete(draft: &mut Draft<'_>) {
 }
 
 fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
+    let log = draft.input.log;
     let now = draft.input.now;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
@@ -308,7 +310,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         rollout.is_finished() && !is_paused && (!rollout.is_shared || is_kept)
     });
     if let Some(rollout) = &finished {
-        track.set_stable(rollout.candidate);
+        track.set_stable(log, name, rollout.candidate);
     }
     if track.rollout.is_none() {
         // A revision with the same files needs no rollout. That includes changes to the settings.
@@ -389,6 +391,7 @@ pub(super) fn awaited_subclusters<'a>(
 
 /// Lets shared rollouts complete once no subcluster is awaited.
 fn prove_global(draft: &mut Draft<'_>) {
+    let log = draft.input.log;
     if !awaited_subclusters(&draft.states, draft.input.settings).is_empty() {
         return;
     }
@@ -402,7 +405,7 @@ fn prove_global(draft: &mut Draft<'_>) {
         // A subcluster that was unreadable may finish a revision after a newer one was proven.
         && head.revision > track.proven.head.revision
     {
-        track.proven.advance(head);
+        track.proven.advance(log, head);
     }
 }
 

@@ -10,8 +10,10 @@ use ecconfigd_api::{
     RolloutRecord, RolloutStop, Timestamp, WaveVerdict,
 };
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
+use super::change::{ChangeLog, reverts_part_of};
 use super::plan::{Plan, bucket_of};
 
 /// Maximum number of finished rollouts that are remembered.
@@ -468,9 +470,12 @@ impl Track {
         known.any(|known| known.has_same_files(release))
     }
 
-    pub(crate) fn set_stable(&mut self, release: ReleaseHeads) {
+    pub(crate) fn set_stable(&mut self, log: &dyn ChangeLog, name: &str, release: ReleaseHeads) {
         if !release.has_same_files(&self.stable) {
-            self.previous = (!self.is_restored_by(&release)).then_some(self.stable);
+            // A job that commits a reverted file again must not skip the waves.
+            let is_undone = self.is_restored_by(&release)
+                || reverts_part_of(log, name, self.stable.id(), release.id());
+            self.previous = (!is_undone).then_some(self.stable);
         }
         self.stable = release;
     }
@@ -510,9 +515,13 @@ impl ProvenRevision {
         head.content == self.head.content || Some(head.content) == self.previous
     }
 
-    pub(crate) fn advance(&mut self, head: RepositoryHead) {
+    pub(crate) fn advance(&mut self, log: &dyn ChangeLog, head: RepositoryHead) {
         if head.content != self.head.content {
-            self.previous = (!self.is_restored_by(head)).then_some(self.head.content);
+            let release =
+                |head: RepositoryHead| ReleaseId { own: head.commit, global: head.commit };
+            let is_undone = self.is_restored_by(head)
+                || reverts_part_of(log, GLOBAL, release(self.head), release(head));
+            self.previous = (!is_undone).then_some(self.head.content);
         }
         self.head = head;
     }

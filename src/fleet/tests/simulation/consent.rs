@@ -198,3 +198,12 @@ fn cluster_manager_does_not_decide_for_mail_servers_that_a_new_leader_has_not_he
         assert_eq!(fleet.0.phase(EAST), Stopped, "{waves:?}");
     }
 }
+
+#[test]
+fn reverted_change_does_not_return_as_an_undo() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).wait(LATER).change(EAST, 2).wait(LATER);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2)))).wait(LATER);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Undo(1))));
+    fleet.expect(EAST, Running, &[(5, 1), (4, 1)]);
+}

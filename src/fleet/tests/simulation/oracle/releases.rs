@@ -66,6 +66,29 @@ pub(super) fn index_of(name: &str) -> usize {
 }
 
 impl Ledger {
+    fn set_stable(&mut self, history: &CommitGraph, index: usize, release: ReleaseId) {
+        let subcluster = &mut self.subclusters[index];
+        let stable = subcluster.stable;
+        let is_new = |push: &&AcceptedPush| {
+            let halves =
+                [(index, stable.own, release.own), (GLOBAL, stable.global, release.global)];
+            halves.into_iter().any(|(part, base, head)| {
+                let commit = push.after[part];
+                push.moves(part)
+                    && history.contains(head, commit)
+                    && !history.contains(base, commit)
+            })
+        };
+        let new = Vec::from_iter(self.accepted.iter().filter(is_new));
+        let mut reverted = new.iter().flat_map(|push| &push.options.reverts);
+        let is_undone = subcluster.is_restored_by(history, release)
+            || reverted.any(|commit| !new.iter().any(|push| push.has_commit(commit)));
+        if history.files(release) != history.files(stable) {
+            subcluster.previous = (!is_undone).then_some(history.files(stable));
+        }
+        subcluster.stable = release;
+    }
+
     pub(super) fn new(history: &CommitGraph, view: &View) -> Self {
         let subcluster = |index| SubclusterFacts {
             stable: history.newest(&view.heads, index).id(),
@@ -89,14 +112,6 @@ impl SubclusterFacts {
     fn is_restored_by(&self, history: &CommitGraph, release: ReleaseId) -> bool {
         let files = history.files(release);
         files == history.files(self.stable) || Some(files) == self.previous
-    }
-
-    fn set_stable(&mut self, history: &CommitGraph, release: ReleaseId) {
-        let before = history.files(self.stable);
-        if history.files(release) != before {
-            self.previous = (!self.is_restored_by(history, release)).then_some(before);
-        }
-        self.stable = release;
     }
 }
 
@@ -492,7 +507,7 @@ impl Oracle {
         let is_superseded = |watch: &Watch| history.is_newer(watch.candidate, release.id());
         if outcome == RolloutOutcome::Immediate && watched.is_some_and(is_superseded) {
             self.check_majority(history, index, release.id());
-            self.ledger.subclusters[index].set_stable(history, release.id());
+            self.ledger.set_stable(history, index, release.id());
             return self.note_stable_releases();
         }
         if outcome == RolloutOutcome::Undo {
@@ -521,9 +536,8 @@ impl Oracle {
                 }
             }
         }
-        let subcluster = &mut self.ledger.subclusters[index];
-        subcluster.set_stable(history, release.id());
-        subcluster.rollout = None;
+        self.ledger.set_stable(history, index, release.id());
+        self.ledger.subclusters[index].rollout = None;
         self.note_stable_releases();
     }
 
