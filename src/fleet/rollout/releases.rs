@@ -34,11 +34,12 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
             arrivals.insert(name, arrived);
         }
     }
-    for (name, arrived) in &arrivals {
+    for name in arrivals.keys() {
         stops::end_if_undone(draft, name);
-        for stop in arrived.iter().filter_map(|change| change.options.retries.as_ref()) {
-            stops::retry(draft, stop);
-        }
+    }
+    stops::finish_deferred_reverts(draft);
+    for stop in arrivals.values().flatten().filter_map(|change| change.options.retries.as_ref()) {
+        stops::retry(draft, stop);
     }
     stops::spread_global_stop(draft);
     for name in draft.names() {

@@ -75,6 +75,9 @@ pub struct RolloutState {
     pub(crate) generation: u64,
     /// The value of `generation` at which nodes were last told to leave unproven releases.
     pub(crate) reverted_at: u64,
+    /// Whether updated nodes keep a stopped release until it is undone, because of `on_failure = stop`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_revert_deferred: bool,
     /// See [`Assignment::attempt`].
     pub(crate) attempt: u32,
     /// `None` until the planner has seen the subcluster's first release.
@@ -392,6 +395,7 @@ impl RolloutState {
     pub(crate) fn revert_nodes(&mut self) {
         self.next_generation();
         self.reverted_at = self.generation;
+        self.is_revert_deferred = false;
     }
 
     /// Adds a rollout that has ended to the history.

@@ -166,6 +166,7 @@ fn record_stop(
     if rollout.plan.reverts_on_failure {
         state.revert_nodes();
     } else {
+        state.is_revert_deferred = true;
         state.next_generation();
     }
     let outcome = match stop.aborted_by {
@@ -187,6 +188,21 @@ pub(super) fn end_if_undone(draft: &mut Draft<'_>, holder: &str) {
     let mut stops = std::mem::take(&mut track.stops);
     stops.retain(|stop| track.has_waiting_release() && !is_undone(log, holder, track, stop));
     track.stops = stops;
+}
+
+/// Takes an undone change off the nodes that have kept it. The next rollout may not reach them for a long time.
+pub(super) fn finish_deferred_reverts(draft: &mut Draft<'_>) {
+    for name in deferred_without_stop(draft) {
+        draft.state(&name).revert_nodes();
+    }
+}
+
+/// The subclusters whose nodes have kept a stopped release, and whose stop has ended.
+fn deferred_without_stop(draft: &Draft<'_>) -> Vec<String> {
+    let Some(global) = draft.states.get(GLOBAL) else { return Vec::new() };
+    let states = draft.states.iter();
+    let due = states.filter(|(_, state)| state.is_revert_deferred && state.stop(global).is_none());
+    due.map(|(name, _)| name.clone()).collect()
 }
 
 fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> bool {
@@ -316,5 +332,8 @@ pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
                 rollout.generation = generation;
             }
         }
+    }
+    for name in deferred_without_stop(draft) {
+        draft.state(&name).is_revert_deferred = false;
     }
 }

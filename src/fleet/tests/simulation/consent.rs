@@ -207,3 +207,14 @@ fn reverted_change_does_not_return_as_an_undo() {
     fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Undo(1))));
     fleet.expect(EAST, Running, &[(5, 1), (4, 1)]);
 }
+
+#[test]
+fn nodes_that_have_kept_a_stopped_change_leave_it_when_it_is_reverted_in_a_freeze() {
+    let mut fleet = Fleet::new();
+    let policy = fleet.0.history.policy(fleet.0.servers.view.heads[GLOBAL]);
+    fleet.then(Step::Settings(Policy { reverts: false, ..policy }));
+    fleet.change(EAST, 0).control(EAST, Abort).change(EAST, 2);
+    fleet.expect(EAST, Stopped, &[(2, 2), (1, 2)]).then(Step::Freeze(EAST, true));
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2))));
+    fleet.expect(EAST, Frozen, &[(1, 3); 2]);
+}
