@@ -40,6 +40,7 @@ mod older_revisions;
 mod passwords;
 mod probe;
 mod promotion;
+mod proposal_options;
 mod push;
 mod restart;
 mod rollouts;

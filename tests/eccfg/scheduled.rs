@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use crate::fixture::{Options, Server, checked_json, eventually, fails, scratch_dir, succeeds};
 use crate::machine::Machine;
 
-const SECOND: &str = "-u second -p secret";
+pub const SECOND: &str = "-u second -p secret";
 
 /// A server with these settings and a second administrator, and a node.
-fn site(settings: &str) -> (Server, Machine) {
+pub fn site(settings: &str) -> (Server, Machine) {
     let server = Server::start();
     set_second_password(&server, &["--create", "--role", "administrator"], "secret\n");
     let server = server.restart();

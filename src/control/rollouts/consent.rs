@@ -7,7 +7,7 @@ use ecconfigd_api::{ErrorCode, Problem, RolloutStop};
 use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
     ChangeOptions, CommittedChange, PlannerCommand, RolloutStates, StopId, retried_subclusters,
-    waiting_changes,
+    stop_ids, waiting_changes,
 };
 use ecconfigd_git::protocol::{INCLUDE, Id, RETRY};
 use ecconfigd_momentum::GLOBAL;
@@ -74,10 +74,7 @@ fn ensure_planned(app: &App, subcluster: &str) -> Result<(), Error> {
 fn stop_to_retry(app: &App, caller: &Caller, subcluster: &str, id: &str) -> Result<StopId, Error> {
     let states = view::states(app);
     let others = states.keys().map(String::as_str).filter(|name| caller.sees(name));
-    let named_stop = |name: &str| {
-        let stop = states.get(name)?.own_stops().find(|stop| has_id(stop.change, id))?;
-        Some(StopId { subcluster: name.to_owned(), change: stop.change })
-    };
+    let named_stop = |name: &str| stop_ids(&states, name).find(|stop| has_id(stop.change, id));
     let Some(stop) = [subcluster, GLOBAL].into_iter().chain(others).find_map(named_stop) else {
         let mut text = format!(
             "cannot retry change {id}: it is not what has stopped\nnote: nothing was committed\n"

@@ -50,6 +50,8 @@ pub struct StopId {
     pub subcluster: String,
     /// See [`ecconfigd_api::RolloutStop::change`].
     pub change: Id,
+    /// Distinguishes the stops of one change, so that consent to retry one does not apply to a later one.
+    pub attempt: u32,
 }
 
 /// A change whose commits are on `boot`.

@@ -42,5 +42,5 @@ pub use planner::{Planner, PlannerInput, PlannerStep, RolloutEvent};
 pub use series::{StoredSeries, TrafficRecorder, TrafficSeries};
 pub use state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates};
 pub use status::{MAX_RESTARTS, add_window, replicated_status, waiting_changes};
-pub use stops::{retried_subclusters, stop_to_retry};
+pub use stops::{retried_subclusters, stop_ids, stop_to_retry};
 pub use windows::{TimeZones, awaits_window};

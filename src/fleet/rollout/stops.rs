@@ -80,9 +80,11 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     let shared = details.clone();
     for holder in &holders {
         let own_change = newest_own_change(draft, holder);
+        let attempt = draft.states.get(holder).map_or(0, |state| state.attempt);
         let Some(track) = draft.track_mut(holder) else { continue };
         let mut stop = Stop {
             details: shared.clone(),
+            attempt,
             waves,
             own: ended.get(holder).unwrap_or(&track.stable).own.commit,
             is_shared,
@@ -285,9 +287,15 @@ fn has_stable_files(
 
 /// The stop that `eccfg rollout retry` in a subcluster is about: its own, or else that of `global`.
 pub fn stop_to_retry(states: &RolloutStates, subcluster: &str) -> Option<StopId> {
-    [subcluster, GLOBAL].into_iter().find_map(|name| {
-        let stop = states.get(name)?.own_stops().next()?;
-        Some(StopId { subcluster: name.to_owned(), change: stop.change })
+    stop_ids(states, subcluster).chain(stop_ids(states, GLOBAL)).next()
+}
+
+/// The stops that are stored with a repository, oldest first.
+pub fn stop_ids(states: &RolloutStates, name: &str) -> impl Iterator<Item = StopId> {
+    stops_in(states, name).map(|stop| StopId {
+        subcluster: name.to_owned(),
+        change: stop.details.change,
+        attempt: stop.attempt,
     })
 }
 
@@ -310,7 +318,8 @@ fn stops_in<'a>(states: &'a RolloutStates, name: &str) -> impl Iterator<Item = &
 }
 
 fn named_stop<'a>(states: &'a RolloutStates, named: &StopId) -> Option<&'a Stop> {
-    stops_in(states, &named.subcluster).find(|stop| stop.details.change == named.change)
+    stops_in(states, &named.subcluster)
+        .find(|stop| stop.details.change == named.change && stop.attempt == named.attempt)
 }
 
 /// Ends a stop, and lets nodes try the releases again that have failed on them.

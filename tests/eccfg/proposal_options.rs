@@ -1,0 +1,35 @@
+//! What becomes of the rollout options of a proposal when it is approved.
+
+use crate::fixture::{Server, succeeds};
+use crate::machine::Machine;
+use crate::scheduled::{SECOND, site};
+
+/// Commits a change that waits, and returns its ID.
+fn waiting_change(server: &Server) -> String {
+    server.git().clone_of("default").push_file("bad.txt", "bad\n");
+    format!("{:.7}", server.bare("default", &["rev-parse", "boot"]))
+}
+
+fn propose_fix(server: &Server, options: &[&str]) {
+    let clone = server.git().clone_of("default");
+    clone.write("fix.txt", "fix\n");
+    clone.commit("Fix");
+    let mut arguments = vec!["push", "origin", "HEAD:refs/heads/proposals/fix"];
+    arguments.extend(options.iter().flat_map(|option| ["-o", option]));
+    succeeds(clone.git(&arguments));
+}
+
+fn frozen_site() -> (Server, Machine) {
+    site("rollout { freeze = yes }")
+}
+
+#[test]
+fn retry_does_not_end_a_later_stop_of_the_same_change() {
+    let (server, node) = frozen_site();
+    let id = waiting_change(&server);
+    node.ok("rollout abort");
+    propose_fix(&server, &[&format!("retry={id}")]);
+    node.ok("rollout retry");
+    node.ok("rollout abort");
+    node.fails(12, &format!("approve fix {SECOND}"));
+}
