@@ -368,7 +368,8 @@ fn try_approve(
     let verb = if is_new { "approved" } else { "merged" };
     submission.intent = describe(verb, &review.record, Some(&review.facts.digest));
     if is_final {
-        let options = options.or_those_of(&review.record.change.options);
+        let options =
+            PushOptions { inherited: review.record.change.options.clone(), ..options.clone() };
         moves = commit(administrator, &review, &options, submission, &mut status)?;
     } else if is_new {
         let step = TransitionStep::Approve { account: record.account, binding: record.binding };

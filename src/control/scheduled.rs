@@ -262,7 +262,7 @@ fn deploy(
     submission.intent = events(record, |subcluster| {
         format!("deployed change {} to {subcluster}, as scheduled for {}", record.name, utc(at))
     });
-    let mut options = PushOptions::default().or_those_of(&record.change.options);
+    let mut options = record.change.options.clone();
     let stopped = rollouts::stopped_among(app, &reached_subclusters(state, record));
     if !stopped.is_empty() && options.reverts.is_empty() {
         let delay = format!(
@@ -281,6 +281,7 @@ fn deploy(
             format!("did not skip the waves for change {} to {subcluster}: {reason}", record.name)
         }));
     }
+    let options = PushOptions { inherited: options, ..PushOptions::default() };
     approval::commit(author, review, &options, submission, status).map(drop)
 }
 

@@ -33,3 +33,24 @@ fn retry_does_not_end_a_later_stop_of_the_same_change() {
     node.ok("rollout abort");
     node.fails(12, &format!("approve fix {SECOND}"));
 }
+
+#[test]
+fn retry_by_the_approver_keeps_the_waves_of_the_author() {
+    let (server, node) = frozen_site();
+    let id = waiting_change(&server);
+    node.ok("rollout abort");
+    server.git().clone_of("global").push_file("ecconfigd.conf", "# no freeze\n");
+    propose_fix(&server, &["waves=50%", "bake=600"]);
+    let printed = node.ok(&format!("approve fix --retry {id} {SECOND}"));
+    assert!(printed.contains("will roll out in waves"), "{printed}");
+}
+
+#[test]
+fn now_covers_the_change_that_the_author_has_included() {
+    let (server, node) = frozen_site();
+    let id = waiting_change(&server);
+    propose_fix(&server, &["now", &format!("include={id}")]);
+    node.ok(&format!("approve fix {SECOND}"));
+    node.ok("pull");
+    assert!(node.has("fix.txt"));
+}

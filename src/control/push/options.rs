@@ -35,6 +35,8 @@ pub struct PushOptions {
     pub(crate) undo: Option<UndoClaim>,
     /// The changes that this one undoes, as the server has established. Clients cannot set it.
     pub(crate) reverts: Vec<Id>,
+    /// If the change has waited: the options of its author, which these amend. Clients cannot set it.
+    pub(crate) inherited: ChangeOptions,
     /// The time for which the change is scheduled, in Unix seconds.
     pub(crate) at: Option<i64>,
     /// A warning line for each unknown option.
@@ -116,17 +118,6 @@ impl PushOptions {
             reverts: self.reverts.clone(),
             ..ChangeOptions::default()
         }
-    }
-
-    /// The options with which a waiting change is committed. The pace is its author's, unless the approver has asked
-    /// for another rollout in `self`.
-    pub(crate) fn or_those_of(&self, author: &ChangeOptions) -> Self {
-        let mut options = Self { reverts: author.reverts.clone(), ..self.clone() };
-        if !self.now && self.plan.is_none() && self.retry.is_none() {
-            options.now = author.now;
-            options.plan.clone_from(&author.plan);
-        }
-        options
     }
 }
 
@@ -225,17 +216,6 @@ mod tests {
         }
         assert!(read(&format!("force-invalid={}", "ü".repeat(200))).is_ok());
         assert!(read(&format!("force-invalid={}", "ü".repeat(201))).is_err());
-    }
-
-    #[test]
-    fn rollout_options_of_an_approver_replace_those_of_the_author() {
-        let reverts = vec![Id::from_bytes([1; 20])];
-        let author = ChangeOptions { reverts: reverts.clone(), ..read("now").unwrap().requested() };
-        let forced = read("force-invalid=urgent").unwrap().or_those_of(&author);
-        assert!(forced.now && forced.force_invalid.is_some());
-        let slower = read("bake=600").unwrap().or_those_of(&author);
-        assert!(!slower.now && slower.plan.is_some());
-        assert_eq!(slower.reverts, reverts);
     }
 
     #[test]

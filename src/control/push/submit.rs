@@ -253,18 +253,9 @@ impl<'a> NewChange<'a> {
         let Some(first) = subclusters.first() else { return Ok(()) };
         // Nobody can be asked when a scheduled change is due. The planner then keeps the waves of the other changes.
         let is_unattended = matches!(self.origin, ChangeOrigin::Waiting { record, .. } if record.conditions.at.is_some());
-        if self.options.now && !is_unattended {
-            rollouts::included_change(self.app, first, self.options)?;
-        }
-        let mut options =
-            rollouts::change_options(self.app, self.caller, &subclusters, self.options)?;
-        // What the author has confirmed was checked when the change was pushed. It goes with the author's pace.
-        if let ChangeOrigin::Waiting { record, .. } = self.origin {
-            let author = &record.change.options;
-            if options.now == author.now && options.plan == author.plan {
-                options.includes = options.includes.or(author.includes);
-                options.retries = options.retries.or_else(|| author.retries.clone());
-            }
+        let options = rollouts::change_options(self.app, self.caller, &subclusters, self.options)?;
+        if options.now && !is_unattended {
+            rollouts::check_now(self.app, first, &options)?;
         }
         for subcluster in subclusters {
             submission.intent.extend(describe_options(&options, subcluster));

@@ -35,28 +35,31 @@ pub(crate) fn change_options(
     subclusters: &[&str],
     options: &PushOptions,
 ) -> Result<ChangeOptions, Error> {
-    let mut recorded = ChangeOptions {
-        now: options.now,
-        plan: options.plan.clone(),
-        reverts: options.reverts.clone(),
-        ..ChangeOptions::default()
-    };
+    let mut requested = options.requested();
+    let Some(subcluster) = subclusters.first() else { return Ok(requested) };
+    if let Some(id) = &options.retry {
+        requested.retries = Some(stop_to_retry(app, caller, subcluster, id)?);
+    }
+    let mut recorded = options.inherited.amended_by(requested);
+    // The stop that the author has named may have ended, and the audit log must not claim a retry then.
+    recorded.retries.take_if(|stop| retried_subclusters(&view::states(app), stop).is_empty());
     for name in subclusters {
-        check_plan(app, name, options)?;
+        check_plan(app, name, &recorded)?;
         ensure_planned(app, name)?;
     }
-    let Some(subcluster) = subclusters.first() else { return Ok(recorded) };
-    if let Some(id) = &options.retry {
-        recorded.retries = Some(stop_to_retry(app, caller, subcluster, id)?);
-    }
-    if options.include.is_some() {
-        recorded.includes = included_change(app, subcluster, options)?;
+    if let Some(id) = &options.include {
+        recorded.includes =
+            included_change(app, subcluster, &recorded.reverts, |change| has_id(change, id))?;
     }
     Ok(recorded)
 }
 
 /// Ensures that the requested waves fit the subcluster.
-fn check_plan(app: &App, subcluster: &str, options: &PushOptions) -> Result<(), repository::Error> {
+fn check_plan(
+    app: &App,
+    subcluster: &str,
+    options: &ChangeOptions,
+) -> Result<(), repository::Error> {
     let Some(plan) = &options.plan else { return Ok(()) };
     let checked = plan.validate(&active_settings(&app.store)?.settings, subcluster);
     checked.map_err(|error| repository::Error::BadRef(error.to_string()))
@@ -103,24 +106,30 @@ fn stop_of<'a>(states: &'a RolloutStates, subcluster: &str) -> Option<&'a Rollou
     states.get(subcluster)?.stop(states.get(GLOBAL)?)
 }
 
-/// The newest waiting change, which the options must name. `None` if there is nothing to include.
-pub(crate) fn included_change(
+/// Refuses `now` if it would take along a change that nobody has confirmed. Blocks.
+pub(crate) fn check_now(app: &App, subcluster: &str, options: &ChangeOptions) -> Result<(), Error> {
+    // Behind a stop, the commit is accepted and waits, whichever options it has.
+    if stop_of(&view::states(app), subcluster).is_none() {
+        included_change(app, subcluster, &options.reverts, |change| {
+            options.includes == Some(change)
+        })?;
+    }
+    Ok(())
+}
+
+/// The newest waiting change, which has to be the confirmed one. `None` if there is nothing to include.
+fn included_change(
     app: &App,
     subcluster: &str,
-    options: &PushOptions,
+    reverts: &[Id],
+    is_confirmed: impl Fn(Id) -> bool,
 ) -> Result<Option<Id>, Error> {
-    // Behind a stop, the commit is accepted and waits, whichever options it has.
-    if options.include.is_none() && stop_of(&view::states(app), subcluster).is_some() {
-        return Ok(None);
-    }
     let mut waiting = waiting(app, subcluster);
-    let is_named = |change: &CommittedChange| {
-        options.include.as_ref().is_some_and(|id| has_id(change.id(), id))
-    };
+    let is_named = |change: &CommittedChange| is_confirmed(change.id());
     if waiting.last().is_some_and(is_named) {
         return Ok(waiting.last().map(CommittedChange::id));
     }
-    waiting.retain(|change| !change.is_among(&options.reverts));
+    waiting.retain(|change| !change.is_among(reverts));
     match waiting.last() {
         None => Ok(None),
         Some(newest) if is_named(newest) => Ok(Some(newest.id())),

@@ -41,7 +41,7 @@ use self::requests::{CommandRequest, PlannerRequest, PlannerResponse, RETRY_INTE
 use crate::app::App;
 use crate::{Caller, Error};
 
-pub(crate) use self::consent::{change_options, included_change, stopped_among, waiting};
+pub(crate) use self::consent::{change_options, check_now, stopped_among, waiting};
 pub(crate) use self::driver::drive;
 pub(crate) use self::reports::send_reports;
 pub(crate) use self::requests::PlannerLink;

@@ -43,6 +43,31 @@ pub struct ChangeOptions {
     pub reverts: Vec<Id>,
 }
 
+impl ChangeOptions {
+    /// The options with which a proposal is committed. Each of its author's applies unless the approver replaces it.
+    #[must_use]
+    pub fn amended_by(&self, approver: Self) -> Self {
+        let reverts = [&self.reverts[..], &approver.reverts].concat();
+        // `now` excludes a plan, and a retry starts at the first wave.
+        if approver.now && !self.now {
+            return Self { reverts, ..approver };
+        }
+        let mut plan = approver.plan.or_else(|| self.plan.clone());
+        if let (Some(plan), Some(own)) = (&mut plan, &self.plan) {
+            plan.bake = plan.bake.or(own.bake);
+            if plan.waves.is_empty() {
+                plan.waves.clone_from(&own.waves);
+            }
+        }
+        let retries = approver.retries.or_else(|| self.retries.clone());
+        let now = self.now && plan.is_none() && retries.is_none();
+        // The author has confirmed the waiting changes only for the author's own pace, and before any later stop.
+        let is_same_pace = now == self.now && plan == self.plan && retries == self.retries;
+        let includes = approver.includes.or(self.includes.filter(|_| is_same_pace));
+        Self { now, plan, includes, retries, reverts }
+    }
+}
+
 /// Identifies a stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopId {
@@ -213,5 +238,48 @@ impl ChangeLog for Unrecorded {
 
     fn changed_files(&self, _: &str, _: Id, _: Id) -> Option<BTreeSet<String>> {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(words: &str) -> ChangeOptions {
+        let mut options = ChangeOptions::default();
+        for word in words.split_whitespace() {
+            match word {
+                "now" => options.now = true,
+                "waves" => options.plan.get_or_insert_default().waves = vec!["canary".into()],
+                "include" => options.includes = Some(Id::ZERO),
+                "revert" => options.reverts = vec![Id::ZERO],
+                "retry" => {
+                    options.retries =
+                        Some(StopId { subcluster: GLOBAL.into(), change: Id::ZERO, attempt: 0 })
+                }
+                bake => options.plan.get_or_insert_default().bake = Some(bake.parse().unwrap()),
+            }
+        }
+        options
+    }
+
+    #[test]
+    fn approver_replaces_only_the_options_that_conflict() {
+        for (author, approver, expected) in [
+            ("now include revert", "", "now include revert"),
+            ("now include", "now", "now include"),
+            ("now include revert", "600", "600 revert"),
+            ("now", "retry", "retry"),
+            ("waves 300 include", "retry", "waves 300 retry"),
+            ("waves 300 retry include", "9", "waves 9 retry"),
+            ("300", "waves", "waves 300"),
+            ("waves retry include revert", "now", "now revert"),
+        ] {
+            assert_eq!(
+                options(author).amended_by(options(approver)),
+                options(expected),
+                "{author}, {approver}"
+            );
+        }
     }
 }
