@@ -311,3 +311,18 @@ fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
     assert_cancelled(&server, &outdated, "because signatures are required");
     assert!(!server.bare("default", &["ls-tree", "boot"]).contains("free.txt"));
 }
+
+#[test]
+fn rename_blocks_the_scheduled_removal_of_a_file() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.commit_file("relay.txt", "open\n");
+    let name = name_in(&node.ok("revert-revision --yes --at +60m 2"));
+    node.ok("mv relay.txt renamed.txt");
+    let warning = node.warns("commit -m Rename");
+    assert!(warning.contains(&format!("blocks waiting change {name}")), "{warning}");
+
+    let server = restart_later(server, 60);
+    wait_until_none_is_pending(&server);
+    assert_cancelled(&server, &name, "relay.txt has changed");
+}

@@ -170,7 +170,8 @@ impl MergedFiles {
         let new = entry.new.map(version);
         let current = onto.get(&entry.path).copied();
         let is_scheduled = record.conditions.at.is_some();
-        if current == old || is_scheduled && current == new {
+        // A missing file may only have another name, so it does not count as deleted already.
+        if current == old || is_scheduled && new.is_some() && current == new {
             return Ok(new.map_or(MergedFile::Absent, MergedFile::Present));
         }
         let has_lines = secret_path::decrypted(&entry.path).is_none();
