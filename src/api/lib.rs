@@ -61,8 +61,9 @@ pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
 pub use push::selection::{ChangeSelector, SelectedChanges, SelectedPart, SelectedSpan};
 pub use push::{
-    CommitDiagnostic, CommitOutcome, CommitPreview, CommitRequest, CommitResponse, ContentEncoding,
-    FileOperation, HELD_BACK_NOTICE, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE, is_held_back,
+    BLOCKED_WARNING, BLOCKS_WARNING, CommitDiagnostic, CommitOutcome, CommitPreview, CommitRequest,
+    CommitResponse, ContentEncoding, FileOperation, HELD_BACK_NOTICE, PreviewedSubcluster,
+    PushNotice, ROLLOUT_NOTICE, is_held_back,
 };
 pub use report::{NodeReport, ReloadResult, ReportedSubcluster, Timestamp};
 pub use rollout::{

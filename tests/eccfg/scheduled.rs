@@ -204,7 +204,7 @@ fn line_is_changed_and_changed_back_while_others_edit_its_file() {
     node.write("relay.txt", "open\n2\n3\n");
     let open = name_in(&node.ok("commit --at +60m -m Open"));
     node.write("relay.txt", "ajar\n2\n3\n");
-    let warning = node.warns("commit --at +63m -m Ajar");
+    let warning = node.warns("commit --quiet --at +63m -m Ajar");
     assert!(warning.contains(&format!("conflicts in relay.txt with change {open}")), "{warning}");
     let after = |options: &str| format!("commit --after {open} {options}");
     assert!(node.fails(1, &after("--at +61m")).contains("nothing would change"));
@@ -319,7 +319,8 @@ fn rename_blocks_the_scheduled_removal_of_a_file() {
     node.commit_file("relay.txt", "open\n");
     let name = name_in(&node.ok("revert-revision --yes --at +60m 2"));
     node.ok("mv relay.txt renamed.txt");
-    let warning = node.warns("commit -m Rename");
+    let warning = node.warns("commit --quiet -m Rename");
+    assert!(node.ok("rollout").contains("is blocked"));
     assert!(warning.contains(&format!("blocks waiting change {name}")), "{warning}");
 
     let server = restart_later(server, 60);

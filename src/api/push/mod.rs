@@ -26,6 +26,11 @@ pub const ROLLOUT_NOTICE: &str = "Rollout: ";
 pub const HELD_BACK_NOTICE: &str =
     "The change is held back, because an earlier change was stopped.";
 
+/// Starts the warning about a waiting change that a push blocks. Its wording is part of the protocol.
+pub const BLOCKS_WARNING: &str = "this change blocks waiting change";
+/// Like [`BLOCKS_WARNING`], for a pushed change that is blocked itself.
+pub const BLOCKED_WARNING: &str = "this change is blocked";
+
 /// Whether a rollout notice says that the change waits behind a stop.
 pub fn is_held_back(notice: &str) -> bool {
     notice.lines().any(|line| line.strip_prefix(ROLLOUT_NOTICE) == Some(HELD_BACK_NOTICE))

@@ -1,6 +1,6 @@
 //! What a change means for proposals and scheduled changes: the records that it creates, and those that it blocks.
 
-use ecconfigd_api::AuditAction;
+use ecconfigd_api::{AuditAction, BLOCKED_WARNING, BLOCKS_WARNING};
 use ecconfigd_base::time::utc;
 use ecconfigd_changes::proposals::{ForecastInput, ProposalAncestry};
 use ecconfigd_changes::{active_settings, is_signed_payload_stored};
@@ -209,12 +209,12 @@ pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> V
         let conflict = current.conflict(record).filter(|_| earlier.conflict(record).is_none())?;
         let known = before.changes.named(record.subcluster(), &record.name);
         if known.is_none_or(|known| known.version != record.version) {
-            return Some(conflict.to_owned());
+            return Some(format!("{BLOCKED_WARNING}\n  {conflict}"));
         }
         let name = &record.name;
         let authors = record.proposed_by().join(" and ");
         Some(format!(
-            "this change blocks waiting change {name} by {authors}\n  {}\n\
+            "{BLOCKS_WARNING} {name} by {authors}\n  {}\n\
              hint: to see it, run `eccfg changes {name}`",
             conflict.lines().next().unwrap_or_default()
         ))

@@ -43,13 +43,16 @@ pub fn print_upcoming(session: &Session, remote: &mut Remote, subcluster: &str) 
     all.sort_by_key(order);
     let pending = scheduled(&all).filter(|(_, schedule)| schedule.cancelled.is_none());
     for (index, (change, schedule)) in pending.enumerate().take(MAX_MENTIONED + 1) {
-        session.output.info(match index {
-            MAX_MENTIONED => "For more scheduled changes, run `eccfg changes`.".to_owned(),
-            _ => {
-                let (name, target, at) = (&change.name, change.target(), due_time(schedule.at));
-                sanitize(format!("Change {name} to {target} is scheduled for {at}.").as_bytes())
-            }
-        });
+        let name = &change.name;
+        let target = change.target();
+        let line = if index == MAX_MENTIONED {
+            "For more scheduled changes, run `eccfg changes`.".to_owned()
+        } else if change.problem.is_some() {
+            format!("Scheduled change {name} to {target} is blocked (see `eccfg changes {name}`).")
+        } else {
+            format!("Change {name} to {target} is scheduled for {}.", due_time(schedule.at))
+        };
+        session.output.info(sanitize(line.as_bytes()));
     }
 }
 

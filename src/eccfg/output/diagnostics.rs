@@ -2,6 +2,7 @@
 
 use std::io::stderr;
 
+use ecconfigd_api::{BLOCKED_WARNING, BLOCKS_WARNING};
 use ecconfigd_base::print;
 use ecconfigd_client as client;
 use ecconfigd_momentum::config::Severity;
@@ -34,13 +35,19 @@ pub fn print_server_messages<T>(
     result: &Result<T, client::Error>,
 ) {
     let server_output = take_notice(session, server_output);
-    let should_print = match result {
-        Ok(_) => !session.output.is_quiet,
-        Err(error) => !matches!(error, client::Error::Stale { .. }),
+    let wanted = match result {
+        Ok(_) if session.output.is_quiet => blocking_warnings(server_output),
+        Err(client::Error::Stale { .. }) => "",
+        _ => server_output,
     };
-    if should_print {
-        session.output.error_text(&unseen_paragraphs(server_output, &session.shown.borrow()));
-    }
+    session.output.error_text(&unseen_paragraphs(wanted, &session.shown.borrow()));
+}
+
+/// The warnings about changes that will not be deployed, which follow the diagnostics. `--quiet` does not hide them.
+fn blocking_warnings(server_output: &str) -> &str {
+    let position = |warning| server_output.find(&format!("warning: {warning}"));
+    let first = [BLOCKS_WARNING, BLOCKED_WARNING].into_iter().filter_map(position).min();
+    first.map_or("", |start| &server_output[start..])
 }
 
 /// The paragraphs of `server_output` that are not in `shown`. Omits the revision and author, which eccfg prints itself.

@@ -17,6 +17,7 @@ use crate::commit::next_step::{add_notice, print_next_steps};
 use crate::commit::review::WaitingChanges;
 use crate::commit::{finish, record_revision, schedule};
 use crate::error::CreatedProposal;
+use crate::output::diagnostics::print_server_messages;
 use crate::output::require_confirmation;
 use crate::session::Session;
 
@@ -183,9 +184,7 @@ impl SubclusterCopy<'_> {
 
     fn report(&self, remote: &mut Remote, response: CommitResponse) -> Result<(), Error> {
         let Self { session, submit, source, destination } = *self;
-        if !session.output.is_quiet {
-            session.output.error_text(response.messages.trim_end());
-        }
+        print_server_messages(session, &response.messages, &Ok(()));
         if let Some(name) = response.proposal {
             let name = sanitize(name.as_bytes());
             let approvals = schedule::approvals(session, remote, (destination, &name))?;
