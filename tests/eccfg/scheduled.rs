@@ -327,3 +327,13 @@ fn rename_blocks_the_scheduled_removal_of_a_file() {
     wait_until_none_is_pending(&server);
     assert_cancelled(&server, &name, "relay.txt has changed");
 }
+
+#[test]
+fn change_cannot_build_on_one_in_another_repository() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    let earlier = schedule(&node, "", "global/defined.txt");
+    node.write("used.txt", "used\n");
+    let printed = node.fails(1, &format!("commit --add-all --at +25h --after {earlier} -m Use"));
+    assert!(printed.contains("cannot build on change"), "{printed}");
+}

@@ -135,6 +135,15 @@ impl EarlierChange {
                 ],
             ));
         }
+        // The server learns the order from the commits' parents, which cannot be in another repository.
+        if draft.parts.iter().all(|part| self.part(part.checkout).is_none()) {
+            return Err(Error::refused(
+                format!("cannot build on change {name}: only one of the two changes is in global"),
+                [&format!(
+                    "run `eccfg changes cancel {name}` and `eccfg changes restore {name}`, then schedule both in one commit"
+                )],
+            ));
+        }
         Ok(draft)
     }
 
