@@ -305,6 +305,9 @@ pub struct RolloutStop {
     /// The ID of the newest stopped change, by which a commit names this stop to retry it.
     #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
     pub change: Id,
+    /// The number of stopped changes.
+    #[serde(default)]
+    pub changes: usize,
     /// The release that stopped.
     pub release: Release,
     /// The stable release of `subcluster` at that time. The stopped change is the difference between the two.
@@ -563,29 +566,15 @@ impl StoppedRange {
 
 impl RolloutStop {
     /// How to name the stopped changes for a revert, and in which subcluster: by a revision if they are one change,
-    /// and otherwise by this stop. `includes` is [`RolloutStatus::includes`].
-    pub fn selector(&self, includes: &[IncludedRevision]) -> (&str, ChangeSelector) {
-        let own = self.own_range();
-        let global = self.global_range(includes);
-        let change_of = |subcluster: &str, range: StoppedRange| {
-            let is_newest = |included: &&IncludedRevision| {
-                included.subcluster == subcluster && included.revision == range.newest
-            };
-            includes.iter().find(is_newest).map(|included| included.change)
-        };
-        let is_other_half = |range: StoppedRange| {
-            let own_change = own.and_then(|own| change_of(&self.subcluster, own));
-            range.is_single() && own_change.is_some() && own_change == change_of(GLOBAL, range)
-        };
-        let by_stop = ChangeSelector::Stop(format!("{:.7}", self.change));
-        match (own, global) {
-            (Some(own), _) if own.is_single() && global.is_none_or(is_other_half) => {
-                (&self.subcluster, ChangeSelector::Revision(own.newest))
+    /// and otherwise by this stop.
+    pub fn selector(&self) -> (&str, ChangeSelector) {
+        let own = self.own_range().map(|range| (self.subcluster.as_str(), range));
+        let global = self.global_range(&[]).map(|range| (GLOBAL, range));
+        match own.or(global) {
+            Some((name, range)) if self.changes == 1 && range.is_single() => {
+                (name, ChangeSelector::Revision(range.newest))
             }
-            (None, Some(global)) if global.is_single() => {
-                (GLOBAL, ChangeSelector::Revision(global.newest))
-            }
-            _ => (&self.subcluster, by_stop),
+            _ => (&self.subcluster, ChangeSelector::Stop(format!("{:.7}", self.change))),
         }
     }
 

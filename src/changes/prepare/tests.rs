@@ -111,6 +111,7 @@ fn stop(base: [u64; 2], stopped: [u64; 2]) -> RolloutStop {
     RolloutStop {
         subcluster: "west".to_owned(),
         change: Id::ZERO,
+        changes: 1,
         release: release(stopped),
         base: release(base),
         time: 0,

@@ -10,10 +10,10 @@ use crate::parameters::url;
 use crate::visit::Visit;
 
 /// The button to revert all stopped changes. Empty if the rollout has not stopped, or the visitor may not undo the
-/// changes. Blocks.
+/// changes.
 pub(super) fn button(visit: &Visit, status: &RolloutStatus) -> Phrase {
     let Some(stop) = &status.stop else { return Phrase::default() };
-    match stop.selector(&includes(visit, status)) {
+    match stop.selector() {
         (subcluster, ChangeSelector::Revision(revision)) => {
             revert_button(visit, subcluster, revision)
         }

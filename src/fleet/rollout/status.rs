@@ -219,7 +219,7 @@ pub(super) fn status_of(
             let stopped = match &*details.subcluster {
                 origin if origin == name => details.release,
                 _ if name == GLOBAL => Release { own: details.release.global, ..details.release },
-                _ => own.newest.release(),
+                _ => Release { global: details.release.global, ..own.newest.release() },
             };
             status.state = RolloutPhase::Stopped;
             status.release = Some(stopped);

@@ -29,11 +29,12 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     let base = track.stable.release();
     let Some(rollout) = &mut track.rollout else { return };
     let release = rollout.candidate.release();
-    let changes = change::between(input.log, name, base.id(), release.id());
-    let newest = changes.iter().rfind(|change| !change.is_settings_only(input.log));
+    let mut changes = change::between(input.log, name, base.id(), release.id());
+    changes.retain(|change| !change.is_settings_only(input.log));
     let mut details = RolloutStop {
         subcluster: name.to_owned(),
-        change: newest.map_or(release.own.commit, CommittedChange::id),
+        change: changes.last().map_or(release.own.commit, CommittedChange::id),
+        changes: changes.len(),
         release,
         base,
         time: input.now.seconds(),
@@ -71,9 +72,7 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     if is_shared {
         let others = ended.keys().filter(|other| newest_own_change(draft, other).is_some());
         holders.extend(others.cloned());
-        let is_in_global = |change: &&CommittedChange| {
-            change.has_part_in(GLOBAL) && !change.is_settings_only(input.log)
-        };
+        let is_in_global = |change: &&CommittedChange| change.has_part_in(GLOBAL);
         details.change =
             changes.iter().rfind(is_in_global).map_or(details.change, CommittedChange::id);
     }

@@ -45,7 +45,7 @@ fn failed_node(FailedNode { node, reason, failure }: &FailedNode) -> Vec<String>
 
 /// How to undo the stopped change, starting with "run". `local` is the subcluster of this node's working copy.
 pub fn revert_command(status: &RolloutStatus, local: Option<&str>) -> Option<String> {
-    let (subcluster, selector) = status.stop.as_ref()?.selector(&status.includes);
+    let (subcluster, selector) = status.stop.as_ref()?.selector();
     let place = match subcluster {
         _ if Some(subcluster) == local => String::new(),
         GLOBAL => "--global ".to_owned(),

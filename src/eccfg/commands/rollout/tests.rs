@@ -104,6 +104,7 @@ fn stopped() -> RolloutStatus {
         change: ecconfigd_git::protocol::Id::from_hex(&b"3f2a91c0".repeat(5)).unwrap(),
         subcluster: "default".into(),
         release: release(14, 3),
+        changes: 1,
         base: release(13, 3),
         time: NOW - 45,
         wave: Some(1),
@@ -445,20 +446,19 @@ fn many_nodes_fit_the_width_and_hostile_text_is_sanitized() {
 #[test]
 fn revert_command_covers_exactly_the_stopped_change() {
     let by_stop = "`eccfg revert-revision --stop ID`";
-    for (own, global, changed_global, expected) in [
-        (14, 3, &[][..], "`eccfg revert-revision 14`"),
-        (16, 3, &[], by_stop),
-        (14, 4, &[], "`eccfg revert-revision 14`"),
-        (13, 5, &[5], "`eccfg revert-revision --global 5`"),
-        (13, 6, &[6, 5], by_stop),
-        (14, 4, &[4], by_stop),
-        (15, 4, &[4], by_stop),
+    for (own, global, changes, expected) in [
+        (14, 3, 1, "`eccfg revert-revision 14`"),
+        (16, 3, 3, by_stop),
+        (14, 4, 1, "`eccfg revert-revision 14`"),
+        (13, 4, 1, "`eccfg revert-revision --global 4`"),
+        (13, 5, 1, by_stop),
+        (14, 4, 2, by_stop),
+        (15, 4, 2, by_stop),
     ] {
         let mut status = stopped();
-        status.stop.as_mut().unwrap().release = release(own, global);
-        status
-            .includes
-            .extend(changed_global.iter().map(|revision| included("global", *revision, "")));
+        let stop = status.stop.as_mut().unwrap();
+        stop.release = release(own, global);
+        stop.changes = changes;
         let id = format!("{:.7}", status.stop.as_ref().unwrap().change);
         assert_eq!(
             stop::revert_command(&status, Some("default")).unwrap(),
@@ -469,21 +469,6 @@ fn revert_command_covers_exactly_the_stopped_change() {
         stop::revert_command(&stopped(), Some("west")).unwrap(),
         "run `eccfg revert-revision --subcluster default 14`"
     );
-}
-
-#[test]
-fn stopped_joint_change_is_reverted_by_its_revision() {
-    let mut status = stopped();
-    let stop = status.stop.as_mut().unwrap();
-    stop.release = release(14, 4);
-    let change = stop.change;
-    status.includes =
-        vec![included("default", 14, ""), IncludedRevision { change, ..included("global", 4, "") }];
-    let separate = stop::revert_command(&status, Some("default"));
-    assert_eq!(separate.unwrap(), format!("run `eccfg revert-revision --stop {change:.7}`"));
-    status.includes[0].change = change;
-    let joint = stop::revert_command(&status, Some("default"));
-    assert_eq!(joint.unwrap(), "run `eccfg revert-revision 14`");
 }
 
 fn change(revision: u64, global: Option<u64>) -> AwaitedChange {
