@@ -629,3 +629,20 @@ fn canary_that_commits_the_settings_still_passes_its_wave() {
         site.files() == ["second"; 3]
     });
 }
+
+#[test]
+fn stop_whose_lines_a_job_keeps_changing_can_be_ended_as_the_error_says() {
+    let site = Site::new("bake = 600");
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "second\n");
+    site.clone.push_file("job.txt", "1\n");
+    let id = format!("{:.7}", site.server.bare("default", &["rev-parse", "boot"]));
+    node.ok("rollout abort");
+    site.clone.push_file("job.txt", "2\n");
+    let printed = node.fails(1, &format!("revert-revision --yes --stop {id}"));
+    let retry = format!("revert-revision --retry {id}");
+    assert!(printed.contains("`eccfg rollback 2`") && printed.contains(&retry), "{printed}");
+    node.ok(&format!("{retry} 3 --yes"));
+    site.pull(0);
+    assert!(site.files()[0] == "first" && site.nodes[0].has("job.txt"));
+}

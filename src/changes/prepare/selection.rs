@@ -151,9 +151,15 @@ impl ChangeHistory<'_> {
         }
         // The caller may not be allowed to know their names.
         if spans.keys().filter(|name| **name != GLOBAL).count() > 1 {
-            let text = "these changes cannot be undone together, because they change several subclusters\n\
-                        hint: revert them one at a time, beginning with the newest";
-            return Err(Error::BadRef(text.into()));
+            let is_joint = |change: &&FoundChange| {
+                change.subcluster == GLOBAL
+                    && change.record.as_ref().is_some_and(|record| record.parts.len() > 1)
+            };
+            let newest = changes.iter().find(is_joint).map_or(0, |change| change.span.last);
+            return Err(Error::BadRef(format!(
+                "these changes cannot be undone together, because they change several subclusters\n\
+                 hint: revert them one at a time, beginning with `eccfg revert-revision --global {newest}`"
+            )));
         }
         let mut parts = Vec::new();
         for (name, spans) in spans {

@@ -189,6 +189,7 @@ fn rollback_never_leaves_a_part_of_a_change() {
     let error = |name, revision| site.select(|history| history.after(name, revision)).unwrap_err();
     assert!(error("west", 2).to_string().contains("revisions 2 to 3 of west are one change"));
     assert!(error("global", 1).to_string().contains("they change several subclusters"));
+    assert!(error("global", 1).to_string().contains("`eccfg revert-revision --global 3`"));
 }
 
 #[test]

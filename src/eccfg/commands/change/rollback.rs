@@ -195,16 +195,37 @@ fn describe(
 fn report_conflicts(session: &Session, undo: &Undo<'_>, is_global: bool) -> Error {
     print_conflicts(session, &undo.conflicts());
     let option = if is_global { "--global " } else { "" };
-    let hint = match undo.selector {
-        ChangeSelector::Revision(revision) => format!(
+    let hints = match &undo.selector {
+        ChangeSelector::Revision(revision) => vec![format!(
             "to resolve the conflicts manually, run `eccfg revert-revision --manual {option}{revision}`"
-        ),
-        _ => "revert those revisions first; to find them, run `eccfg log FILE`".to_owned(),
+        )],
+        ChangeSelector::After(_) => {
+            vec!["revert those revisions first; to find them, run `eccfg log FILE`".to_owned()]
+        }
+        ChangeSelector::Stop(id) => {
+            let retry = format!(
+                "to revert only the cause and roll out the rest, run `eccfg revert-revision --retry {id} REVISION`"
+            );
+            rollback_hint(session, undo).into_iter().chain([retry]).collect()
+        }
     };
-    Error::refused(
-        "cannot undo: later revisions changed the same lines\nnote: nothing was changed",
-        [&hint],
-    )
+    let message = "cannot undo: later revisions changed the same lines\nnote: nothing was changed";
+    Error::Refused { message: message.to_owned(), hints }
+}
+
+/// How to undo the changes together with the later ones that conflict.
+fn rollback_hint(session: &Session, undo: &Undo<'_>) -> Option<String> {
+    let part = undo.parts.iter().find(|part| !part.merged.conflicts.is_empty())?;
+    let base = part.selected.revisions().last()?.checked_sub(1)?;
+    let option = if part.index == 0 { "" } else { "--global " };
+    let place = session
+        .temporary_checkout
+        .get()
+        .map(|_| format!(" in a working copy of {}", part.checkout.subcluster));
+    Some(format!(
+        "to undo the later revisions too, run `eccfg rollback {option}{base}`{}",
+        place.unwrap_or_default()
+    ))
 }
 
 pub fn print_conflicts(session: &Session, conflicts: &[MergeConflict]) {
