@@ -180,3 +180,25 @@ fn promotion_is_previewed_validated_and_approved_like_any_commit() {
     }
     assert_eq!(server.revision("default"), 5);
 }
+
+#[test]
+fn joint_change_is_not_picked_without_its_half_in_global() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.ok("subcluster create west");
+    node.write("used.txt", "used\n");
+    node.write("global/defined.txt", "defined\n");
+    node.ok("commit --add-all -m Both");
+    node.ok("revert-revision --yes 2");
+    let pick = "cherry-pick --yes --subcluster west default:2";
+    assert!(node.fails(1, pick).contains("a half in global, which has been undone"));
+    node.commit_file("global/defined.txt", "something else\n");
+    let source = serde_json::json!({ "subcluster": "default", "revision": 2 });
+    let request =
+        serde_json::json!({ "expected_revision": 1, "message": "Pick", "cherry_pick": source });
+    let response = server.curl("/subclusters/west/commits").json("POST", request).text();
+    assert!(response.contains("which has been undone"), "{response}");
+    node.ok("revert-revision --yes --global HEAD");
+    node.ok("revert-revision --yes 3");
+    node.ok(pick);
+}

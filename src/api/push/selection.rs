@@ -5,7 +5,7 @@ use std::fmt;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::NumberedCommit;
+use crate::{ErrorCode, NumberedCommit, Problem};
 
 /// Names changes of one subcluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +73,8 @@ pub struct SelectedPart {
     pub kept: Option<String>,
     /// The secrets that the changes touch, and that later revisions have only encrypted again.
     pub reencrypted: Vec<String>,
+    /// Whether the changes have two halves, and nothing of this one is left in the newest revision.
+    pub is_undone_half: bool,
 }
 
 /// Consecutive revisions.
@@ -95,6 +97,21 @@ impl SelectedChanges {
     /// The part in a subcluster's repository.
     pub fn part(&self, subcluster: &str) -> Option<&SelectedPart> {
         self.parts.iter().find(|part| part.subcluster == subcluster)
+    }
+
+    /// Checks that a cherry-pick from `source` needs no copy of the change's other half, which is still in effect.
+    ///
+    /// # Errors
+    /// If that half has been undone.
+    pub fn check_other_half(&self, source: &str) -> Result<(), Problem> {
+        let undone =
+            self.parts.iter().find(|part| part.subcluster != source && part.is_undone_half);
+        let Some(SelectedPart { subcluster, .. }) = undone else { return Ok(()) };
+        let text = format!(
+            "cannot cherry-pick: the change also has a half in {subcluster}, which has been undone\n\
+             hint: first revert that undo; to find it, run `eccfg log --subcluster {subcluster}`"
+        );
+        Err(Problem::new(ErrorCode::Rejected, text))
     }
 
     /// Whether a revision of a subcluster is selected.

@@ -214,6 +214,7 @@ impl ChangeHistory<'_> {
             spans,
             kept,
             reencrypted: Vec::new(),
+            is_undone_half: false,
         })
     }
 }

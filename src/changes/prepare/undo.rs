@@ -17,6 +17,19 @@ pub fn undo_conflicts(subcluster: &Subcluster, part: &SelectedPart) -> Result<Ve
     Ok(conflicting_paths(&merge(&repository, part)?))
 }
 
+/// Whether later revisions have left nothing of the selected ones. `None` if they have changed the same lines. Blocks.
+///
+/// # Errors
+/// If an object cannot be read.
+pub fn is_undone(subcluster: &Subcluster, part: &SelectedPart) -> Result<Option<bool>, Error> {
+    let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
+    let merged = merge(&repository, part)?;
+    if !merged.conflicts.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(write_tree(&repository, &merged.files)? == tree_of(&repository, part.newest.commit)?))
+}
+
 /// What a push does to the revisions that it claims to undo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UndoEffect {

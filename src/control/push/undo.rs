@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, RolloutStop, SelectedPart};
 use ecconfigd_base::secret_path;
 use ecconfigd_changes::PushValidation;
-use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, UndoEffect, undo_effect};
+use ecconfigd_changes::prepare::{
+    ChangeHistory, ChangeSelection, UndoEffect, is_undone, undo_effect,
+};
 use ecconfigd_changes::secrets::changed_plaintexts;
+use ecconfigd_fleet::rollout::reverted;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
@@ -44,11 +47,23 @@ pub fn select(
         ChangeSelector::After(revision) => history.after(name, *revision)?,
         ChangeSelector::Stop(id) => history.stopped(&find_stop(app, caller, name, id)?)?,
     };
+    let is_joint = selection.changes.parts.len() > 1;
     for part in &mut selection.changes.parts {
         app.authorize(caller.actor(), Action::ReadFiles(&part.subcluster))?;
         part.reencrypted = reencrypted_secrets(app, part)?;
+        part.is_undone_half = is_joint
+            && is_undone(&*app.store.get(&part.subcluster)?, part)?
+                .unwrap_or_else(|| is_reverted(app, part));
     }
     Ok(selection)
+}
+
+/// Whether a revert of the oldest selected change is on record.
+fn is_reverted(app: &App, part: &SelectedPart) -> bool {
+    let Some(oldest) = part.spans.last() else { return false };
+    let changes =
+        app.log.state().changes.between(&part.subcluster, oldest.parent, part.newest.commit);
+    changes.first().is_some_and(|change| change.is_among(&reverted(&changes)))
 }
 
 /// The value of [`SelectedPart::reencrypted`], without which a key rotation would keep a secret from being reverted.

@@ -45,6 +45,7 @@ pub fn cherry_pick(
         app.authorize(caller.actor(), Action::ReadFiles(name))?;
     }
     let selection = select(app, caller, source, &ChangeSelector::Revision(revision))?;
+    selection.changes.check_other_half(source)?;
     let change = selection.changes.part(source).and_then(|part| part.spans.first().copied());
     let change = change.expect("the selection has the revision that was named");
     let (source, target) = (app.store.get(source)?, app.store.get(target)?);

@@ -101,7 +101,7 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
     if revision.is_none() {
         return Err(list_revisions(session, scratch.repository(), named, target));
     }
-    let change = whole_change(&mut remote, named)?;
+    let change = whole_change(&mut remote, named, paths)?;
     let picked = FetchedRevision { number: change.last, commit: change.commit.into(), ..named };
     let origin = format!("{source}:{}", picked.number);
     json::set("from", serde_json::json!({ "subcluster": source, "revision": picked.number }));
@@ -200,9 +200,19 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
 }
 
 /// The revisions that were committed together with `named`. Their half in `global` needs no copy.
-fn whole_change(remote: &mut Remote, named: FetchedRevision<'_>) -> Result<SelectedSpan, Error> {
+fn whole_change(
+    remote: &mut Remote,
+    named: FetchedRevision<'_>,
+    paths: &[String],
+) -> Result<SelectedSpan, Error> {
     let FetchedRevision { subcluster, number, .. } = named;
     let selected = request_selection(remote, subcluster, &ChangeSelector::Revision(number))?;
+    // Whoever names files has asked for a part of the change.
+    if paths.is_empty()
+        && let Err(problem) = selected.check_other_half(subcluster)
+    {
+        return Err(Error::Refused { message: problem.detail, hints: problem.hints });
+    }
     let span = selected.part(subcluster).and_then(|part| part.spans.first().copied());
     span.ok_or_else(|| Error::refused(format!("{subcluster} has no revision {number}"), []))
 }
