@@ -1,5 +1,7 @@
 //! What becomes of the rollout options of a proposal when it is approved.
 
+use ecconfigd_base::time::{format_utc, unix_now};
+
 use crate::fixture::{Server, succeeds};
 use crate::machine::Machine;
 use crate::scheduled::{SECOND, site};
@@ -53,4 +55,13 @@ fn now_covers_the_change_that_the_author_has_included() {
     node.ok(&format!("approve fix {SECOND}"));
     node.ok("pull");
     assert!(node.has("fix.txt"));
+}
+
+#[test]
+fn wait_fails_if_the_approval_commits_nothing() {
+    let (server, node) = site("approval { required = 1 }");
+    let tomorrow = format_utc("%FT%TZ", unix_now() + 24 * 60 * 60);
+    propose_fix(&server, &[&format!("at={tomorrow}")]);
+    let printed = node.fails(1, &format!("approve fix --wait {SECOND}"));
+    assert!(printed.contains("your approval was recorded"), "{printed}");
 }

@@ -646,3 +646,20 @@ fn stop_whose_lines_a_job_keeps_changing_can_be_ended_as_the_error_says() {
     site.pull(0);
     assert!(site.files()[0] == "first" && site.nodes[0].has("job.txt"));
 }
+
+#[test]
+fn waits_follow_a_change_to_global_that_stops_in_another_subcluster() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.ok("subcluster create west");
+    let settings = "rollout \"west\" { waves = ( \"50%\" ) freeze = yes }\n";
+    node.commit_file("global/ecconfigd.conf", settings);
+    server.git().clone_of("global").push_file("shared.txt", "bad\n");
+    node.ok("pull");
+    assert!(node.run("rollout wait").status.success());
+    node.ok("rollout abort --subcluster west");
+    assert!(node.fails(1, "rollout wait").contains("aborted by admin"));
+
+    node.write("global/ecconfigd.conf", format!("# a comment\n{settings}"));
+    assert!(node.ok("commit --wait -m Settings").contains("The settings are in effect."));
+}

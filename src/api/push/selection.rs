@@ -57,6 +57,8 @@ impl fmt::Display for ChangeSelector {
 pub struct SelectedChanges {
     /// One part for each repository, with that of `global` last.
     pub parts: Vec<SelectedPart>,
+    /// Whether they change only the settings, and so took effect without a rollout.
+    pub is_settings_only: bool,
 }
 
 /// The selected revisions of one repository.

@@ -167,7 +167,15 @@ impl ChangeHistory<'_> {
         }
         parts.sort_by_key(|part| part.subcluster == GLOBAL);
         ids.truncate(MAX_RECORDED);
-        Ok(ChangeSelection { changes: SelectedChanges { parts }, ids })
+        let is_settings_only = self.is_settings_only(&parts)?;
+        Ok(ChangeSelection { changes: SelectedChanges { parts, is_settings_only }, ids })
+    }
+
+    fn is_settings_only(&self, parts: &[SelectedPart]) -> Result<bool, Error> {
+        let [SelectedPart { subcluster, spans, .. }] = parts else { return Ok(false) };
+        let (GLOBAL, [span]) = (subcluster.as_str(), &spans[..]) else { return Ok(false) };
+        Ok(browse::changed_files(&*self.store.get(GLOBAL)?, span.first - 1, span.last)?
+            == [SETTINGS_NAME])
     }
 
     /// `None` if the half is gone, because its subcluster was deleted or reset.

@@ -102,6 +102,14 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     approved.warnings.iter().for_each(|warning| print_warning(&warning.message));
     add_notice(session, approved.rollout.as_deref().unwrap_or_default());
     print_next_steps(session);
+    if approved.revision.is_none() && options.wait.wait {
+        return Err(Error::refused(
+            format!(
+                "cannot wait for change {name}: it is not committed yet\nnote: your approval was recorded"
+            ),
+            [&format!("to see what it waits for, run `eccfg changes {name}`")],
+        ));
+    }
     let Some(revision) = approved.revision else { return Ok(()) };
     let global =
         approved.global_revision.map(|revision| (ecconfigd_worktree::GLOBAL.to_owned(), revision));

@@ -5,8 +5,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{
-    NodeSample, NodeState, NodeStatus, NumberedCommit, Release, ReloadResult, RolloutPhase,
-    RolloutStatus,
+    ChangeSelector, NodeSample, NodeState, NodeStatus, NumberedCommit, Release, ReloadResult,
+    RolloutPhase, RolloutStatus,
 };
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
@@ -19,6 +19,7 @@ use super::{gates, request_status, stop};
 use crate::Error;
 use crate::cli::args::CommitWaitOptions;
 use crate::commands::nodes::{ListedNode, awaited_revision, warn_unresponsive_members};
+use crate::commit::undo::request_selection;
 use crate::login::LoginAs;
 use crate::output::ProgressDisplay;
 use crate::session::Session;
@@ -178,6 +179,12 @@ pub fn run(
         return Ok(());
     };
     let global = AwaitedChange { subcluster: GLOBAL.to_owned(), revision, global: None };
+    // Without waves, this subcluster keeps a revision of `global` that stops in another one.
+    let status = request_status(&mut waiter.remote, GLOBAL)?;
+    let stopped = status.stop.as_ref().and_then(|stop| stop.global_range(&status.includes));
+    if stopped.is_some() && global.is_held_back(&status) {
+        return Err(waiter.stopped(&global, &status));
+    }
     let mut rows = global.request_nodes(&mut waiter.remote)?.rows;
     rows.retain(|row| row.revision < Some(revision));
     let lacking = NodeTally::of(&rows, &global, |_| false);
@@ -213,6 +220,15 @@ pub fn wait_for_commit(
     if revisions.is_empty() {
         let latest = AwaitedChange::resolve(&mut remote, session.subcluster_or_own(None)?, None)?;
         return run(session, remote, &latest, options.timeout);
+    }
+    // Such a revision may follow one that is stopped or frozen, and then reaches no node.
+    if let [(name, revision)] = revisions
+        && name == GLOBAL
+        && request_selection(&mut remote, GLOBAL, &ChangeSelector::Revision(*revision))?
+            .is_settings_only
+    {
+        session.output.info("The settings are in effect.");
+        return Ok(());
     }
     let mut waiter = Waiter::new(session, remote, options.timeout);
     let global = revisions.iter().find(|(name, _)| name == GLOBAL).map(|(_, revision)| *revision);
