@@ -663,3 +663,16 @@ fn waits_follow_a_change_to_global_that_stops_in_another_subcluster() {
     node.write("global/ecconfigd.conf", format!("# a comment\n{settings}"));
     assert!(node.ok("commit --wait -m Settings").contains("The settings are in effect."));
 }
+
+#[test]
+fn author_of_a_joint_change_learns_where_it_waits() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.ok("subcluster create west");
+    node.commit_file("global/ecconfigd.conf", "rollout { freeze = yes }\n");
+    server.git().clone_of("west").push_file("waiting.txt", "waiting\n");
+    node.write("own.txt", "urgent\n");
+    node.write("global/shared.txt", "urgent\n");
+    let printed = node.ok("commit --add-all --now -m Urgent");
+    assert!(printed.contains("The change to global will reach west later."), "{printed}");
+}

@@ -7,7 +7,7 @@ use ecconfigd_api::{
     HELD_BACK_NOTICE, IncludedRevision, NumberedCommit, ROLLOUT_NOTICE, Release, RolloutOutcome,
     RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
 };
-use ecconfigd_base::print::printable;
+use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_fleet::rollout::{MAX_RESTARTS, add_window, is_frozen, reverted};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
@@ -118,9 +118,10 @@ impl RolloutNotice {
         // After a timeout, the notice says that the rollout has not started.
         let is_planned = planned(app, &self.subcluster).await;
         let follows_newest = |name: &SubclusterName| state_of(app, name.as_str()).follows_newest();
-        let is_immediate = match self.subcluster.as_str() {
-            GLOBAL => app.store.names().iter().all(follows_newest),
-            name => state_of(app, name).follows_newest(),
+        let is_immediate = if moves.iter().any(|moved| moved.subcluster == GLOBAL) {
+            app.store.names().iter().all(follows_newest)
+        } else {
+            state_of(app, &self.subcluster).follows_newest()
         };
         if is_planned && is_immediate && self.was_settled {
             return None;
@@ -164,6 +165,11 @@ impl RolloutNotice {
             _ => self.includes(app, &status, &moves),
         };
         let mut text = render(&self.subcluster, &deliveries, &includes);
+        if let [_, global] = &moves[..]
+            && deliveries == [Delivery::Immediate]
+        {
+            text.insert_str(0, &delays_elsewhere(app, caller, global).unwrap_or_default());
+        }
         let is_joint = moves.len() > 1;
         if is_joint
             && matches!(deliveries[..], [Delivery::HeldBack(_)])
@@ -205,6 +211,24 @@ impl RolloutNotice {
             })
             .collect()
     }
+}
+
+/// For a joint change that its own subcluster gets at once: a line about the others that do not. Blocks.
+fn delays_elsewhere(app: &App, caller: &Caller, global: &BootMove) -> Option<String> {
+    let mut delayed = local_status(app, GLOBAL).subclusters;
+    delayed.retain(|status| {
+        let delivery = delivery(app, status, std::slice::from_ref(global));
+        caller.sees(&status.subcluster)
+            && !matches!(delivery, Some(Delivery::Immediate | Delivery::Undo))
+    });
+    let names = Vec::from_iter(delayed.into_iter().map(|status| status.subcluster.into_bytes()));
+    if names.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "{ROLLOUT_NOTICE}The change to global will reach {} later. To follow it, run `eccfg rollout --subcluster global`.\n",
+        printable_truncated_list(&names, MAX_LINES)
+    ))
 }
 
 /// Whether `included` has been reverted, or all of its files are the same in `after` as in `stable`. Blocks.
