@@ -337,3 +337,14 @@ fn change_cannot_build_on_one_in_another_repository() {
     let printed = node.fails(1, &format!("commit --add-all --at +25h --after {earlier} -m Use"));
     assert!(printed.contains("cannot build on change"), "{printed}");
 }
+
+#[test]
+fn follow_up_can_remove_a_file_that_the_earlier_change_adds() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    let earlier = schedule(&node, "", "relay.txt");
+    let close = format!("commit --at +25h --after {earlier} relay.txt");
+    assert!(node.fails(1, &format!("{close} typo.txt")).contains("typo.txt"));
+    let name = name_in(&node.ok(&close));
+    assert!(node.ok(&format!("changes {name}")).contains("\n-scheduled\n"));
+}

@@ -49,6 +49,7 @@ impl EarlierChange {
             ));
         }
         let mut parts = Vec::new();
+        let mut known = Vec::from_iter(working_copy.tracked_files()?);
         for checkout in &working_copy.checkouts {
             let subcluster = checkout.subcluster.clone();
             let own = (subcluster == status.subcluster).then_some(status.commit);
@@ -57,11 +58,17 @@ impl EarlierChange {
             };
             let commit = commit.into();
             fetch_commit(submitter.session.agent(), &mut submitter.remote, checkout, commit)?;
+            known.extend(checkout.files(Some(commit))?.keys().map(|path| checkout.tree_path(path)));
             parts.push(EarlierPart {
                 subcluster,
                 commit,
                 checked_out: working_copy.head(checkout)?,
             });
+        }
+        for path in &named {
+            if !working_copy.exists(path) && !known.iter().any(|file| is_within(file, path)) {
+                return Err(Error::NoSuchPath { path: path.clone(), revision: None });
+            }
         }
         Ok(Self { name, parts, named })
     }

@@ -15,7 +15,7 @@ use super::replace_stopped;
 use crate::Error;
 use crate::cli::args::CommitOptions;
 use crate::cli::paths::{is_within, resolve};
-use crate::cli::selection::selected_changes;
+use crate::cli::selection::{select, selected_changes};
 use crate::commands::secret::ensure_no_edited_plaintext;
 use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::follow_up::EarlierChange;
@@ -382,7 +382,11 @@ pub fn changes_to_commit(
 ) -> Result<Vec<LocalChange>, Error> {
     let named = named_paths(options, working_copy)?;
     let is_named = |change: &LocalChange| named.contains(&working_copy.path_of(change));
-    let mut changes = selected_changes(working_copy, &options.files)?;
+    // A named file may exist only in the earlier change.
+    let mut changes = match options.after {
+        Some(_) => select(working_copy, &options.files, working_copy.changes()?)?,
+        None => selected_changes(working_copy, &options.files)?,
+    };
     if !named.is_empty() {
         changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
     }
