@@ -145,7 +145,12 @@ pub fn show(
     (subcluster, name): (&str, &str),
     is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
-    show_review(app, caller, &review(app, subcluster, name)?, is_masked)
+    let review = &review(app, subcluster, name)?;
+    let diff = secrets::compared_patch(app, caller, review, is_masked)?;
+    let status = status_with_patch(app, caller, review, &diff)?;
+    let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
+    let effective_changes = changes::summarize_proposal(&app.store, review, &is_visible);
+    Ok(ProposalStatus { effective_changes, ..status })
 }
 
 /// A proposal with everything that helps to review it.
@@ -187,19 +192,6 @@ pub fn details(
         effective: changes::compare_proposal(&app.store, &review, &is_visible),
         rejection: rejection.err().map(|rejection| rejection.to_string()),
     })
-}
-
-pub(crate) fn show_review(
-    app: &App,
-    caller: &Caller,
-    review: &Review,
-    is_masked: bool,
-) -> Result<ProposalStatus, Error> {
-    let diff = secrets::compared_patch(app, caller, review, is_masked)?;
-    let status = status_with_patch(app, caller, review, &diff)?;
-    let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
-    let effective_changes = changes::summarize_proposal(&app.store, review, &is_visible);
-    Ok(ProposalStatus { effective_changes, ..status })
 }
 
 fn status_with_patch(

@@ -48,48 +48,6 @@ pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
     Ok(all)
 }
 
-/// Like [`approval::show`], but only for a scheduled change. Blocks.
-///
-/// # Errors
-/// If the change does not exist, or a repository or the settings cannot be read.
-pub fn show(
-    app: &App,
-    caller: &Caller,
-    (subcluster, name): (&str, &str),
-    is_masked: bool,
-) -> Result<ProposalStatus, Error> {
-    require_scheduled(app, subcluster, name)?;
-    approval::show(app, caller, (subcluster, name), is_masked)
-}
-
-/// Like [`approval::reject`], but only for a scheduled change. Blocks.
-///
-/// # Errors
-/// Same as [`approval::reject`].
-pub fn cancel(
-    administrator: &Administrator,
-    (subcluster, name): (&str, &str),
-    reason: &str,
-) -> Result<(), Error> {
-    if !require_scheduled(&administrator.app, subcluster, name)?.is_open() {
-        let message = format!("scheduled change {name} was already cancelled");
-        return Err(repository::Error::BadRef(message).into());
-    }
-    approval::reject(administrator, (subcluster, name), reason)
-}
-
-fn require_scheduled(app: &App, subcluster: &str, name: &str) -> Result<WaitingChange, Error> {
-    app.store.get(subcluster)?;
-    let record = app.log.state().changes.named(subcluster, name).cloned();
-    record.filter(|record| record.conditions.at.is_some()).ok_or_else(|| {
-        let text = format!(
-            "scheduled change {name:?} does not exist, or has been deployed\n\
-             hint: to list the scheduled changes, run `eccfg changes`"
-        );
-        repository::Error::NotFound(text).into()
-    })
-}
-
 /// Rejects deleting a subcluster with a pending change, which would otherwise vanish without a notification, and
 /// return with the subcluster. In CONFLICT nothing can be cancelled, so that is no obstacle.
 pub(crate) fn require_none_pending(app: &App, subcluster: &Subcluster) -> Result<(), Error> {

@@ -25,7 +25,7 @@ fn each_change_is_deployed_once_although_the_leader_is_killed() {
         let refspec = format!("HEAD:refs/heads/proposals/c{number}");
         succeeds(clone.git(&["push", "-o", &at, "origin", &refspec]));
     }
-    let cancel = machines.curl(leader, &format!("/subclusters/default/scheduled/c{CHANGES}"));
+    let cancel = machines.curl(leader, &format!("/subclusters/default/proposals/c{CHANGES}"));
     assert_eq!(cancel.args(["-X", "DELETE"]).send().status, 200);
     let revision = |machines: &Machines| {
         machines.curl(follower, "/subclusters/default").send().json()["revision"].clone()

@@ -146,7 +146,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     }
     server.wait_for_log(&format!("cancelled scheduled change {missed} for default"));
     notified(&server, "was cancelled: scheduled change");
-    let shown = server.curl(&format!("/subclusters/default/scheduled/{missed}")).send().json();
+    let shown = server.curl(&format!("/subclusters/default/proposals/{missed}")).send().json();
     assert!(shown["patch"].as_str().unwrap().contains("+scheduled"));
     node.ok(&format!("proposals restore {missed}"));
     assert_eq!(node.read("missed.txt"), "scheduled\n");

@@ -16,7 +16,7 @@ from servers import Server
 
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
 # These remove what other operations need, so they run last.
-DESTRUCTIVE = ("^(deleteSubcluster|setConflict|clearConflict|rejectProposal|cancelScheduled|removeNode|removeAccount"
+DESTRUCTIVE = ("^(deleteSubcluster|setConflict|clearConflict|rejectProposal|removeNode|removeAccount"
                "|revokeToken|revokeJoinTokens)$")
 # It would lock out the account that sends the requests.
 LOCKS_OUT = "changeOwnPassword"
@@ -55,6 +55,7 @@ def prepare(server):
     for subcluster in "spare", "unused":
         send(server, "PUT", f"/subclusters/{subcluster}")
     tomorrow = time.strftime("%FT%TZ", time.gmtime(time.time() + 86400))
+    commit("default", "default/c.conf", "# c\n", options=[f"at={tomorrow}"])
     send(server, "POST", "/join-tokens", {"node": "mta1"})
     return {
         "subcluster": "default",
@@ -63,7 +64,6 @@ def prepare(server):
         "node": "mta1",
         "account": "spare",
         "proposal": commit("default", "default/b.conf", "# b\n", propose=True)["proposal"],
-        "change": commit("default", "default/c.conf", "# c\n", options=[f"at={tomorrow}"])["proposal"],
         "token": send(server, "POST", "/tokens", {"name": "spare"})["id"],
         "recipient": send(server, "POST", "/subclusters/default/secret-keys", {"replaces": None})["recipient"],
     }

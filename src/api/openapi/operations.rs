@@ -13,7 +13,6 @@ pub(super) fn path_parameter(name: &str) -> Value {
         "branch" => ("A branch or tag. `boot` is the live configuration.", "boot"),
         "path" => ("A path, which may contain slashes.", "default/ecelerity.conf"),
         "proposal" => ("The name of a proposal.", "3f2a91c"),
-        "change" => ("The name of a scheduled change.", "3f2a91c"),
         "recipient" => ("The public half of a key.", "age1example"),
         "node" => ("The name of a node.", "mta1"),
         "member" => ("The host name of a server.", "cm2"),
@@ -162,21 +161,16 @@ fn changes(api: &mut Document) {
         .errors(&[404]);
     api.add("listProposals", "GET /subclusters/{subcluster}/proposals", "List the proposals")
         .returns::<Vec<ProposalStatus>>(200, "The first 200 proposals, without patches.");
-    api.add("getProposal", "GET /subclusters/{subcluster}/proposals/{proposal}", "Show a proposal")
+    api.add("getProposal", "GET /subclusters/{subcluster}/proposals/{proposal}", "Show a waiting change")
         .returns::<ProposalStatus>(200, "The proposal with its patch.");
     api.add("approveProposal", "POST /subclusters/{subcluster}/proposals/{proposal}", "Approve a proposal")
         .body::<ApprovalRequest>(json!({ "commit": COMMIT }))
         .returns::<ProposalStatus>(200, "The proposal, with `revision` if it is now live.");
-    api.add("rejectProposal", "DELETE /subclusters/{subcluster}/proposals/{proposal}", "Reject a proposal")
+    api.add("rejectProposal", "DELETE /subclusters/{subcluster}/proposals/{proposal}", "Reject or cancel a change")
         .query::<String>("reason", "Why, in at most 200 characters. It is shown, audited and notified.")
         .returns::<Done>(200, "The proposal is rejected.");
     api.add("listScheduled", "GET /subclusters/{subcluster}/scheduled", "List the scheduled changes")
         .returns::<Vec<ProposalStatus>>(200, "The changes, without patches.");
-    api.add("getScheduled", "GET /subclusters/{subcluster}/scheduled/{change}", "Show a scheduled change")
-        .returns::<ProposalStatus>(200, "The change with its patch.");
-    api.add("cancelScheduled", "DELETE /subclusters/{subcluster}/scheduled/{change}", "Cancel a scheduled change")
-        .query::<String>("reason", "Why, in at most 200 characters. It is shown, audited and notified.")
-        .returns::<Done>(200, "The change is cancelled.");
     api.add("explainAccess", "GET /subclusters/{subcluster}/access", "Explain whether an account may change a file")
         .required_query::<String>("account", "Only administrators can name another account.", json!("admin"))
         .required_query::<String>("path", "The file.", json!("default/ecelerity.conf"))

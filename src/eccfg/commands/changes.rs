@@ -5,7 +5,7 @@ use ecconfigd_client::{percent_encode, sanitize};
 
 use super::change::saved_proposals;
 use super::nodes::fitted_lines;
-use super::{proposals, scheduled};
+use super::proposals;
 use crate::Error;
 use crate::cli::args::{ChangeListOptions, ChangesCommand, ChangesOptions, OutputFormat};
 use crate::cli::time::{due_time, local_time};
@@ -39,7 +39,7 @@ pub fn run(session: &Session, options: ChangesOptions, filter: ChangeFilter) -> 
         None => list(session, &options.selection, filter),
         Some(ChangesCommand::List(selection)) => list(session, &selection, filter),
         Some(ChangesCommand::Cancel { name, reason }) => {
-            scheduled::cancel(session, &name, reason.as_deref())
+            proposals::reject(session, &name, reason.as_deref())
         }
         Some(ChangesCommand::Saved) => saved_proposals::list(session),
         Some(ChangesCommand::Restore { manual, name }) => {

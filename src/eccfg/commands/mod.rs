@@ -7,7 +7,7 @@ mod helper;
 mod inspect;
 pub mod nodes;
 pub mod promote;
-mod proposals;
+pub mod proposals;
 mod pull;
 pub mod rollout;
 mod scheduled;

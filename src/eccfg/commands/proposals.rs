@@ -35,7 +35,7 @@ fn connect(session: &Session, login: LoginAs) -> Result<(Remote, Vec<SubclusterH
 /// Shows a proposal and approves exactly the changes that were shown.
 pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Password)?;
-    let (path, shown) = find(&mut remote, &subclusters, &options.name, Collection::Proposals)?;
+    let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
     if let Some(end) = shown.cancellation() {
         let name = sanitize(shown.name.as_bytes());
         let reason = sanitize(end.reason.as_bytes());
@@ -149,43 +149,36 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
     ))
 }
 
-pub fn reject(session: &Session, name: &str, reason: Option<&str>) -> Result<(), Error> {
+/// Rejects a proposal, or cancels a scheduled change.
+pub fn reject(session: &Session, wanted: &str, reason: Option<&str>) -> Result<(), Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Caller)?;
-    let (path, _) = find(&mut remote, &subclusters, name, Collection::Proposals)?;
-    remote.call::<Done>(Method::DELETE, &with_reason(&path, reason))?;
+    let (mut path, change) = find(&mut remote, &subclusters, wanted)?;
+    let name = sanitize(change.name.as_bytes());
+    if let Some(end) = change.cancellation() {
+        let reason = sanitize(end.reason.as_bytes());
+        session.output.info(format_args!("Change {name} is already closed ({reason})."));
+        return Ok(());
+    }
+    if let Some(reason) = reason {
+        path += &format!("?reason={}", percent_encode(&reason.replace(char::is_control, " ")));
+    }
+    remote.call::<Done>(Method::DELETE, &path)?;
     json::changed(true);
+    let result =
+        if change.schedule.is_some() { "Cancelled scheduled change" } else { "Rejected proposal" };
     session.output.info(format_args!(
-        "Rejected proposal {name}.\n\
+        "{result} {name}.\n\
          If it came from a working copy, run `eccfg changes restore {name}` there to edit it again."
     ));
     Ok(())
 }
 
-/// The URL that rejects or cancels the change at `path`.
-pub(super) fn with_reason(path: &str, reason: Option<&str>) -> String {
-    let Some(reason) = reason else { return path.to_owned() };
-    format!("{path}?reason={}", percent_encode(&reason.replace(char::is_control, " ")))
-}
-
-/// Where [`find`] looks.
-#[derive(Clone, Copy)]
-pub(super) enum Collection {
-    Proposals,
-    /// Includes cancelled changes.
-    Scheduled,
-}
-
-/// Finds the proposal `NAME` or `SUBCLUSTER/NAME`, and returns its URL path and status.
-pub(super) fn find(
+/// Finds the waiting change `NAME` or `SUBCLUSTER/NAME`, and returns its URL path and status.
+pub fn find(
     remote: &mut Remote,
     subclusters: &[SubclusterHead],
     wanted: &str,
-    collection: Collection,
 ) -> Result<(String, ProposalStatus), Error> {
-    let (noun, word) = match collection {
-        Collection::Proposals => ("proposal", "proposals"),
-        Collection::Scheduled => ("scheduled change", "scheduled"),
-    };
     let (only, name) = split_name(wanted);
     let (mut found, mut denied): (Vec<(String, ProposalStatus)>, _) = (Vec::new(), None);
     for subcluster in subclusters
@@ -193,7 +186,7 @@ pub(super) fn find(
         .filter(|head| only.map_or(head.error.is_none(), |only| head.name == only))
     {
         let path = format!(
-            "/subclusters/{}/{word}/{}",
+            "/subclusters/{}/proposals/{}",
             percent_encode(&subcluster.name),
             percent_encode(name)
         );
@@ -218,11 +211,11 @@ pub(super) fn find(
     match found.len() {
         1 => Ok(found.remove(0)),
         0 => Err(Error::refused(
-            format!("{noun} {wanted:?} does not exist"),
+            format!("waiting change {wanted:?} does not exist"),
             ["to list the changes, run `eccfg changes`"],
         )),
         _ => Err(Error::refused(
-            format!("{noun} {name:?} exists in more than one subcluster"),
+            format!("change {name:?} exists in more than one subcluster"),
             [&format!("specify it as SUBCLUSTER/{name}")],
         )),
     }

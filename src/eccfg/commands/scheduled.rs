@@ -1,38 +1,16 @@
-//! Cancels and describes the changes that wait for their time.
+//! Describes the changes that wait for their time.
 
-use ecconfigd_api::{Done, ProposalStatus, ScheduleStatus};
-use ecconfigd_base::json;
+use ecconfigd_api::{ProposalStatus, ScheduleStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, sanitize};
 use ecconfigd_worktree::GLOBAL;
-use hyper::Method;
 
-use super::proposals::{Collection, find, with_reason};
-use crate::Error;
 use crate::cli::time::{due_time, local_time};
 use crate::commit::schedule::scheduled_path;
-use crate::login::LoginAs;
 use crate::session::Session;
 
 /// Maximum number of changes that `eccfg rollout` mentions.
 const MAX_MENTIONED: usize = 3;
-
-pub fn cancel(session: &Session, wanted: &str, reason: Option<&str>) -> Result<(), Error> {
-    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Caller)?;
-    let (path, change) = find(&mut remote, &subclusters, wanted, Collection::Scheduled)?;
-    let name = sanitize(change.name.as_bytes());
-    if change.schedule.is_some_and(|schedule| schedule.cancelled.is_some()) {
-        session.output.info(format_args!("Scheduled change {name} was already cancelled."));
-        return Ok(());
-    }
-    remote.call::<Done>(Method::DELETE, &with_reason(&path, reason))?;
-    json::changed(true);
-    session.output.info(format_args!(
-        "Cancelled scheduled change {name}.\n\
-         To edit it again, run `eccfg changes restore {name}` where it was committed."
-    ));
-    Ok(())
-}
 
 /// Mentions the next changes that will reach a subcluster's nodes. Prints nothing if the server cannot tell.
 pub fn print_upcoming(session: &Session, remote: &mut Remote, subcluster: &str) {
@@ -40,7 +18,7 @@ pub fn print_upcoming(session: &Session, remote: &mut Remote, subcluster: &str) 
     let request =
         |name| -> Result<Vec<ProposalStatus>, client::Error> { remote.get(&scheduled_path(name)) };
     let mut all: Vec<_> = names.flat_map(request).flatten().collect();
-    all.sort_by_key(order);
+    all.sort_by_key(|change| change.schedule.as_ref().map(|schedule| schedule.at));
     let pending = scheduled(&all).filter(|(_, schedule)| schedule.cancelled.is_none());
     for (index, (change, schedule)) in pending.enumerate().take(MAX_MENTIONED + 1) {
         let name = &change.name;
@@ -69,11 +47,6 @@ pub(super) fn describe(change: &ProposalStatus, schedule: &ScheduleStatus) -> St
             change.name
         ),
     }
-}
-
-/// The next change first, and cancelled ones last.
-fn order(change: &ProposalStatus) -> Option<(Option<i64>, i64)> {
-    change.schedule.as_ref().map(|it| (it.cancelled.as_ref().map(|end| -end.time), it.at))
 }
 
 fn scheduled(all: &[ProposalStatus]) -> impl Iterator<Item = (&ProposalStatus, &ScheduleStatus)> {

@@ -1,10 +1,8 @@
 //! `commit --after`: bases a scheduled change on an earlier one, so that both can change the same lines.
 
 use ecconfigd_agent::fetch_commit;
-use ecconfigd_api::ProposalStatus;
 use ecconfigd_base::print::printable;
-use ecconfigd_client as client;
-use ecconfigd_client::{Remote, percent_encode, sanitize};
+use ecconfigd_client::sanitize;
 use ecconfigd_git::merge::{MergeStrategy, merge};
 use ecconfigd_worktree::{
     Checkout, FileEdits, GLOBAL, TreeFiles, WorkingCopy, with_edits, write_tree,
@@ -13,9 +11,9 @@ use git2::Oid;
 
 use super::Submitter;
 use super::draft::{ChangeRecipe, DraftChange};
-use super::schedule::scheduled_path;
 use crate::Error;
 use crate::cli::paths::is_within;
+use crate::commands::proposals;
 
 /// The scheduled change that a commit builds on.
 pub struct EarlierChange {
@@ -40,11 +38,15 @@ impl EarlierChange {
         wanted: &str,
         named: Vec<Vec<u8>>,
     ) -> Result<Self, Error> {
-        let status = find(&mut submitter.remote, working_copy, wanted)?;
+        let names = Vec::from_iter(
+            working_copy.checkouts.iter().map(|checkout| checkout.subcluster.as_str()),
+        );
+        let subclusters = submitter.remote.subclusters(&names)?;
+        let (_, status) = proposals::find(&mut submitter.remote, &subclusters, wanted)?;
         let name = sanitize(status.name.as_bytes());
-        if status.cancellation().is_some() {
+        if status.schedule.is_none() || status.cancellation().is_some() {
             return Err(Error::refused(
-                format!("cannot build on change {name}, because it was cancelled"),
+                format!("cannot build on change {name}, because it is not scheduled"),
                 ["commit without --after"],
             ));
         }
@@ -166,23 +168,4 @@ impl EarlierPart {
         let base = repository.merge_base(self.commit, newest)?;
         Ok(base == self.checked_out || repository.graph_descendant_of(self.checked_out, base)?)
     }
-}
-
-/// The scheduled change with this name in one of the working copy's subclusters.
-fn find(
-    remote: &mut Remote,
-    working_copy: &WorkingCopy,
-    name: &str,
-) -> Result<ProposalStatus, Error> {
-    for checkout in &working_copy.checkouts {
-        let path = format!("{}/{}", scheduled_path(&checkout.subcluster), percent_encode(name));
-        match remote.get(&format!("{path}?consistent")) {
-            Err(client::Error::NotFound(_)) => {}
-            found => return Ok(found?),
-        }
-    }
-    Err(Error::refused(
-        format!("scheduled change {name:?} does not exist in this working copy's subclusters"),
-        ["to list the changes, run `eccfg changes`"],
-    ))
 }

@@ -155,10 +155,6 @@ fn of_subcluster<'a>(
         }
         // The reason for a cancellation can quote files.
         SubclusterResource::Scheduled => get(Action::ReadFiles(name)),
-        SubclusterResource::ScheduledChange(_) => match *method {
-            Method::GET | Method::HEAD => Ok(Action::ReadFiles(name)),
-            _ => only("GET, HEAD, DELETE", method, Action::Commit),
-        },
         SubclusterResource::Proposal(_) => match *method {
             Method::GET | Method::HEAD => Ok(Action::ReadFiles(name)),
             Method::DELETE => Ok(Action::RejectProposal),

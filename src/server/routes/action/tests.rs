@@ -119,8 +119,6 @@ const TABLE: &str = "
       - - - - - - x x x  POST    /subclusters/west/proposals/a
       - - - - - - x x x  DELETE  /subclusters/west/proposals/a
       - - x x - x x x x  GET     /subclusters/west/scheduled
-      - - x x - x x x x  GET     /subclusters/west/scheduled/a
-      - - - - - - x x x  DELETE  /subclusters/west/scheduled/a
 
       - - x x x x x x x  GET     /subclusters/west/recipient
       - - x x - x x x x  GET     /subclusters/west/secret-keys

@@ -8,7 +8,6 @@ mod leader;
 mod proposals;
 mod rollout;
 mod route;
-mod scheduled;
 mod secrets;
 mod selection;
 mod status;
@@ -18,7 +17,7 @@ use std::sync::Arc;
 
 use ecconfigd_api::{CopyRequest, SubclusterDeletion};
 use ecconfigd_control::subclusters::{self, Administrator, InitialContent};
-use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_control::{App, Caller, Error, approval, scheduled};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
@@ -126,7 +125,7 @@ async fn handle_one(
             let uri = request.uri().clone();
             rollout::traffic(app, name, caller, uri.query()).await
         }
-        SubclusterResource::Proposals => proposals::list(app, caller, name).await,
+        SubclusterResource::Proposals => proposals::list(app, caller, name, approval::list).await,
         SubclusterResource::Proposal(proposal) => match *request.method() {
             Method::POST => proposals::approve(administrator(), name, proposal, request).await,
             Method::DELETE => {
@@ -134,13 +133,7 @@ async fn handle_one(
             }
             _ => proposals::get(app, caller, name, proposal).await,
         },
-        SubclusterResource::Scheduled => scheduled::list(app, caller, name).await,
-        SubclusterResource::ScheduledChange(change) => match *request.method() {
-            Method::DELETE => {
-                scheduled::cancel(administrator(), name, change, request.uri().query()).await
-            }
-            _ => scheduled::get(app, caller, name, change).await,
-        },
+        SubclusterResource::Scheduled => proposals::list(app, caller, name, scheduled::list).await,
         SubclusterResource::SecretKeys => secrets::keys(app, caller, name, request).await,
         SubclusterResource::SecretKey(recipient) => {
             secrets::destroy_key(app, caller, name, recipient).await

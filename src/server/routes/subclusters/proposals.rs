@@ -1,9 +1,9 @@
-//! `/subclusters/NAME/proposals…`: changes that await approval.
+//! `/subclusters/NAME/proposals…`: changes that wait for approvals or for a time.
 
 use std::sync::Arc;
 
-use ecconfigd_api::Done;
 use ecconfigd_api::query::parameter;
+use ecconfigd_api::{Done, ProposalStatus};
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error, approval};
 use ecconfigd_http::RequestBody;
@@ -13,7 +13,7 @@ use hyper::{Request, Response, StatusCode};
 
 use crate::request::json;
 
-/// Lists the proposals of a subcluster.
+/// Lists the proposals or the scheduled changes of a subcluster.
 ///
 /// # Errors
 /// If the subcluster does not exist or cannot be read.
@@ -21,9 +21,10 @@ pub(super) async fn list(
     app: &Arc<App>,
     caller: &Caller,
     subcluster: String,
+    select: fn(&App, &str) -> Result<Vec<ProposalStatus>, Error>,
 ) -> Result<Response<Body>, Error> {
     let worker = app.clone();
-    let read = move || approval::list(&worker, &subcluster);
+    let read = move || select(&worker, &subcluster);
     let proposals = app.pools.reads.run_for(caller, read).await??;
     Ok(json::respond(StatusCode::OK, &proposals))
 }
@@ -58,7 +59,7 @@ pub(super) async fn approve(
     Ok(json::respond(StatusCode::OK, &status))
 }
 
-/// `DELETE`: rejects a proposal.
+/// `DELETE`: rejects a proposal, or cancels a scheduled change.
 pub(super) async fn reject(
     administrator: Administrator,
     subcluster: String,

@@ -54,8 +54,6 @@ pub(crate) enum SubclusterResource {
     Proposal(String),
     /// `/subclusters/NAME/scheduled`
     Scheduled,
-    /// `/subclusters/NAME/scheduled/CHANGE`
-    ScheduledChange(String),
     /// `/subclusters/NAME/override`
     Override,
     /// `/subclusters/NAME/secret-keys`
@@ -122,7 +120,6 @@ impl SubclusterResource {
             "secrets/compare" => Some(Self::SecretComparison),
             _ => match word.split_once('/')? {
                 ("proposals", name) => Some(Self::Proposal(name.to_owned())),
-                ("scheduled", name) => Some(Self::ScheduledChange(name.to_owned())),
                 ("secret-keys", recipient) => Some(Self::SecretKey(recipient.to_owned())),
                 _ => None,
             },
