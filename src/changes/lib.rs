@@ -42,5 +42,7 @@ pub use push_rules::{
     validate_push,
 };
 pub use secret_copies::{PossibleCopies, check_existing_links};
-pub use settings::{active_settings, has_later_freeze, may_change_rules, settings_on_disk};
+pub use settings::{
+    active_settings, has_later_freeze, is_settings_only, may_change_rules, settings_on_disk,
+};
 pub use store::ConfigStore;

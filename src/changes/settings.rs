@@ -7,7 +7,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_git::{file_history, libgit2};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::have_same_rules;
-use ecconfigd_repository::{BOOT, Error, Quarantine, SubclusterName};
+use ecconfigd_repository::{BOOT, Error, Quarantine, Subcluster, SubclusterName, browse};
 use ecconfigd_settings::{
     ActiveSettings, MAX_SEARCHED_REVISIONS, MAX_SETTINGS_SIZE, SETTINGS_FILE, SETTINGS_NAME,
 };
@@ -23,6 +23,16 @@ pub(crate) struct SettingsCache(Mutex<Option<(SettingsKey, Arc<ActiveSettings>)>
 
 /// The commit of `global`, and the names of the live and the deleted subclusters.
 type SettingsKey = (Id, Vec<SubclusterName>, Vec<String>);
+
+/// Whether two revisions of `global` differ at most in the settings, which take effect without a rollout. False for any
+/// other subcluster. Blocks.
+///
+/// # Errors
+/// If a revision cannot be read.
+pub fn is_settings_only(subcluster: &Subcluster, from: u64, to: u64) -> Result<bool, Error> {
+    Ok(subcluster.name().as_str() == GLOBAL
+        && browse::changed_files(subcluster, from, to)?.iter().all(|file| file == SETTINGS_NAME))
+}
 
 /// Returns the active settings. They are loaded once per revision of `global`, and a problem is logged once. Blocks.
 ///

@@ -2,12 +2,11 @@
 
 use ecconfigd_api::{IncludedRevision, RolloutStatus};
 use ecconfigd_base::print::printable;
+use ecconfigd_changes::is_settings_only;
 use ecconfigd_fleet::rollout::CommittedChange;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::Subcluster;
-use ecconfigd_repository::browse::{changed_files, revision_info};
-use ecconfigd_settings::SETTINGS_NAME;
+use ecconfigd_repository::browse::revision_info;
 
 use crate::{App, rollouts};
 
@@ -56,7 +55,7 @@ pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
                 change = info.commit;
                 change_base = None;
             }
-            if name != GLOBAL || !is_settings_only(&subcluster, info.number) {
+            if !is_settings_only(&subcluster, info.number - 1, info.number).unwrap_or(false) {
                 included.push(IncludedRevision {
                     subcluster: name.to_owned(),
                     revision: info.number,
@@ -68,9 +67,4 @@ pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
         }
     }
     included
-}
-
-fn is_settings_only(global: &Subcluster, revision: u64) -> bool {
-    let files = changed_files(global, revision - 1, revision);
-    files.is_ok_and(|files| files.iter().all(|file| file == SETTINGS_NAME))
 }

@@ -9,7 +9,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Error, Subcluster, browse};
 use ecconfigd_settings::SETTINGS_NAME;
 
-use crate::ConfigStore;
+use crate::{ConfigStore, is_settings_only};
 
 /// How many undone changes an undo records. A stop with more than these ends because its files are restored.
 const MAX_RECORDED: usize = 256;
@@ -173,9 +173,8 @@ impl ChangeHistory<'_> {
 
     fn is_settings_only(&self, parts: &[SelectedPart]) -> Result<bool, Error> {
         let [SelectedPart { subcluster, spans, .. }] = parts else { return Ok(false) };
-        let (GLOBAL, [span]) = (subcluster.as_str(), &spans[..]) else { return Ok(false) };
-        Ok(browse::changed_files(&*self.store.get(GLOBAL)?, span.first - 1, span.last)?
-            == [SETTINGS_NAME])
+        let [span] = &spans[..] else { return Ok(false) };
+        is_settings_only(&*self.store.get(subcluster)?, span.first - 1, span.last)
     }
 
     /// `None` if the half is gone, because its subcluster was deleted or reset.

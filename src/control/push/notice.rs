@@ -8,11 +8,11 @@ use ecconfigd_api::{
     RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
 };
 use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_changes::is_settings_only;
 use ecconfigd_fleet::rollout::{MAX_RESTARTS, add_window, is_frozen, reverted};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Applied, BOOT, Head, Subcluster, SubclusterName, browse};
-use ecconfigd_settings::SETTINGS_NAME;
 
 use super::PushResponse;
 use crate::rollouts::{
@@ -134,7 +134,7 @@ impl RolloutNotice {
 
     /// Blocks.
     fn describe(&self, app: &App, caller: &Caller, mut moves: Vec<BootMove>) -> Option<String> {
-        moves.retain(|moved| needs_rollout(app, moved));
+        moves.retain(|moved| changes_only_settings(app, moved) != Some(true));
         if moves.is_empty() {
             return None;
         }
@@ -261,14 +261,10 @@ fn parent_of(app: &App, moved: &BootMove) -> Option<NumberedCommit> {
     Some(NumberedCommit { commit: moved.parent, revision })
 }
 
-/// False if only the settings have changed, which take effect when they are committed. Blocks.
-fn needs_rollout(app: &App, moved: &BootMove) -> bool {
-    let changed = || {
-        let (global, parent) = (app.store.get_if_open(GLOBAL)?.ok()?, parent_of(app, moved)?);
-        browse::changed_files(&global, parent.revision, moved.head.revision).ok()
-    };
-    moved.subcluster != GLOBAL
-        || changed().is_none_or(|paths| paths.iter().any(|path| path != SETTINGS_NAME))
+/// `None` if the revisions cannot be read. Blocks.
+fn changes_only_settings(app: &App, moved: &BootMove) -> Option<bool> {
+    let subcluster = app.store.get_if_open(&moved.subcluster)?.ok()?;
+    is_settings_only(&subcluster, parent_of(app, moved)?.revision, moved.head.revision).ok()
 }
 
 /// Blocks.

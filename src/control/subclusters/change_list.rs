@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::{ChangeList, ListedChange, ProposalStatus, RevisionSpan, RolloutStatus};
+use ecconfigd_changes::is_settings_only;
 use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
 use ecconfigd_fleet::rollout::{CommittedChange, reverted};
 use ecconfigd_git::diff::{Audience, DiffBuilder};
@@ -12,7 +13,6 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::browse;
-use ecconfigd_settings::SETTINGS_NAME;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{App, Caller, Error, approval, rollouts};
@@ -218,9 +218,7 @@ fn describe_committed(
     let wait = change_wait(ChangeFacts::Committed { revisions: &revisions, rollouts, settings });
     let (Some(wait), Some(own)) = (wait, revisions.first()) else { return Ok(None) };
     let subcluster = app.store.get(&own.subcluster)?;
-    if own.subcluster == GLOBAL
-        && browse::changed_files(&subcluster, own.first - 1, own.last)? == [SETTINGS_NAME]
-    {
+    if is_settings_only(&subcluster, own.first - 1, own.last)? {
         return Ok(None);
     }
     let info = browse::revision_info(&subcluster, own.last)?;
