@@ -84,9 +84,9 @@ pub enum Error {
         "commit aborted: {SETTINGS_FILE} is invalid\nnote: --force-invalid does not apply to this file"
     )]
     InvalidSettings,
-    /// `options` holds the command-line options that `eccfg approve` needs for these proposals.
-    #[error("{}", proposed(.proposals, .options))]
-    Proposed { proposals: Vec<CreatedProposal>, options: String },
+    /// The server stores all options with the proposal but `force_invalid`, which the approver has to repeat.
+    #[error("{}", proposed(.proposal, .force_invalid.as_deref()))]
+    Proposed { proposal: CreatedProposal, force_invalid: Option<String> },
     #[error("the change was committed, but will not roll out until the stop ends")]
     HeldBack,
 }
@@ -199,17 +199,17 @@ impl Error {
             json::set("held_back", true);
             return json::finish(None);
         }
-        let Self::Proposed { proposals, .. } = self else {
+        let Self::Proposed { proposal, .. } = self else {
             let error = JsonError::new(self.code(), self.with_hints(), self.exit_code());
             return json::finish(Some(error));
         };
         json::changed(true);
-        for CreatedProposal { name, approvals, .. } in proposals {
-            let (approvals, required) = approvals.unzip();
-            let proposal =
-                serde_json::json!({ "name": name, "approvals": approvals, "required": required });
-            json::push("proposals", proposal);
-        }
+        let (approvals, required) = proposal.approvals.unzip();
+        let name = &proposal.name;
+        json::push(
+            "proposals",
+            serde_json::json!({ "name": name, "approvals": approvals, "required": required }),
+        );
         json::finish(None);
     }
 
@@ -301,16 +301,15 @@ fn at_most_two<const N: usize>(hints: [&str; N]) -> Vec<String> {
     hints.map(str::to_owned).into()
 }
 
-fn proposed(proposals: &[CreatedProposal], options: &str) -> String {
-    let line = |CreatedProposal { subcluster, name, approvals }: &CreatedProposal| {
-        let count =
-            approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
-        let count = count.unwrap_or_default();
-        format!(
-            "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
-             hint: ask another administrator to run `eccfg approve {name}{options}`\n\
-             hint: to edit the change again, run `eccfg changes restore {name}`"
-        )
-    };
-    proposals.iter().map(line).collect::<Vec<_>>().join("\n")
+fn proposed(proposal: &CreatedProposal, force_invalid: Option<&str>) -> String {
+    let CreatedProposal { subcluster, name, approvals } = proposal;
+    let count = approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
+    let count = count.unwrap_or_default();
+    let reason = force_invalid.and_then(|reason| shlex::try_quote(reason).ok());
+    let option = reason.map(|reason| format!(" --force-invalid {reason}")).unwrap_or_default();
+    format!(
+        "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
+         hint: ask another administrator to run `eccfg approve {name}{option}`\n\
+         hint: to edit the change again, run `eccfg changes restore {name}`"
+    )
 }

@@ -120,8 +120,7 @@ impl Submitter<'_> {
             Some(both) => propose_both(session, &mut self.remote, both)?,
             None => self.propose_one(first)?,
         };
-        let options = self.options.deploy.to_arguments();
-        Err(Error::Proposed { proposals: vec![proposal], options })
+        Err(Error::Proposed { proposal, force_invalid: self.options.deploy.force_invalid.clone() })
     }
 
     fn push_one(

@@ -57,24 +57,21 @@ pub fn approvals(
     }
 }
 
-/// Reports the proposals of a command with `--at`. They are a success, unless they still need approval.
+/// Reports the proposal of a command with `--at`. It is a success, unless it still needs approval.
 pub fn report(session: &Session, result: Result<(), Error>) -> Result<(), Error> {
     let Some(at) = session.scheduled_at.get() else { return result };
-    let Err(Error::Proposed { mut proposals, .. }) = result else { return result };
+    let Err(Error::Proposed { proposal, .. }) = &result else { return result };
+    let CreatedProposal { subcluster, name, approvals } = proposal;
     json::changed(true);
-    for CreatedProposal { subcluster, name, .. } in &proposals {
-        json::push("scheduled", serde_json::json!({ "name": name, "at": at }));
-        session.output.info(format_args!(
-            "Scheduled change {name} to {subcluster} for {}.\n\
-             To cancel it, run `eccfg changes cancel {name}`.",
-            due_time(at)
-        ));
-    }
-    proposals.retain(|it| it.approvals.is_some_and(|(given, required)| given < required));
-    if proposals.is_empty() {
+    json::push("scheduled", serde_json::json!({ "name": name, "at": at }));
+    session.output.info(format_args!(
+        "Scheduled change {name} to {subcluster} for {}.\n\
+         To cancel it, run `eccfg changes cancel {name}`.",
+        due_time(at)
+    ));
+    if approvals.is_none_or(|(given, required)| given >= required) {
         return Ok(());
     }
     session.output.warn("the change will be cancelled unless it is approved before that time");
-    // The server has stored the options.
-    Err(Error::Proposed { proposals, options: String::new() })
+    result
 }

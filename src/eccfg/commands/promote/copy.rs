@@ -190,8 +190,8 @@ impl SubclusterCopy<'_> {
             let approvals = schedule::approvals(session, remote, (destination, &name))?;
             let proposal = CreatedProposal { subcluster: destination.to_owned(), name, approvals };
             return Err(Error::Proposed {
-                proposals: vec![proposal],
-                options: submit.deploy.to_arguments(),
+                proposal,
+                force_invalid: submit.deploy.force_invalid.clone(),
             });
         }
         let Some(revision) =
