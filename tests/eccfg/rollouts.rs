@@ -350,6 +350,9 @@ fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried_by_
     site.clone.push_file("a.conf", "bad\n");
     site.pull(0);
     assert!(site.status().starts_with("Revision 3 is available to all nodes"));
+    let undo = "revert-revision --subcluster default HEAD";
+    assert!(site.nodes[2].fails(1, "rollout abort").contains(undo));
+    assert!(text(&site.nodes[2].run(&format!("{undo} --dry-run"))).contains("\n-bad\n"));
     site.pull(1);
     eventually("the rollout stops", || site.status().contains("stopped"));
     let stopped = site.server.bare("default", &["rev-parse", "boot"]);

@@ -264,6 +264,12 @@ fn rejection(error: CommandError, subcluster: &str) -> Error {
         CommandError::NotHeld(_) | CommandError::TooManyHeld(_) => {
             "to see which nodes are held, run `eccfg nodes`".to_owned()
         }
+        CommandError::WrongPhase(
+            RolloutAction::Abort,
+            RolloutPhase::None | RolloutPhase::Complete,
+        ) => format!(
+            "to undo the latest change on all nodes, run `eccfg revert-revision --subcluster {subcluster} HEAD`"
+        ),
         CommandError::WrongPhase(_, RolloutPhase::Stopped) => format!(
             "to see how to revert, fix or retry it, run `eccfg rollout --subcluster {subcluster}`"
         ),
