@@ -229,7 +229,7 @@ impl AgentRun {
         if is_restored || must_revert && assignment.kind != AssignmentKind::Held {
             memory.reverted_at = assignment.reverted_at;
             let stable = assignment.stable.id();
-            // Without waves, a node takes every release for stable until it is told otherwise.
+            // Without waves, a node takes every release for stable until a stop reaches it.
             memory.last_stable.take_if(|release| files.is_newer(*release, stable));
             let proven = memory.last_stable;
             let must_leave =

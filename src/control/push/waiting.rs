@@ -18,7 +18,7 @@ use ecconfigd_state::{
 use super::submit::{NewChange, PartUpdates};
 use crate::{Error, rollouts};
 
-/// Maximum number of blocked changes that the author of a change is told about.
+/// Maximum number of blocked changes that are reported to the author of a change.
 const MAX_WARNINGS: usize = 10;
 
 /// Adds a transition for each proposal that the change pushes or deletes. `branches` receives, for each part, the

@@ -20,7 +20,7 @@ pub fn find<'a>(submitter: &mut Submitter<'_>, working_copy: &'a WorkingCopy) ->
     if is_decided || !submitter.session.output.can_prompt() {
         return None;
     }
-    // Without the offer, the commit waits behind the stop, and the user is told so.
+    // Without the offer, the commit waits behind the stop, with a warning.
     try_find(submitter, working_copy).unwrap_or_else(|error| {
         tracing::debug!("cannot offer to revert the stopped changes: {error}");
         None
