@@ -40,6 +40,8 @@ struct Vote<'a> {
 struct Tally<'a> {
     votes: Vec<Vote<'a>>,
     unheard: UnheardNodes,
+    /// If no mail server answers: the silent nodes that may have fetched the release from a member that is down.
+    lost: usize,
 }
 
 impl<'a> Tally<'a> {
@@ -60,10 +62,14 @@ impl<'a> Tally<'a> {
             votes.extend(answer.map(|answer| Vote { node, answer }));
         }
         let unheard = UnheardNodes::of(input, name, &rollout.plan);
-        if unheard.count > 0 || votes.iter().any(|vote| vote.node.has_mail_server) {
+        let knows_mail_server = votes.iter().any(|vote| vote.node.has_mail_server);
+        if unheard.awaited() > 0 || knows_mail_server {
             votes.retain(|vote| vote.node.has_mail_server);
         }
-        Self { votes, unheard }
+        let is_inherited = rollout.started < input.leading_since;
+        let lost =
+            if is_inherited && !knows_mail_server { unheard.count - unheard.awaited() } else { 0 };
+        Self { votes, unheard, lost }
     }
 
     fn with(&self, answer: Answer) -> impl Iterator<Item = &Vote<'a>> {
@@ -76,18 +82,19 @@ impl<'a> Tally<'a> {
         self.votes.iter().filter(move |vote| !has_dropped_out(vote))
     }
 
-    /// The number of nodes among which a majority is needed.
+    /// The number of nodes of which half have to confirm.
     fn total(&self) -> usize {
-        self.counted().count() + self.unheard.count
+        self.counted().count() + self.unheard.awaited()
     }
 
     /// The nodes to blame if the rollout has to stop.
     fn casualties(&self) -> Vec<&Vote<'a>> {
-        let counted = self.total();
+        // Waiting for unheard nodes would let the next commit load the failed files again.
+        let counted = self.counted().count();
         let failed: Vec<_> = self.with(Answer::Failed).collect();
         if 2 * failed.len() > counted {
             failed
-        } else if counted == 0 {
+        } else if self.total() == 0 {
             // If every node has gone down with the release, that is no coincidence.
             self.votes.iter().collect()
         } else {
@@ -185,6 +192,9 @@ pub(super) fn count(
         return None;
     }
     let tally = Tally::of(input, name, state, rollout, since);
+    if tally.lost > 0 {
+        return Some(StopCause::Failed { count: tally.lost, nodes: Vec::new() });
+    }
     let mut casualties = tally.casualties();
     let confirmed = tally.with(Answer::Confirmed).count();
     let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.total();
@@ -243,17 +253,12 @@ pub(super) fn waiting_for(
     since: Timestamp,
 ) -> RolloutWait {
     let mut wait = RolloutWait { reason: WaitReason::Updates, ..RolloutWait::default() };
-    let Tally { votes, unheard } = Tally::of(input, name, state, rollout, since);
+    let Tally { votes, unheard, .. } = Tally::of(input, name, state, rollout, since);
     for vote in votes {
         if let Answer::Awaited(deadline) = vote.answer {
             wait.nodes.add(&vote.node.node);
             wait.until = wait.until.into_iter().chain([deadline.seconds()]).min();
         }
     }
-    if wait.nodes.count == 0 && unheard.count > 0 {
-        wait.reason = WaitReason::MissingNodes;
-        wait.nodes.count = unheard.count;
-        wait.until = Some(unheard.deadline.seconds());
-    }
-    wait
+    if wait.nodes.count == 0 && unheard.awaited() > 0 { unheard.wait() } else { wait }
 }

@@ -18,7 +18,7 @@ use super::planner::PlannerInput;
 use super::progress::{self, NodeProgress, Progress};
 use super::releases::awaited_subclusters;
 use super::state::{Rollout, RolloutState, RolloutStates, Stage};
-use super::waves::{WaveTimers, lacks_mail_server, last_bucket, next_mail_server};
+use super::waves::{UnheardNodes, WaveTimers, lacks_mail_server, last_bucket, next_mail_server};
 use super::windows::{self, TimeZones};
 
 /// After this many restarts of the first wave, the status and the authors say that a rollout is making no progress.
@@ -300,7 +300,9 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
     let mut wait = RolloutWait::default();
     let awaited = nodes.iter().filter(|node| node.is_awaited());
     let (missing, deadline) = timers.missing(rollout);
-    if missing > 0 {
+    if let Some(unheard) = UnheardNodes::delaying_start(input, &name, rollout) {
+        wait = unheard.wait();
+    } else if missing > 0 {
         (wait.reason, wait.nodes.count, wait.until) =
             (WaitReason::MissingNodes, missing, Some(deadline.seconds()));
     } else if matches!(rollout.stage, Stage::Baking { .. })

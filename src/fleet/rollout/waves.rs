@@ -11,7 +11,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use ecconfigd_api::Timestamp;
+use ecconfigd_api::{NodeSample, RolloutWait, Timestamp, WaitReason};
 
 use super::gates::{self, GateAction, GateWatch};
 use super::plan::{Plan, Wave, bucket_of};
@@ -244,27 +244,56 @@ fn failed_gates(
     (verdict.is_enforced && gates::has_failed(verdict)).then(|| StopCause::Gates(verdict.clone()))
 }
 
-/// Registered nodes that have had no time to report to a new leader. Any of them may be a mail server.
+/// Registered nodes that have had no time to report to a new leader, or may have reported to a member that is down.
+/// Any of them may be a mail server.
 #[derive(Clone, Copy)]
 pub(super) struct UnheardNodes {
     pub(super) count: usize,
-    /// After this time, they are offline.
-    pub(super) deadline: Timestamp,
+    deadline: Timestamp,
+    is_overdue: bool,
 }
 
 impl UnheardNodes {
     /// Reports are not replicated, so they can be lost or outdated after a failover or a restart. Keys are.
     pub(super) fn of(input: &PlannerInput<'_>, name: &str, plan: &Plan) -> Self {
         let deadline = input.leading_since.plus(plan.polling_timeout());
-        let Some(keys) = input.keys.get(name).filter(|_| input.now <= deadline) else {
-            return Self { count: 0, deadline };
+        let is_overdue = input.now > deadline;
+        let is_informed = is_overdue && input.has_heard_all_members;
+        let Some(keys) = input.keys.get(name).filter(|_| !is_informed) else {
+            return Self { count: 0, deadline, is_overdue };
         };
         let state = input.states.get(name);
         let heard = input.nodes.of(name).filter(|(_, node)| {
             let is_held = state.is_some_and(|state| state.is_held(&node.node));
             node.has_key && !is_held && input.now.after(node.seen) <= OFFLINE_AFTER
         });
-        Self { count: keys.saturating_sub(heard.count()), deadline }
+        Self { count: keys.saturating_sub(heard.count()), deadline, is_overdue }
+    }
+
+    /// How many of them are still waited for.
+    pub(super) fn awaited(self) -> usize {
+        if self.is_overdue { 0 } else { self.count }
+    }
+
+    /// Those that keep the first wave from starting. A percentage of the few known nodes could cover all others.
+    pub(super) fn delaying_start(
+        input: &PlannerInput<'_>,
+        name: &str,
+        rollout: &Rollout,
+    ) -> Option<Self> {
+        let is_first = rollout.waves.is_empty() && !rollout.plan.waves.is_empty();
+        let unheard = (is_first && !input.has_heard_all_members)
+            .then(|| Self::of(input, name, &rollout.plan));
+        unheard.filter(|unheard| unheard.awaited() > 0)
+    }
+
+    pub(super) fn wait(self) -> RolloutWait {
+        RolloutWait {
+            reason: WaitReason::MissingNodes,
+            nodes: NodeSample { count: self.count, names: Vec::new() },
+            until: Some(self.deadline.seconds()),
+            ..RolloutWait::default()
+        }
     }
 }
 
@@ -325,7 +354,9 @@ pub(super) fn advance(
             (rollout.census, timers.knows_all_nodes) = (take_census(&nodes), true);
             rollout.lost = if input.has_heard_all_members { 0 } else { rollout.lost + missing };
         }
-        let is_halted = state.is_paused() || missing > 0;
+        let is_halted = state.is_paused()
+            || missing > 0
+            || UnheardNodes::delaying_start(input, name, &rollout).is_some();
         let is_baked = bake(&mut rollout, timers, is_halted, input.now);
         let mut next = match is_halted {
             true => Next::Wait,

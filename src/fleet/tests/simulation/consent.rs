@@ -185,18 +185,52 @@ fn failure_in_a_subcluster_without_waves_stops_a_change_to_global() {
     fleet.expect(WEST, Stopped, &[(1, 1); 2]);
 }
 
+/// `east` has one node on the first site, and two mail servers on the second.
+fn two_sites(waves: &'static [&'static str], has_mail_server: bool) -> Fleet {
+    let near = NodeSpec { subcluster: EAST, has_mail_server, ..NodeSpec::ORDINARY };
+    let far = NodeSpec { subcluster: EAST, site: 1, ..NodeSpec::ORDINARY };
+    let policy = Policy { waves: [&[], waves, &[], &[]], ..Policy::NO_ROLLOUTS };
+    let scenario = Scenario { policy, nodes: vec![near, far, far], steps: Vec::new() };
+    let mut fleet = Fleet(World::new(&scenario, false));
+    fleet.wait(5);
+    fleet
+}
+
+fn lose_leader_and_second_site(seconds: u64) -> Step {
+    Step::CutOff { site: 1, seconds, is_leader: true }
+}
+
 #[test]
 fn cluster_manager_does_not_decide_for_mail_servers_that_a_new_leader_has_not_heard() {
-    let manager = NodeSpec { subcluster: EAST, has_mail_server: false, ..NodeSpec::ORDINARY };
-    let mail_server = NodeSpec { subcluster: EAST, site: 1, ..NodeSpec::ORDINARY };
     for waves in [&[][..], &["50%"]] {
-        let policy = Policy { waves: [&[], waves, &[], &[]], ..Policy::NO_ROLLOUTS };
-        let nodes = vec![manager, mail_server, mail_server];
-        let mut fleet = Fleet(World::new(&Scenario { policy, nodes, steps: Vec::new() }, false));
-        fleet.wait(5).then(Step::CutOff { site: 1, seconds: 200, is_leader: true });
+        let mut fleet = two_sites(waves, false);
+        fleet.then(lose_leader_and_second_site(150));
         fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
         assert_eq!(fleet.0.phase(EAST), Stopped, "{waves:?}");
     }
+}
+
+#[test]
+fn new_leader_sizes_the_first_wave_only_when_it_knows_the_nodes() {
+    let mut fleet = two_sites(&["50%"], true);
+    fleet.then(lose_leader_and_second_site(100)).change(EAST, 0);
+    fleet.expect(EAST, Running, &[(1, 1); 3]).wait(LATER).expect(EAST, Complete, &[(2, 1); 3]);
+}
+
+#[test]
+fn mail_servers_that_fall_silent_together_with_the_leader_stop_the_release() {
+    let mut fleet = two_sites(&[], false);
+    fleet.commit(EAST, 0, Impact::KillsHost, Pace::Planned);
+    fleet.then(lose_leader_and_second_site(1000)).wait(LATER);
+    assert_eq!(fleet.0.phase(EAST), Stopped);
+}
+
+#[test]
+fn unheard_nodes_do_not_delay_a_stop() {
+    let mut fleet = two_sites(&[], true);
+    fleet.then(lose_leader_and_second_site(1000));
+    fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(20);
+    assert_eq!(fleet.0.phase(EAST), Stopped);
 }
 
 #[test]
