@@ -111,7 +111,9 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     // Where nothing is delayed, the previous release has nothing to skip, and is confirmed like any other.
     let is_undo =
         newest.has_same_files(&track.stable) || is_visible && track.is_restored_by(&newest);
-    if !is_undo && !is_candidate_undone(input, name, track, arrived) {
+    let is_kept_release_undone =
+        state.is_revert_deferred && arrived.iter().any(|change| !change.options.reverts.is_empty());
+    if !is_undo && !is_kept_release_undone && !is_candidate_undone(input, name, track, arrived) {
         return;
     }
     let rollout = track.rollout.take();

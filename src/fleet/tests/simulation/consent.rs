@@ -252,3 +252,14 @@ fn nodes_that_have_kept_a_stopped_change_leave_it_when_it_is_reverted_in_a_freez
     fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2))));
     fleet.expect(EAST, Frozen, &[(1, 3); 2]);
 }
+
+#[test]
+fn nodes_that_have_kept_a_stopped_change_leave_it_when_its_revert_retries_the_others() {
+    let mut fleet = Fleet::new();
+    let policy = fleet.0.history.policy(fleet.0.servers.view.heads[GLOBAL]);
+    fleet.then(Step::Settings(Policy { reverts: false, ..policy }));
+    fleet.change(EAST, 0).change(EAST, 2).control(EAST, Abort).then(Step::Freeze(EAST, true));
+    fleet
+        .then(Step::Commit(CommitSpec { retries: true, ..CommitSpec::new(EAST, Edit::Revert(2)) }));
+    fleet.expect(EAST, Frozen, &[(1, 3); 2]);
+}
