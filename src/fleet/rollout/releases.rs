@@ -350,7 +350,8 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
 ///
 /// Subclusters that are stopped, paused, frozen or have yet to start in their window are not waited for, unless no other
 /// subcluster has tested the revision on a node and they have waves: it would then become stable without the evidence
-/// that the settings ask for.
+/// that the settings ask for. Without waves, they are waited for only until some nodes have confirmed the revision, so
+/// that its first failure stops it everywhere.
 pub(super) fn awaited_subclusters<'a>(
     states: &'a RolloutStates,
     settings: &Settings,
@@ -363,20 +364,33 @@ pub(super) fn awaited_subclusters<'a>(
     else {
         return Vec::new();
     };
-    let (mut running, mut skipped, mut is_tested) = (Vec::new(), Vec::new(), false);
+    let mut running = Vec::new();
+    let mut skipped = Vec::new();
+    let mut skipped_without_waves = Vec::new();
+    let mut is_tested = false;
+    let mut is_confirmed = false;
     for (name, track) in tracks.clone() {
         match shared(track).filter(|rollout| rollout.candidate.global.content == newest.content) {
             Some(rollout) if track.paused_by.is_none() => match &rollout.stage {
                 Stage::Passed => is_tested |= rollout.census.count > 0,
                 Stage::Released { promoted_by, is_confirmed: true } => {
-                    is_tested |= promoted_by.is_some() || !rollout.plan.waves.is_empty()
+                    is_tested |= promoted_by.is_some() || !rollout.plan.waves.is_empty();
+                    is_confirmed |= name != GLOBAL && rollout.census.count > 0;
                 }
                 _ => running.push(name.clone()),
             },
-            _ if track.stable.global.content == newest.content => {}
-            _ if Plan::new(settings, name, true, &PlanRequest::default()).waves.is_empty() => {}
-            _ => skipped.push((name, track)),
+            _ if track.stable.global.content == newest.content => is_confirmed = true,
+            _ if !Plan::new(settings, name, true, &PlanRequest::default()).waves.is_empty() => {
+                skipped.push((name, track))
+            }
+            _ if track.newest.global.content == newest.content => {
+                skipped_without_waves.push((name, track))
+            }
+            _ => {}
         }
+    }
+    if !is_confirmed {
+        skipped.extend(skipped_without_waves);
     }
     if !running.is_empty() || is_tested || skipped.is_empty() {
         return running;

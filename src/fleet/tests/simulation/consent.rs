@@ -263,3 +263,12 @@ fn nodes_that_have_kept_a_stopped_change_leave_it_when_its_revert_retries_the_ot
         .then(Step::Commit(CommitSpec { retries: true, ..CommitSpec::new(EAST, Edit::Revert(2)) }));
     fleet.expect(EAST, Frozen, &[(1, 3); 2]);
 }
+
+#[test]
+fn change_to_global_that_no_node_has_confirmed_stops_where_it_still_waits() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Settings(Policy { frozen: [false, true, true, true], ..Policy::NO_ROLLOUTS }));
+    fleet.commit(GLOBAL, 0, Impact::FailsAtOnce, Pace::Planned);
+    fleet.then(Step::Freeze(LAB, false)).wait(LATER).then(Step::Freeze(EAST, false));
+    fleet.expect(EAST, Stopped, &[(1, 2); 2]);
+}

@@ -144,7 +144,7 @@ fn paused_subcluster_is_waited_for_only_if_no_other_has_tested_global() {
 }
 
 #[test]
-fn frozen_subcluster_without_waves_is_never_waited_for() {
+fn frozen_subcluster_without_waves_is_not_waited_for_once_another_has_confirmed() {
     let mut fleet = Fleet::new();
     fleet.then(Step::Settings(Policy {
         frozen: [false, true, false, false],
