@@ -9,6 +9,7 @@ use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_base::{json, print};
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::check_key_file;
 use nix::unistd::geteuid;
 
@@ -151,12 +152,21 @@ pub(crate) fn restore(
     Ok(())
 }
 
-/// A change that was cancelled after the backup is pending again.
+/// A change that was stopped or cancelled after the backup is pending again.
 fn warn_of_pending_changes(layout: &Layout) {
     // The restore has just verified this file.
     let Ok(Some(state)) = ecconfigd_replication::read_state_file(&layout.initial_state()) else {
         return;
     };
+    let rollout = |name: &str| state.overrides_of(name).rollout.unwrap_or_default();
+    for name in state.subcluster_names() {
+        if name != GLOBAL && rollout(name).has_pending_changes(&rollout(GLOBAL)) {
+            print::warning(format!(
+                "the rollout of {name} will be paused, because it may have stopped after the backup\n\
+                 hint: to resume or abort it, start the server and run `eccfg rollout --subcluster {name}`"
+            ));
+        }
+    }
     let records = state.waiting_changes().into_iter();
     for record in records.filter(|record| record.is_open() && record.conditions.at.is_some()) {
         let name = &record.name;

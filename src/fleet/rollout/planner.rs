@@ -192,7 +192,12 @@ impl Draft<'_> {
     fn finish(mut self) -> PlannerStep {
         let empty = RolloutState::default();
         self.states.retain(|name, state| state != self.input.states.get(name).unwrap_or(&empty));
-        self.states.values_mut().for_each(|state| state.serial += 1);
+        for state in self.states.values_mut() {
+            state.serial += 1;
+            if let Some(track) = &mut state.track {
+                track.epoch = self.input.epoch;
+            }
+        }
         PlannerStep { changes: self.states, events: self.events }
     }
 }

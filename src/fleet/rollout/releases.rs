@@ -12,7 +12,9 @@ use ecconfigd_settings::Settings;
 use super::change::{self, CommittedChange, Requests};
 use super::plan::{Plan, PlanRequest, delays_releases, is_frozen};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
-use super::state::{Census, ReleaseHeads, RepositoryHead, Rollout, RolloutStates, Stage, Track};
+use super::state::{
+    Census, PAUSED_BY_RESTORE, ReleaseHeads, RepositoryHead, Rollout, RolloutStates, Stage, Track,
+};
 use super::{stops, windows};
 
 /// Handles new changes and new settings.
@@ -22,6 +24,7 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
     if delays_releases(draft.input.settings) || draft.track(GLOBAL).is_some() {
         add_tracks(draft);
     }
+    pause_after_restore(draft);
     if let Some(head) = draft.input.heads.get(GLOBAL).copied()
         && let Some(track) = draft.track_mut(GLOBAL)
         && track.proven.is_restored_by(head)
@@ -44,6 +47,24 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
     stops::spread_global_stop(draft);
     for name in draft.names() {
         start_if_free(draft, &name, arrivals.get(&name).map_or(&[], Vec::as_slice));
+    }
+}
+
+/// A backup lacks the stops and reverts that came after it, so a person decides whether its rollouts continue.
+fn pause_after_restore(draft: &mut Draft<'_>) {
+    let epoch = draft.input.epoch;
+    for name in draft.names() {
+        if draft.track(&name).is_none_or(|track| track.epoch == epoch) {
+            continue;
+        }
+        let global = draft.states.get(GLOBAL);
+        let is_pending =
+            global.is_some_and(|global| draft.states[&name].has_pending_changes(global));
+        let Some(track) = draft.track_mut(&name) else { continue };
+        // The subclusters' pauses hold back `global`, whose own pause nobody would think of ending.
+        if is_pending && name != GLOBAL {
+            track.paused_by = Some(PAUSED_BY_RESTORE.to_owned());
+        }
     }
 }
 

@@ -24,6 +24,8 @@ const MAX_DETAILED: usize = 8;
 const MAX_SUPERSEDED: usize = 16;
 /// Stands in for an account in [`Track::paused_by`]. Account names contain no spaces.
 pub(crate) const PAUSED_BY_GATES: &str = "inconclusive gates";
+/// Like [`PAUSED_BY_GATES`].
+pub(crate) const PAUSED_BY_RESTORE: &str = "a restore";
 
 /// The state of each subcluster that has one, by name.
 pub type RolloutStates = BTreeMap<String, RolloutState>;
@@ -91,6 +93,8 @@ pub struct RolloutState {
 /// The releases of a subcluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Track {
+    /// The [`Assignment::epoch`] of the log in which the planner last changed this state.
+    pub(crate) epoch: u64,
     pub(crate) stable: ReleaseHeads,
     /// The release that was stable before, unless it was undone.
     pub(crate) previous: Option<ReleaseHeads>,
@@ -355,6 +359,14 @@ impl RolloutState {
         state
     }
 
+    /// Whether changes would reach more nodes without anybody's action. `global` is the state of `global`.
+    pub fn has_pending_changes(&self, global: &Self) -> bool {
+        let is_pending = |track: &Track| !track.newest.has_same_files(&track.released());
+        self.track.as_ref().is_some_and(is_pending)
+            && !self.is_paused()
+            && (self.is_rolling_out() || self.stop(global).is_none())
+    }
+
     /// The releases other than the newest that nodes may be assigned, each with a word that says why.
     pub fn assignable_releases(&self) -> Vec<(Release, &'static str)> {
         let stable = self.stable().map(|release| (release, "stable"));
@@ -453,6 +465,7 @@ fn keep_failures(verdict: &mut WaveVerdict) {
 impl Track {
     pub(crate) fn new(stable: ReleaseHeads) -> Self {
         Self {
+            epoch: 0,
             stable,
             previous: None,
             newest: stable,

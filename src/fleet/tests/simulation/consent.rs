@@ -1,8 +1,8 @@
 //! Stops that only a person ends, options that belong to their change, and sites without waves.
 
-use ecconfigd_api::RolloutAction::{Abort, Retry};
+use ecconfigd_api::RolloutAction::{Abort, Resume, Retry};
 use ecconfigd_api::RolloutPhase;
-use ecconfigd_api::RolloutPhase::{Complete, Frozen, Running, Stopped};
+use ecconfigd_api::RolloutPhase::{Complete, Frozen, Paused, Running, Stopped};
 
 use super::decisions::{EAST, Fleet, LAB, LATER, WEST};
 use super::scenario::{
@@ -271,4 +271,13 @@ fn change_to_global_that_no_node_has_confirmed_stops_where_it_still_waits() {
     fleet.commit(GLOBAL, 0, Impact::FailsAtOnce, Pace::Planned);
     fleet.then(Step::Freeze(LAB, false)).wait(LATER).then(Step::Freeze(EAST, false));
     fleet.expect(EAST, Stopped, &[(1, 2); 2]);
+}
+
+#[test]
+fn restore_does_not_finish_a_rollout_that_was_aborted_after_the_backup() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).then(Step::Backup).control(EAST, Abort);
+    fleet.then(Step::Restore { keeps_rollouts: true }).wait(LATER);
+    fleet.expect(EAST, Paused, &[(2, 1), (1, 1)]);
+    fleet.control(EAST, Resume).wait(LATER).expect(EAST, Complete, &[(2, 1); 2]);
 }

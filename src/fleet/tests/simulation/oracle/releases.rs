@@ -33,6 +33,8 @@ pub(super) struct SubclusterFacts {
     pub(super) stable: ReleaseId,
     /// The files that were stable before, unless they were undone.
     previous: Option<ChangeSet>,
+    /// Whether the planner has taken no step since a restore.
+    is_restored: bool,
     /// Whether the status last showed that there are no waves.
     has_no_waves: bool,
     /// The lines of `global` that have become stable in a rollout without waves.
@@ -94,6 +96,7 @@ impl Ledger {
             stable: history.newest(&view.heads, index).id(),
             previous: None,
             has_no_waves: false,
+            is_restored: false,
             confirmed_without_waves: 0,
             rollout: None,
             paused: None,
@@ -135,6 +138,7 @@ impl Oracle {
         self.count("restores");
         self.ledger = ledger.unwrap_or_else(|| Ledger::new(history, view));
         self.pushes.clear();
+        self.ledger.subclusters.iter_mut().for_each(|subcluster| subcluster.is_restored = true);
         let rollouts =
             self.ledger.subclusters.iter_mut().flat_map(|subcluster| &mut subcluster.rollout);
         rollouts.for_each(|watch| watch.view = view.index);
@@ -628,8 +632,9 @@ impl Oracle {
             });
         }
 
-        let is_pausing =
-            step.is(RolloutAction::Pause, index) && status.state == RolloutPhase::Paused;
+        let is_restored = std::mem::take(&mut self.ledger.subclusters[index].is_restored);
+        let is_pausing = (is_restored || step.is(RolloutAction::Pause, index))
+            && status.state == RolloutPhase::Paused;
         let subcluster = &mut self.ledger.subclusters[index];
         if matches!(status.state, RolloutPhase::Complete | RolloutPhase::None) {
             subcluster.paused = None;
