@@ -270,6 +270,9 @@ fn rejection(error: CommandError, subcluster: &str) -> Error {
         ) => format!(
             "to undo the latest change on all nodes, run `eccfg revert-revision --subcluster {subcluster} HEAD`"
         ),
+        CommandError::OwnChanges(ref name) => {
+            format!("to see them, run `eccfg rollout --subcluster {name}`")
+        }
         CommandError::WrongPhase(_, RolloutPhase::Stopped) => format!(
             "to see how to revert, fix or retry it, run `eccfg rollout --subcluster {subcluster}`"
         ),

@@ -53,6 +53,9 @@ pub enum CommandError {
     /// The action does not apply in this phase.
     #[error("cannot {} {}", <&str>::from(.0), describe(*.1))]
     WrongPhase(RolloutAction, RolloutPhase),
+    /// A command for `global` applies only to subclusters like this one, in which it would release more than that.
+    #[error("this would also release changes to subcluster {0}")]
+    OwnChanges(String),
     /// The subcluster or `global` has no revision.
     #[error("subcluster {0} has no revision")]
     NoRevision(String),
@@ -130,6 +133,7 @@ fn control(
         _ => vec![subcluster.to_owned()],
     };
     names.retain(|name| action.applies_to(status(name).state));
+    let applicable = names.first().cloned();
     if subcluster == GLOBAL {
         // Only `global` was named, so the command must not release a subcluster's own stopped or unproven changes.
         let track = |name: &str| draft.track(name);
@@ -148,13 +152,22 @@ fn control(
                         promoted.own.content == track.stable.own.content
                             && Some(promoted.global.content) == named
                     }
+                    RolloutAction::Resume => {
+                        let own = input.log.changes(
+                            name,
+                            track.stable.own.commit,
+                            track.newest.own.commit,
+                        );
+                        own.iter().all(|change| change.has_part_in(GLOBAL))
+                    }
                     RolloutAction::Retry => track.stops.is_empty(),
                     _ => true,
                 })
         });
     }
     if names.is_empty() {
-        return Err(CommandError::WrongPhase(action, shown.state));
+        return Err(applicable
+            .map_or(CommandError::WrongPhase(action, shown.state), CommandError::OwnChanges));
     }
     if action == RolloutAction::Abort {
         // The first stop of a shared rollout ends the others, which must all exist by then.

@@ -296,7 +296,20 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
             };
             let abort = status.gates.last().is_some_and(is_undecided);
             let abort = abort.then(|| format!("To stop it, {}", run("abort")));
-            [format!("To continue, {}", run("resume"))].into_iter().chain(abort).collect()
+            // A command for `global` does not release a subcluster's own changes, which this status does not list.
+            let has_own_changes = |other: &&RolloutStatus| {
+                other.state == RolloutPhase::Paused
+                    && other.queued.or(other.release).map(|release| release.own.revision)
+                        != other.completed
+            };
+            let resume = match status.subclusters.iter().find(has_own_changes) {
+                Some(other) => format!(
+                    "To see what else is paused, run `eccfg rollout --subcluster {}`.",
+                    clean(&other.subcluster)
+                ),
+                None => format!("To continue, {}", run("resume")),
+            };
+            [resume].into_iter().chain(abort).collect()
         }
         RolloutPhase::Blocked if awaits_window(status) => vec![
             "To repair it, install tzdata on all servers and restart ecconfigd.".to_owned(),

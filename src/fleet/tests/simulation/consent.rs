@@ -1,6 +1,6 @@
 //! Stops that only a person ends, options that belong to their change, and sites without waves.
 
-use ecconfigd_api::RolloutAction::{Abort, Resume, Retry};
+use ecconfigd_api::RolloutAction::{Abort, Pause, Resume, Retry};
 use ecconfigd_api::RolloutPhase;
 use ecconfigd_api::RolloutPhase::{Complete, Frozen, Paused, Running, Stopped};
 
@@ -280,4 +280,11 @@ fn restore_does_not_finish_a_rollout_that_was_aborted_after_the_backup() {
     fleet.then(Step::Restore { keeps_rollouts: true }).wait(LATER);
     fleet.expect(EAST, Paused, &[(2, 1), (1, 1)]);
     fleet.control(EAST, Resume).wait(LATER).expect(EAST, Complete, &[(2, 1); 2]);
+}
+
+#[test]
+fn resuming_global_does_not_release_the_paused_change_of_a_subcluster() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).control(EAST, Pause).change(GLOBAL, 0).control(GLOBAL, Resume);
+    fleet.wait(LATER).expect(EAST, Paused, &[(2, 1), (1, 1)]);
 }
