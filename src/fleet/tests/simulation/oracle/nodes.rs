@@ -59,6 +59,8 @@ pub(super) struct NodeFacts {
     pub(super) disturbed_at: Millis,
     /// The releases with which the mail server has passed a health check.
     pub(super) healthy_with: Vec<ReleaseId>,
+    /// The releases that were assigned without waves, which the node cannot tell from stable ones.
+    followed: Vec<ReleaseId>,
     is_unhealthy: bool,
     /// The assignment that the agent last acted on, and the index of its view.
     assigned: Option<(Assignment, u64)>,
@@ -101,6 +103,7 @@ impl NodeFacts {
             blamed_at: 0,
             disturbed_at: 0,
             healthy_with: Vec::new(),
+            followed: Vec::new(),
             is_unhealthy: false,
             assigned: None,
             newest_seen: None,
@@ -214,6 +217,9 @@ impl Oracle {
         record.newest_seen = newer.or(Some((release, view.index)));
         record.grant(release, view.index);
         record.was_blocked = false;
+        if assignment.kind == AssignmentKind::Newest && record.followed.last() != Some(&release) {
+            record.followed.push(release);
+        }
         record.failure.take_if(|failure| failure.rule == Rule::UnhealthyIsNotOk);
         // A retry reaches the node with its assignment, and stays in effect for what failed before.
         let is_retried =
@@ -250,6 +256,11 @@ impl Oracle {
             record.interrupted.contains(&release) && !(load.was_healthy && load.is_trial);
         let is_in_wave =
             assignment.kind == AssignmentKind::Wave && assignment.release.id() == release;
+        // A failed or interrupted trial returns to what worked. `check_outcome` requires the stable release after that.
+        let is_way_back = !load.is_trial
+            && record.followed.contains(&release)
+            && record.healthy_with.last() == Some(&release)
+            && !history.is_newer(release, assignment.stable.id());
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
         record.tried.take_if(|tried| load.is_trial || *tried != release);
         if load.is_restart {
@@ -266,7 +277,7 @@ impl Oracle {
             describe("which is half a commit")
         });
         if let Err(rule) = self.permission(history, node, release) {
-            self.require(rule, false, || describe("which it should not run"));
+            self.require(rule, is_way_back, || describe("which it should not run"));
         }
         if is_in_wave && load.is_trial {
             let is_unverified = node.spec.can_restart && node.needs_restart(history);
