@@ -170,7 +170,10 @@ impl Oracle {
             stop.lines &= heads.iter().fold(0, |lines, head| lines | history.tree(*head));
             if !stop.is_fully_undone && stop.has_successor(&heads) {
                 stop.is_undone |= self.is_undone(history, &stop, &stop.suspects, &heads);
-                stop.is_fully_undone = self.is_undone(history, &stop, &stop.pushes, &heads);
+                let newest = ReleaseId { own: heads[stop.origin], global: heads[GLOBAL] };
+                let is_committed_again = history.files(newest) == history.files(stop.release);
+                stop.is_fully_undone =
+                    !is_committed_again && self.is_undone(history, &stop, &stop.pushes, &heads);
                 if stop.is_fully_undone {
                     self.count("stops undone");
                 }
@@ -257,7 +260,7 @@ impl Oracle {
             stop.is_shared
                 || stop.pushes.is_empty()
                 || stop.origin != index
-                || !stop.is_fully_undone && !stop.is_retried
+                || !stop.is_fully_undone && !stop.is_retried_in_origin
         });
         self.require(Rule::OnlyAPersonEndsAStop, is_justified, || {
             format!("{} is still stopped", REPOSITORIES[index])
