@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::{ReleaseId, RolloutAction, RolloutStop};
+use ecconfigd_api::{ReleaseId, RolloutAction, RolloutPhase, RolloutStop};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::SETTINGS_NAME;
 
@@ -45,6 +45,8 @@ pub(super) struct Demands {
     pub(super) bake: u32,
     /// Whether the settings apply to any of the changes.
     pub(super) follows_settings: bool,
+    /// Whether any of the changes has its own waves.
+    pub(super) has_own_waves: bool,
 }
 
 impl OpenStop {
@@ -279,8 +281,11 @@ impl Oracle {
         let history = step.history;
         let mut pushes = self.pushes_between(history, index, base, candidate);
         pushes.retain(|push| !self.is_reverted(history, push, &[candidate.own, candidate.global]));
+        let is_paused = step.view.status(history, index).state == RolloutPhase::Paused;
         let is_now = |push: &AcceptedPush| {
-            push.pace == Pace::Now && step.pushes.iter().any(|new| new.after == push.after)
+            !is_paused
+                && push.pace == Pace::Now
+                && step.pushes.iter().any(|new| new.after == push.after)
         };
         let position =
             |commit: &Id| self.ledger.accepted.iter().position(|push| push.has_commit(commit));
@@ -307,11 +312,17 @@ impl Oracle {
         // A commit that changes nothing can have options too.
         let has_now = step.pushes.iter().any(|push| push.pace == Pace::Now);
         let is_urgent = has_now && pushes.iter().all(is_now);
-        let mut demands =
-            Demands { is_urgent, waves: BTreeSet::new(), bake: 0, follows_settings: false };
+        let mut demands = Demands {
+            is_urgent,
+            waves: BTreeSet::new(),
+            bake: 0,
+            follows_settings: false,
+            has_own_waves: false,
+        };
         for push in pushes.iter().filter(|_| !is_urgent) {
             let (waves, bake) = push.pace.plan().unwrap_or((configured, policy.bake));
             demands.follows_settings |= push.pace.plan().is_none();
+            demands.has_own_waves |= push.pace.plan().is_some();
             if !waves.is_empty() {
                 demands.waves.extend(waves);
                 demands.bake = demands.bake.max(bake);

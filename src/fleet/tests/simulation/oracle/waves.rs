@@ -27,6 +27,7 @@ pub(super) struct Watch {
     /// When the settings raised the bake time, and to what.
     raised_bake: Option<(Millis, u32)>,
     pub(super) is_released: bool,
+    has_waves: bool,
     has_passed: bool,
     /// The mail servers that certainly count, and when they loaded the candidate.
     pub(super) witnesses: Vec<(usize, Millis)>,
@@ -51,6 +52,7 @@ impl Watch {
             view,
             started,
             needs_waves: None,
+            has_waves: !demands.waves.is_empty(),
             demands,
             raised_bake: None,
             is_released: false,
@@ -64,10 +66,14 @@ impl Watch {
 
     pub(super) fn tighten(&mut self, policy: &Policy, index: usize, now: Millis) {
         let has_waves = !policy.waves[index].is_empty();
-        if self.is_released || !has_waves && self.demands.follows_settings {
+        if self.is_released || !has_waves && !self.demands.has_own_waves {
             return;
         }
-        if self.demands.follows_settings && policy.bake > self.policy.bake {
+        // A paused release without waves had no limits and no gates to keep.
+        if !std::mem::replace(&mut self.has_waves, true) {
+            self.policy = Policy { waves: self.policy.waves, bake: self.policy.bake, ..*policy };
+        }
+        if has_waves && self.demands.follows_settings && policy.bake > self.policy.bake {
             self.raised_bake.get_or_insert((now, policy.bake));
         }
         self.policy.max_failed = self.policy.max_failed.min(policy.max_failed);
