@@ -304,11 +304,12 @@ fn edits_on_the_stable_release_can_replace_the_stopped_change() {
     let (code, shown) = node.interact("commit -m Fix", &[("in their place? (y/n) ", "y")]);
     assert!(code == Some(0) && shown.contains("Committed revision 5."), "{shown}");
     assert!(!shown.contains("also rolls out"), "{shown}");
-    let listed = checked_json("eccfg changes", &node.ok("changes --format json"));
-    assert_eq!(listed.as_array().unwrap().len(), 1, "the reverted change is listed: {listed}");
     node.assert_clean();
     succeeds(site.run_while_pulling("rollout wait"));
     assert_eq!(site.files(), ["fixed"; 3]);
+
+    node.ok("revert-revision --yes 5");
+    assert_eq!(site.server.bare("default", &["show", "boot:a.conf"]), "first\n");
 }
 
 #[test]
@@ -646,6 +647,8 @@ fn stop_whose_lines_a_job_keeps_changing_can_be_ended_as_the_error_says() {
     let retry = format!("revert-revision --retry {id}");
     assert!(printed.contains("`eccfg rollback 2`") && printed.contains(&retry), "{printed}");
     node.ok(&format!("{retry} 3 --yes"));
+    let reverted = site.server.bare("default", &["rev-parse", "boot~3"]);
+    assert!(!node.ok("changes").contains(&reverted[..7]));
     site.pull(0);
     assert!(site.files()[0] == "first" && site.nodes[0].has("job.txt"));
 }

@@ -191,7 +191,7 @@ fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
 }
 
 #[test]
-fn undo_that_brings_the_files_back_neither_ends_a_stop_unattended_nor_skips_the_waves() {
+fn undo_that_brings_the_files_back_is_rejected() {
     let server = start();
     let clone = server.git().clone_of("default");
     clone.push_file("a.conf", "bad\n");
@@ -202,11 +202,10 @@ fn undo_that_brings_the_files_back_neither_ends_a_stop_unattended_nor_skips_the_
     clone.write("note", "note\n");
     clone.commit("Add a note");
     let claim = ["push", "-o", "undo=default:revision=2", "origin"];
-    succeeds(clone.git(&[&claim[..], &["HEAD:refs/heads/proposals/note"]].concat()));
-    let proposal = server.curl("/subclusters/default/proposals/note").send().json();
-    assert!(!proposal["options"].to_string().contains("reverts"), "{proposal}");
-    let printed = text(&clone.git(&[&claim[..], &["-o", "now", "boot"]].concat()));
-    assert!(printed.contains("held back"), "{printed}");
+    for target in ["HEAD:refs/heads/proposals/note", "boot"] {
+        let printed = text(&clone.git(&[&claim[..], &[target]].concat()));
+        assert!(printed.contains("does not undo the changes that it names"), "{printed}");
+    }
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
 }
 

@@ -25,7 +25,7 @@ pub use self::overlay::{OverlaidFiles, OverlaidSecrets};
 pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick};
 pub use self::saved_files::{PreparedSave, SavedFile, saved_files};
 pub use self::selection::{ChangeHistory, ChangeSelection};
-pub use self::undo::{UndoEffect, is_undone, undo_conflicts, undo_effect};
+pub use self::undo::{is_exact_undo, is_undone, undo_conflicts};
 use ecconfigd_repository::{Quarantine, RefUpdate};
 use ecconfigd_state::RefTransaction;
 

@@ -9,9 +9,7 @@ use git2::Repository;
 use tempfile::TempDir;
 
 use super::undo::undone_tree;
-use super::{
-    ChangeHistory, ChangeSelection, NewFiles, UndoEffect, commit, undo_conflicts, undo_effect,
-};
+use super::{ChangeHistory, ChangeSelection, NewFiles, commit, is_exact_undo, undo_conflicts};
 use crate::ConfigStore;
 
 /// The repositories `east`, `west` and `global`, each with an empty first revision.
@@ -220,7 +218,7 @@ fn later_change_to_the_other_half_is_a_conflict() {
     let selection = site.select(|history| history.after("west", 1)).unwrap();
     let global = site.store().get("global").unwrap();
     assert_eq!(undo_conflicts(&global, &selection.changes.parts[1]).unwrap(), ["g"]);
-    assert!(undo_effect(&global, &selection.changes.parts[1], None).is_err());
+    assert!(is_exact_undo(&global, &selection.changes.parts[1], None).is_err());
 }
 
 #[test]
@@ -241,7 +239,7 @@ fn push_undoes_a_change_only_if_it_has_exactly_the_undone_files() {
         commit(&west, 3, files, (&author, "Undo"), spool.path()).unwrap().unwrap();
 
     let pushed = Some((boot.new, &quarantine));
-    assert_eq!(undo_effect(&west, &second, pushed).unwrap(), UndoEffect::Undone);
-    assert_eq!(undo_effect(&west, &third, pushed).unwrap(), UndoEffect::None);
-    assert_eq!(undo_effect(&west, &second, None).unwrap(), UndoEffect::None);
+    assert!(is_exact_undo(&west, &second, pushed).unwrap());
+    assert!(!is_exact_undo(&west, &third, pushed).unwrap());
+    assert!(!is_exact_undo(&west, &second, None).unwrap());
 }

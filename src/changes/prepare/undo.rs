@@ -30,44 +30,24 @@ pub fn is_undone(subcluster: &Subcluster, part: &SelectedPart) -> Result<Option<
     Ok(Some(write_tree(&repository, &merged.files)? == tree_of(&repository, part.newest.commit)?))
 }
 
-/// What a push does to the revisions that it claims to undo.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UndoEffect {
-    /// It undoes them, and does nothing else.
-    Undone,
-    /// Its first commit undoes them. The second may have any content, including theirs.
-    Replaced,
-    /// The claim is false.
-    None,
-}
-
-/// What happens to the selected revisions once `pushed` is on `boot`. Blocks.
+/// Whether `pushed` undoes the selected revisions and does nothing else. Without a commit, they must be undone already.
+/// Blocks.
 ///
 /// # Errors
 /// [`Error::BadRef`] if the revisions cannot be undone, or another error if an object cannot be read.
-pub fn undo_effect(
+pub fn is_exact_undo(
     subcluster: &Subcluster,
     part: &SelectedPart,
     pushed: Option<(Id, &Quarantine)>,
-) -> Result<UndoEffect, Error> {
+) -> Result<bool, Error> {
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
     let undone = undone_tree(&repository, part)?;
-    let is_already_undone = undone == tree_of(&repository, part.newest.commit)?;
-    let Some((last, quarantine)) = pushed else {
-        return Ok(if is_already_undone { UndoEffect::Undone } else { UndoEffect::None });
+    let Some((commit, quarantine)) = pushed else {
+        return Ok(undone == tree_of(&repository, part.newest.commit)?);
     };
     let quarantined = quarantine.repository(subcluster)?;
-    let last = quarantined.find_commit(last.into())?;
-    let newest = Oid::from(part.newest.commit);
-    let is_undo =
-        |commit: &git2::Commit<'_>| commit.tree_id() == undone && commit.parent_ids().eq([newest]);
-    Ok(if is_undo(&last) {
-        UndoEffect::Undone
-    } else if is_already_undone || last.parents().next().as_ref().is_some_and(is_undo) {
-        UndoEffect::Replaced
-    } else {
-        UndoEffect::None
-    })
+    let commit = quarantined.find_commit(commit.into())?;
+    Ok(commit.tree_id() == undone && commit.parent_ids().eq([Oid::from(part.newest.commit)]))
 }
 
 pub(super) fn undone_tree(repository: &Repository, part: &SelectedPart) -> Result<Oid, Error> {

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, RolloutStop, SelectedPart};
 use ecconfigd_base::secret_path;
 use ecconfigd_changes::PushValidation;
-use ecconfigd_changes::prepare::{
-    ChangeHistory, ChangeSelection, UndoEffect, is_undone, undo_effect,
-};
+use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, is_exact_undo, is_undone};
 use ecconfigd_changes::secrets::changed_plaintexts;
 use ecconfigd_fleet::rollout::reverted;
 use ecconfigd_git::protocol::Id;
@@ -111,23 +109,15 @@ pub(super) fn verify_undo(
         return Ok(options.clone());
     };
     let selection = select(app, caller, &claim.subcluster, &claim.selector)?;
-    // A half that the undo does not need can only have other content.
-    let is_selected = |name: &str| selection.changes.part(name).is_some();
-    let mut is_replacement = change.parts.iter().any(|half| !is_selected(half.name()));
-    for part in &selection.changes.parts {
-        match undo_effect(&*app.store.get(&part.subcluster)?, part, pushed_half(change, part)?)? {
-            UndoEffect::Undone => {}
-            UndoEffect::Replaced => is_replacement = true,
-            UndoEffect::None => return Err(false_claim(part)),
-        }
+    // Other content could bring back what was undone, and would end its stop without a retry.
+    if let Some(half) =
+        change.parts.iter().find(|half| selection.changes.part(half.name()).is_none())
+    {
+        return Err(false_claim(half.name()));
     }
-    // Other content may bring back what was undone, so like a retry it needs a person and starts at the first wave.
-    if is_replacement {
-        if options.now || change.parts.iter().any(|half| half.boot().is_none()) {
-            return Ok(options.clone());
-        }
-        for part in &selection.changes.parts {
-            app.authorize(caller.actor(), Action::DirectRollout(&part.subcluster))?;
+    for part in &selection.changes.parts {
+        if !is_exact_undo(&*app.store.get(&part.subcluster)?, part, pushed_half(change, part)?)? {
+            return Err(false_claim(&part.subcluster));
         }
     }
     Ok(PushOptions { reverts: selection.ids, ..options.clone() })
@@ -150,13 +140,12 @@ fn pushed_half<'a>(
         {
             Ok(Some((command.new, quarantine)))
         }
-        _ => Err(false_claim(part)),
+        _ => Err(false_claim(&part.subcluster)),
     }
 }
 
-fn false_claim(part: &SelectedPart) -> Error {
+fn false_claim(subcluster: &str) -> Error {
     Error::BadRequest(format!(
-        "the push does not undo the changes that it names in the newest revision of {}",
-        part.subcluster
+        "the push does not undo the changes that it names in the newest revision of {subcluster}"
     ))
 }

@@ -17,7 +17,7 @@ pub type TreeEdit<'a> = dyn Fn(&Checkout, &TreeFiles) -> Result<TreeFiles, Error
 pub struct ChangeRecipe<'a> {
     /// The repositories that may change, with `global` last.
     pub checkouts: Vec<&'a Checkout>,
-    /// Changes to undo before `edit` is applied.
+    /// Changes to undo before `edit` is applied. The server accepts an undo only without edits.
     pub undo: Option<&'a Undo<'a>>,
     pub edit: &'a TreeEdit<'a>,
 }
@@ -36,14 +36,17 @@ pub struct DraftPart<'a> {
     pub parent: Option<Oid>,
     /// The files of `parent`.
     pub before: TreeFiles,
-    /// The files after the undo, if there is one, and before the edit.
-    pub undone: TreeFiles,
     pub after: TreeFiles,
 }
 
 impl<'a> ChangeRecipe<'a> {
     pub fn of(checkout: &'a Checkout, edit: &'a TreeEdit<'a>) -> Self {
         Self { checkouts: vec![checkout], undo: None, edit }
+    }
+
+    pub fn undoing(working_copy: &'a WorkingCopy, undo: &'a Undo<'a>) -> Self {
+        let checkouts = working_copy.checkouts.iter().collect();
+        Self { checkouts, undo: Some(undo), edit: &|_, files| Ok(files.clone()) }
     }
 
     pub(super) fn apply(self, heads: Vec<Option<Oid>>) -> Result<DraftChange<'a>, Error> {
@@ -58,8 +61,8 @@ impl<'a> ChangeRecipe<'a> {
                 None => before.clone(),
             };
             let after = (self.edit)(checkout, &undone)?;
-            if undone != before || after != before {
-                parts.push(DraftPart { checkout, parent, before, undone, after });
+            if after != before {
+                parts.push(DraftPart { checkout, parent, before, after });
             }
         }
         Ok(DraftChange { recipe: self, heads, parts })

@@ -16,13 +16,12 @@ use crate::error::CreatedProposal;
 use crate::output::diagnostics::print_server_messages;
 use crate::session::Session;
 
-/// The commits of a change in one repository, which the server does not have yet.
+/// The commit of a change in one repository, which the server does not have yet.
 #[derive(Clone, Copy)]
 pub struct UnpushedCommit<'a> {
     pub checkout: &'a Checkout,
-    /// The newest commit of the branch, on which they are based.
+    /// The newest commit of the branch, on which it is based.
     pub parent: Option<Oid>,
-    /// The last of them.
     pub commit: Oid,
 }
 
@@ -44,17 +43,17 @@ impl Submitter<'_> {
         let mut retries = Retries::new(names.join(" or "));
         let mut sent = Vec::new();
         loop {
-            let undo_message = draft.recipe.undo.map_or(message, |undo| &undo.message);
             let mut commits = Vec::new();
-            for part in &draft.parts {
-                commits.push(create_commits(self.session, part, undo_message, message)?);
+            for &DraftPart { checkout, parent, ref after, .. } in &draft.parts {
+                let commit = create_commit(self.session, checkout, parent, after, message)?;
+                commits.push(UnpushedCommit { checkout, parent, commit });
             }
             let results = match self.send(&commits) {
                 Err(Error::Remote(client::Error::Stale { .. })) => None,
                 results => Some(results?),
             };
             let attempt = draft.parts.into_iter().zip(commits).map(|(part, unpushed)| {
-                let DraftPart { checkout, undone: base, .. } = part;
+                let DraftPart { checkout, before: base, .. } = part;
                 PushedCommit { checkout, commit: unpushed.commit, base, revision: None }
             });
             let attempt: Vec<PushedCommit<'a>> = attempt.collect();
@@ -80,7 +79,7 @@ impl Submitter<'_> {
     }
 
     /// Whether commits must stay off `boot`, even if they need no approval.
-    pub(super) fn must_propose(&self) -> bool {
+    pub fn must_propose(&self) -> bool {
         self.session.proposes.get() || self.session.scheduled_at.get().is_some()
     }
 
@@ -192,25 +191,6 @@ pub(super) fn with_progress<T>(
     drop(display);
     print_server_messages(session, &server_output, &pushed);
     pushed
-}
-
-/// An undo gets a commit of its own, so that the server can verify it.
-fn create_commits<'a>(
-    session: &Session,
-    part: &DraftPart<'a>,
-    undo_message: &str,
-    message: &str,
-) -> Result<UnpushedCommit<'a>, Error> {
-    let DraftPart { checkout, parent, .. } = *part;
-    let commit = if part.undone == part.before {
-        create_commit(session, checkout, parent, &part.after, message)?
-    } else if part.undone == part.after {
-        create_commit(session, checkout, parent, &part.undone, undo_message)?
-    } else {
-        let undo = create_commit(session, checkout, parent, &part.undone, undo_message)?;
-        create_commit(session, checkout, Some(undo), &part.after, message)?
-    };
-    Ok(UnpushedCommit { checkout, parent, commit })
 }
 
 fn create_commit(

@@ -16,7 +16,7 @@ const QUESTION: &str = "Revert the stopped changes, and commit your edits in the
 /// The undo of the stopped changes, if the working copy has none of them and a person is there to decide.
 pub fn find<'a>(submitter: &mut Submitter<'_>, working_copy: &'a WorkingCopy) -> Option<Undo<'a>> {
     let options = submitter.options;
-    let is_decided = options.dry_run || options.at.is_some() || options.deploy.retry.is_some();
+    let is_decided = options.dry_run || submitter.must_propose() || options.deploy.retry.is_some();
     if is_decided || !submitter.session.output.can_prompt() {
         return None;
     }
@@ -63,9 +63,29 @@ pub fn draft<'a>(
         part.description(&[])?.iter().for_each(|line| output.print(line));
     }
     if submitter.offer(&replacing, QUESTION)? {
-        return Ok(replacing);
+        revert(submitter, working_copy, undo)?;
     }
     draft(submitter, working_copy, recipe, None)
+}
+
+/// Commits the undo as a change of its own, so that undoing the edits later does not bring back the stopped changes.
+fn revert<'a>(
+    submitter: &mut Submitter<'_>,
+    working_copy: &'a WorkingCopy,
+    undo: &'a Undo<'a>,
+) -> Result<(), Error> {
+    let session = submitter.session;
+    // The options on the command line are for the edits.
+    let options = std::mem::take(&mut submitter.remote.push_options);
+    let draft = submitter.draft(ChangeRecipe::undoing(working_copy, undo))?;
+    let pushed = submitter.push(draft, &undo.message).inspect_err(|_| {
+        session.output.note("your edits were not committed, because the revert has to come first");
+    })?;
+    pushed.iter().for_each(|commit| commit.print(session.output));
+    submitter.remote.push_options = options;
+    // The notice for the edits describes the rollout of both.
+    session.next_steps.take();
+    Ok(())
 }
 
 /// A pull does not help with edits that overlap stopped changes, because it does not get those.

@@ -102,9 +102,7 @@ fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
         undo.message.clone_from(message);
     }
     let mut submitter = Submitter::new(session, request.submit, remote, lock);
-    let checkouts = working_copy.checkouts.iter().collect();
-    let recipe = ChangeRecipe { checkouts, undo: Some(&undo), edit: &|_, files| Ok(files.clone()) };
-    let draft = submitter.draft(recipe)?;
+    let draft = submitter.draft(ChangeRecipe::undoing(&working_copy, &undo))?;
     if undo.parts.iter().any(|part| part.selected.kept.is_some()) {
         session.output.note(
             "the settings in global/ecconfigd.conf stay as they are\n\
