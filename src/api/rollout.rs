@@ -574,7 +574,10 @@ impl RolloutStop {
             Some((name, range)) if self.changes == 1 && range.is_single() => {
                 (name, ChangeSelector::Revision(range.newest))
             }
-            _ => (&self.subcluster, ChangeSelector::Stop(format!("{:.7}", self.change))),
+            first => (
+                first.map_or(&self.subcluster, |(name, _)| name),
+                ChangeSelector::Stop(format!("{:.7}", self.change)),
+            ),
         }
     }
 

@@ -682,3 +682,25 @@ fn author_of_a_joint_change_learns_where_it_waits() {
     let printed = node.ok("commit --add-all --now -m Urgent");
     assert!(printed.contains("The change to global will reach west later."), "{printed}");
 }
+
+#[test]
+fn half_of_a_stopped_change_stays_stopped_while_its_subcluster_is_deleted() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.ok("subcluster create west");
+    node.commit_file("global/ecconfigd.conf", "rollout { freeze = yes }\n");
+    let west = Machine::new(&server);
+    west.bootstrap("--clustername west --node-name west1");
+    west.write("own.txt", "bad\n");
+    west.write("global/shared.txt", "bad\n");
+    west.ok("commit --add-all -m Both");
+    west.ok("rollout abort");
+    succeeds(node.run("subcluster delete --yes west"));
+    assert!(node.ok("changes").contains("stopped"));
+    let revert = "revert-revision --global 3";
+    assert!(node.ok("rollout").contains(revert));
+    node.ok(&format!("{revert} --yes"));
+    node.ok("subcluster undelete west");
+    assert!(node.ok("rollout --subcluster west").contains("stopped"));
+    node.ok("rollout retry --subcluster west");
+}

@@ -163,7 +163,9 @@ impl Collector<'_> {
                 ));
             }
             for mut change in between.into_iter().rev().take(MAX_COMMITTED) {
-                change.parts.retain(|part| self.may_read(&part.subcluster));
+                change.parts.retain(|part| {
+                    state.has_subcluster(&part.subcluster) && self.may_read(&part.subcluster)
+                });
                 if let Some(first) = change.parts.first() {
                     changes.insert((change.number, first.subcluster.clone(), first.commit), change);
                 }

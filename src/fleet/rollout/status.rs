@@ -55,7 +55,22 @@ pub fn replicated_status(
     settings: &Settings,
     subcluster: &str,
 ) -> RolloutStatus {
-    combined(states, subcluster, |name| status_of(states, newest(name), settings, name))
+    combined(states, subcluster, |name| {
+        without_deleted_origin(status_of(states, newest(name), settings, name), |origin| {
+            newest(origin).is_some()
+        })
+    })
+}
+
+/// Of a stop in a subcluster that has been deleted since, only the revisions of `global` can be shown and undone.
+fn without_deleted_origin(
+    mut status: RolloutStatus,
+    exists: impl Fn(&str) -> bool,
+) -> RolloutStatus {
+    if let Some(stop) = status.stop.as_mut().filter(|stop| !exists(&stop.subcluster)) {
+        stop.release.own = stop.base.own;
+    }
+    status
 }
 
 pub(super) fn leader_status(
@@ -68,7 +83,7 @@ pub(super) fn leader_status(
         let mut status = status_of(input.states, newest, input.settings, name);
         add_nodes(&mut status, input, timers.get(name));
         add_window(&mut status, input.states.get(name), (input.settings, input.zones), input.now);
-        status
+        without_deleted_origin(status, |origin| input.heads.contains_key(origin))
     })
 }
 

@@ -223,7 +223,12 @@ fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> b
     let reverted =
         change::reverted(if has_same_plaintexts(stopped, newest) { &[] } else { &later });
     let mut changes = change::between(log, holder, base, stopped);
-    changes.retain(|change| !change.is_among(&reverted));
+    // While a subcluster is deleted, a revert cannot undo the half that a change has there.
+    let keeps_own_half = |change: &CommittedChange| {
+        let mut reverts = later.iter().filter(|revert| change.is_among(&revert.options.reverts));
+        change.has_part_in(holder) && !reverts.any(|revert| revert.has_part_in(holder))
+    };
+    changes.retain(|change| !change.is_among(&reverted) || keeps_own_half(change));
     // A new key changes no plaintext, so a stopped rotation would otherwise count as undone from the start.
     if has_same_plaintexts(base, stopped) {
         return changes.iter().all(|change| change.is_settings_only(log));

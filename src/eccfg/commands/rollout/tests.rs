@@ -451,7 +451,7 @@ fn revert_command_covers_exactly_the_stopped_change() {
         (16, 3, 3, by_stop),
         (14, 4, 1, "`eccfg revert-revision 14`"),
         (13, 4, 1, "`eccfg revert-revision --global 4`"),
-        (13, 5, 1, by_stop),
+        (13, 5, 1, "`eccfg revert-revision --global --stop ID`"),
         (14, 4, 2, by_stop),
         (15, 4, 2, by_stop),
     ] {
