@@ -679,7 +679,8 @@ fn author_of_a_joint_change_learns_where_it_waits() {
     server.git().clone_of("west").push_file("waiting.txt", "waiting\n");
     node.write("own.txt", "urgent\n");
     node.write("global/shared.txt", "urgent\n");
-    let printed = node.ok("commit --add-all --now -m Urgent");
+    let printed = node.warns("commit --quiet --add-all --now -m Urgent");
+    assert!(printed.contains("warning: --now does not apply in west"), "{printed}");
     assert!(printed.contains("The change to global will reach west later."), "{printed}");
 }
 

@@ -165,10 +165,25 @@ impl RolloutNotice {
             _ => self.includes(app, &status, &moves),
         };
         let mut text = render(&self.subcluster, &deliveries, &includes);
-        if let [_, global] = &moves[..]
-            && deliveries == [Delivery::Immediate]
+        let delayed = delayed_subclusters(app, caller, &moves);
+        if let Some(names) = delayed.as_ref().filter(|_| deliveries == [Delivery::Immediate]) {
+            let line = format!(
+                "{ROLLOUT_NOTICE}The change to global will reach {names} later. To follow it, run \
+                 `eccfg rollout --subcluster global`.\n"
+            );
+            text.insert_str(0, &line);
+        }
+        let state = app.log.state();
+        let record = state.changes.ending_at(&moves[0].subcluster, moves[0].head.commit);
+        if let Some(names) = delayed.filter(|_| record.is_some_and(|change| change.options.now))
+            && let Some(end) = text.find('\n')
         {
-            text.insert_str(0, &delays_elsewhere(app, caller, global).unwrap_or_default());
+            text.insert_str(
+                end,
+                &format!(
+                    "\nwarning: --now does not apply in {names}, because earlier changes wait there"
+                ),
+            );
         }
         let is_joint = moves.len() > 1;
         if is_joint
@@ -213,22 +228,24 @@ impl RolloutNotice {
     }
 }
 
-/// For a joint change that its own subcluster gets at once: a line about the others that do not. Blocks.
-fn delays_elsewhere(app: &App, caller: &Caller, global: &BootMove) -> Option<String> {
-    let mut delayed = local_status(app, GLOBAL).subclusters;
+/// Lists the subclusters whose nodes do not all get the change at once, if there are any. Blocks.
+fn delayed_subclusters(app: &App, caller: &Caller, moves: &[BootMove]) -> Option<String> {
+    // The move of `global` comes last.
+    let widest = moves.last()?;
+    let status = local_status(app, &widest.subcluster);
+    let mut delayed = if widest.subcluster == GLOBAL { status.subclusters } else { vec![status] };
     delayed.retain(|status| {
-        let delivery = delivery(app, status, std::slice::from_ref(global));
-        caller.sees(&status.subcluster)
-            && !matches!(delivery, Some(Delivery::Immediate | Delivery::Undo))
+        let delivery = delivery(app, status, std::slice::from_ref(widest));
+        let is_delayed = !matches!(
+            delivery,
+            None | Some(
+                Delivery::Immediate | Delivery::Undo | Delivery::Stopped(_) | Delivery::Unplanned
+            )
+        );
+        is_delayed && caller.sees(&status.subcluster)
     });
     let names = Vec::from_iter(delayed.into_iter().map(|status| status.subcluster.into_bytes()));
-    if names.is_empty() {
-        return None;
-    }
-    Some(format!(
-        "{ROLLOUT_NOTICE}The change to global will reach {} later. To follow it, run `eccfg rollout --subcluster global`.\n",
-        printable_truncated_list(&names, MAX_LINES)
-    ))
+    (!names.is_empty()).then(|| printable_truncated_list(&names, MAX_LINES))
 }
 
 /// Whether `included` has been reverted, or all of its files are the same in `after` as in `stable`. Blocks.
