@@ -696,6 +696,10 @@ fn half_of_a_stopped_change_stays_stopped_while_its_subcluster_is_deleted() {
     west.write("global/shared.txt", "bad\n");
     west.ok("commit --add-all -m Both");
     west.ok("rollout abort");
+    assert!(
+        node.warns("subcluster copy --quiet --dry-run west default")
+            .contains("a stop holds back in west")
+    );
     succeeds(node.run("subcluster delete --yes west"));
     assert!(node.ok("changes").contains("stopped"));
     let revert = "revert-revision --global 3";

@@ -161,7 +161,7 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
             .output
             .warn(format_args!("revision {earlier} of {target} was already picked from {origin}"));
     }
-    warn_if_stopped(session, &mut remote, source, change.last)?;
+    warn_if_stopped(&mut remote, source, change.last)?;
     let reviewed = pick.onto.clone();
     let replace = |files: TreeFiles| {
         let reviewed = &reviewed;

@@ -41,7 +41,7 @@ impl SubclusterCopy<'_> {
         with_history: bool,
     ) -> Result<(), Error> {
         let Self { source, destination, .. } = *self;
-        warn_if_stopped(self.session, remote, source, revision_of(&heads, source))?;
+        warn_if_stopped(remote, source, revision_of(&heads, source))?;
         if heads.iter().all(|head| head.name != destination) {
             return self.create(remote, &heads, with_history);
         }

@@ -115,14 +115,10 @@ impl ScratchRepository {
 }
 
 /// A stop does not travel with the files, so the user has to know that they are the ones that have stopped.
-fn warn_if_stopped(
-    session: &Session,
-    remote: &mut Remote,
-    source: &str,
-    revision: u64,
-) -> Result<(), Error> {
+fn warn_if_stopped(remote: &mut Remote, source: &str, revision: u64) -> Result<(), Error> {
     if request_status(remote, source)?.holds_back(revision) {
-        session.output.warn(format_args!(
+        // Also with `--quiet`, which is how a job would promote them.
+        ecconfigd_base::print::warning(format_args!(
             "this includes changes that a stop holds back in {source}\n\
              hint: to see why, run `eccfg rollout --subcluster {source}`"
         ));
