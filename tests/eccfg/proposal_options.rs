@@ -43,6 +43,15 @@ fn retry_by_the_approver_keeps_the_waves_of_the_author() {
     node.ok("rollout abort");
     server.git().clone_of("global").push_file("ecconfigd.conf", "# no freeze\n");
     propose_fix(&server, &["waves=50%", "bake=600"]);
+    let page = server
+        .curl_anonymous("/console/proposal?s=default&name=fix")
+        .args(["--user", "second:secret"])
+        .send()
+        .text();
+    assert!(
+        page.contains("until the stop ends") && page.contains(&format!("retry={id}")),
+        "{page}"
+    );
     let printed = node.ok(&format!("approve fix --retry {id} {SECOND}"));
     assert!(printed.contains("will roll out in waves"), "{printed}");
 }

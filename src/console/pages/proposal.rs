@@ -5,6 +5,7 @@ use ecconfigd_base::message::Message;
 use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
 use ecconfigd_control::approval::{self, ProposalDetails};
+use ecconfigd_control::rollouts::local_status;
 use ecconfigd_control::secrets;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
@@ -176,21 +177,17 @@ fn with_decision(card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
                     ("Approve", format!("It then needs {}.", counted(missing - 1, "more approval")))
                 }
                 _ if is_scheduled => ("Approve", "It is then deployed at its time.".to_owned()),
+                _ if local_status(&visit.app, &status.subcluster).stop.is_some() => {
+                    ("Approve and commit", "It reaches no node until the stop ends.".to_owned())
+                }
                 _ => ("Approve and commit", "It then starts to reach the nodes.".to_owned()),
             };
-            buttons.push(Phrase::of(form(visit, status).button(
-                ButtonStyle::Primary,
-                "approve",
-                label,
-            )));
-            let text = format!("You approve exactly the diff above. {effect}");
-            let mut card = card.with(Paragraph::of(text));
-            let waiting = choice::waiting_revisions(visit, &status.subcluster);
-            if !waiting.is_empty() && !is_scheduled {
-                card = card.with(Paragraph::of("These earlier changes go out together with it."));
-                card = waiting.into_iter().fold(card, Card::with);
+            let mut form = form(visit, status);
+            if missing <= 1 && !is_scheduled {
+                form = choice::add(form, visit, &status.subcluster, &Default::default());
             }
-            card
+            let text = format!("You approve exactly the diff above. {effect}");
+            card.with(Paragraph::of(text)).with(form.button(ButtonStyle::Primary, "approve", label))
         }
     };
     if may_discard(visit, status) {
@@ -258,8 +255,11 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
             if let Some(reason) = hidden_content(wanted, &PatchWarning::all_of(&patch)) {
                 return Err(Error::BadRequest(reason));
             }
-            let request =
-                ApprovalRequest { commit, digest: Some(digest.to_owned()), options: Vec::new() };
+            let request = ApprovalRequest {
+                commit,
+                digest: Some(digest.to_owned()),
+                options: choice::push_options(visit),
+            };
             let accepted = approval::approve_now(&administrator, wanted, &request)?;
             let status =
                 Handle::current().block_on(accepted.with_notice(app, &administrator.caller));

@@ -46,12 +46,6 @@ pub(in crate::pages) fn add(
     form.select(FIELD, "Rollout", "", [("", default), (&other, label)])
 }
 
-/// One paragraph for each earlier revision that would go out with a commit to the subcluster. Blocks.
-pub(in crate::pages) fn waiting_revisions(visit: &Visit, subcluster: &str) -> Vec<Paragraph> {
-    let status = local_status(&visit.app, subcluster);
-    describe(&status, included::revisions(&visit.app, &status))
-}
-
 fn describe(status: &RolloutStatus, waiting: Vec<IncludedRevision>) -> Vec<Paragraph> {
     let mut lines = Vec::new();
     for included in waiting {
