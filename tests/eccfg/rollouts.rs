@@ -301,9 +301,14 @@ fn edits_on_the_stable_release_can_replace_the_stopped_change() {
     let printed = node.fails(1, "commit --yes -m Fix");
     assert!(printed.contains("changes first, run `eccfg revert-revision 3`"), "{printed}");
 
+    assert_eq!(node.interact("commit --now -m Fix", &[]).0, Some(1));
     let (code, shown) = node.interact("commit -m Fix", &[("in their place? (y/n) ", "y")]);
     assert!(code == Some(0) && shown.contains("Committed revision 5."), "{shown}");
     assert!(!shown.contains("also rolls out"), "{shown}");
+    assert!(
+        ["-bad", "+first", "-first", "+fixed"].iter().all(|line| shown.contains(line)),
+        "{shown}"
+    );
     node.assert_clean();
     succeeds(site.run_while_pulling("rollout wait"));
     assert_eq!(site.files(), ["fixed"; 3]);

@@ -137,6 +137,21 @@ impl Submitter<'_> {
 }
 
 impl<'a> DraftChange<'a> {
+    /// Adds the parts of a change that would follow this one. The result can only be shown.
+    pub fn append(&mut self, next: &ChangeRecipe<'a>) -> Result<(), Error> {
+        for (&checkout, &parent) in self.recipe.checkouts.iter().zip(&self.heads) {
+            let before = match self.part(checkout) {
+                Some(part) => part.after.clone(),
+                None => checkout.files(parent)?,
+            };
+            let after = (next.edit)(checkout, &before)?;
+            if after != before {
+                self.parts.push(DraftPart { checkout, parent, before, after });
+            }
+        }
+        Ok(())
+    }
+
     /// `None` if the checkout does not change.
     pub fn part(&self, checkout: &Checkout) -> Option<&DraftPart<'a>> {
         self.parts.iter().find(|part| part.checkout.subcluster == checkout.subcluster)

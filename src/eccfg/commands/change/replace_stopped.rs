@@ -17,7 +17,8 @@ const QUESTION: &str = "Revert the stopped changes, and commit your edits in the
 pub fn find<'a>(submitter: &mut Submitter<'_>, working_copy: &'a WorkingCopy) -> Option<Undo<'a>> {
     let options = submitter.options;
     let is_decided = options.dry_run || submitter.must_propose() || options.deploy.retry.is_some();
-    if is_decided || !submitter.session.output.can_prompt() {
+    // The edits may repeat the stopped change, so like a retry they follow the configured plan.
+    if is_decided || options.deploy.overrides_rollout() || !submitter.session.output.can_prompt() {
         return None;
     }
     // Without the offer, the commit waits behind the stop, with a warning.
@@ -55,14 +56,15 @@ pub fn draft<'a>(
     let Some(undo) = stopped else {
         return submitter.draft(recipe).map_err(|error| with_hint(submitter, working_copy, error));
     };
-    let checkouts = working_copy.checkouts.iter().collect();
-    let replacing = submitter.draft(ChangeRecipe { checkouts, undo: Some(undo), ..recipe })?;
+    let mut preview = submitter.draft(ChangeRecipe::undoing(working_copy, undo))?;
+    // One diff for both would hide an edit that repeats a stopped line.
+    preview.append(&recipe)?;
     let output = submitter.session.output;
     output.print("A rollout has stopped, and your working copy does not have the stopped changes.");
     for part in &undo.parts {
         part.description(&[])?.iter().for_each(|line| output.print(line));
     }
-    if submitter.offer(&replacing, QUESTION)? {
+    if submitter.offer(&preview, QUESTION)? {
         revert(submitter, working_copy, undo)?;
     }
     draft(submitter, working_copy, recipe, None)
