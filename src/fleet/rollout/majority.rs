@@ -198,8 +198,14 @@ pub(super) fn count(
     let mut casualties = tally.casualties();
     let confirmed = tally.with(Answer::Confirmed).count();
     let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.total();
+    // A cluster manager proves nothing about `global` for the mail servers of other subclusters.
+    let is_evidence =
+        tally.votes.iter().any(|vote| vote.node.has_mail_server) || !input.nodes.has_mail_server();
     // Other subclusters may still be testing the revision of `global`, and a subcluster with waves waits for them.
-    let may_advance = !is_confirmed && !state.is_paused() && rollout.plan.waves.is_empty();
+    let may_advance = !is_confirmed
+        && (is_evidence || !rollout.is_shared)
+        && !state.is_paused()
+        && rollout.plan.waves.is_empty();
     let stable_global = state.track.as_ref()?.stable.global.content;
     let predecessor = tally.confirmed_predecessor(rollout).filter(|release| {
         let is_global_undone = rollout.candidate.global.content == stable_global
@@ -219,7 +225,7 @@ pub(super) fn count(
     }
     if is_confirmed && let Some(rollout) = draft.track_mut(name)?.rollout.as_mut() {
         timers.majority_since = None;
-        rollout.census.count = confirmed;
+        rollout.census.count = if is_evidence { confirmed } else { 0 };
         if let Stage::Released { is_confirmed, .. } = &mut rollout.stage {
             *is_confirmed = true;
         }

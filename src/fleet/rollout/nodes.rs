@@ -165,6 +165,10 @@ impl NodeTable {
             .map(|(bucket, node)| (*bucket, node))
     }
 
+    pub(crate) fn has_mail_server(&self) -> bool {
+        self.nodes.values().flat_map(BTreeMap::values).any(|node| node.has_mail_server)
+    }
+
     pub(crate) fn was_removed(&self, bucket: u64) -> bool {
         self.removed.contains(&bucket)
     }

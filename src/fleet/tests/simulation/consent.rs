@@ -288,3 +288,19 @@ fn resuming_global_does_not_release_the_paused_change_of_a_subcluster() {
     fleet.change(EAST, 0).control(EAST, Pause).change(GLOBAL, 0).control(GLOBAL, Resume);
     fleet.wait(LATER).expect(EAST, Paused, &[(2, 1), (1, 1)]);
 }
+
+#[test]
+fn cluster_manager_does_not_prove_a_change_to_global() {
+    let node = |subcluster| NodeSpec {
+        subcluster,
+        has_mail_server: subcluster != LAB,
+        ..NodeSpec::ORDINARY
+    };
+    let policy = Policy { frozen: [false, true, true, false], ..Policy::NO_ROLLOUTS };
+    let scenario =
+        Scenario { policy, nodes: [EAST, WEST, LAB].map(node).into(), steps: Vec::new() };
+    let mut fleet = Fleet(World::new(&scenario, false));
+    fleet.wait(5).commit(GLOBAL, 0, Impact::FailsAtOnce, Pace::Planned);
+    fleet.then(Step::Freeze(WEST, false)).wait(LATER);
+    fleet.expect(EAST, Stopped, &[(1, 1)]);
+}
