@@ -354,7 +354,10 @@ pub(super) fn advance(
             (rollout.census, timers.knows_all_nodes) = (take_census(&nodes), true);
             rollout.lost = if input.has_heard_all_members { 0 } else { rollout.lost + missing };
         }
+        // Stricter settings may have arrived after this step counted the failures. The next step then stops the rollout.
+        let failed = nodes.iter().filter(|node| node.has_failed()).count();
         let is_halted = state.is_paused()
+            || failed > rollout.plan.max_failed as usize
             || missing > 0
             || UnheardNodes::delaying_start(input, name, &rollout).is_some();
         let is_baked = bake(&mut rollout, timers, is_halted, input.now);

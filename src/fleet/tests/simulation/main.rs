@@ -147,6 +147,11 @@ fn repeat(seed: u64) {
     explore(seed..seed + 1, Scenario::draw_basic);
 }
 
+/// Like [`repeat`], for a seed of [`Scenario::draw`].
+fn repeat_full(seed: u64) {
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 fn sum(counts: impl Iterator<Item = (&'static str, u64)>) -> Coverage {
     let mut coverage = Coverage::new();
     counts.for_each(|(situation, count)| *coverage.entry(situation).or_default() += count);
@@ -231,6 +236,12 @@ fn node_remembers_a_failure_after_many_later_ones() {
 #[test]
 fn crash_does_not_load_stopped_files() {
     repeat(43_219_377_228_055);
+}
+
+#[test]
+fn lower_max_failed_applies_before_the_next_wave_starts() {
+    repeat_full(80_772_890_130);
+    repeat_full(80_772_929_987);
 }
 
 #[test]
