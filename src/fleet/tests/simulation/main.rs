@@ -245,6 +245,11 @@ fn lower_max_failed_applies_before_the_next_wave_starts() {
 }
 
 #[test]
+fn node_leaves_its_own_bad_commit_although_the_stable_release_is_newer() {
+    repeat_full(80_772_927_067);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
