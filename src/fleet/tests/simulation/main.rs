@@ -250,6 +250,11 @@ fn node_leaves_its_own_bad_commit_although_the_stable_release_is_newer() {
 }
 
 #[test]
+fn node_restarts_when_it_leaves_a_promoted_release_on_a_site_without_waves() {
+    repeat_full(80_772_939_167);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
