@@ -123,7 +123,8 @@ impl Oracle {
             pushes,
             suspects,
             is_shared,
-            is_undone: false,
+            // The half in the subcluster may have been undone before the stop.
+            is_undone: is_shared && history.tree(base.own) == history.tree(release.own),
             is_fully_undone: false,
             is_retried: false,
             is_retried_in_origin: false,
