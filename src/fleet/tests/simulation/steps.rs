@@ -146,7 +146,8 @@ impl World {
             if step == NodeStep::Join && !spec.is_present {
                 self.specs[index].is_present = true;
                 self.join(index);
-                self.oracle.on_trouble(index, self.now);
+                let cut_off = self.servers.sites[spec.site].cut_off.as_ref();
+                self.oracle.on_trouble(index, cut_off.map_or(self.now, |(_, until)| *until));
             }
             return;
         };
