@@ -480,13 +480,15 @@ fn change_waits_for_the_maintenance_window() {
 #[ignore = "slow: run by .ci/run"]
 fn leader_starts_the_rollout_when_the_window_opens() {
     let opens = (unix_now() + 80) / 60 * 60;
-    let site = Site::with_settings(&window_at(opens, "Asia/Kolkata"));
-    site.clone.push_file("a.conf", "second\n");
+    // Without nodes, the rollout completes as soon as it starts.
+    let server = Server::start();
+    server.git().clone_of("global").push_file("ecconfigd.conf", window_at(opens, "Asia/Kolkata"));
+    server.git().clone_of("default").push_file("a.conf", "first\n");
     // A request would wake the planner.
     std::thread::sleep(std::time::Duration::from_secs((opens - unix_now() - 2).cast_unsigned()));
-    let complete = "revision 3 of default with global revision 2 is complete";
-    assert!(!site.server.log().contains(complete));
-    site.server.wait_for_log(complete);
+    let complete = "revision 2 of default with global revision 2 is complete";
+    assert!(!server.log().contains(complete));
+    server.wait_for_log(complete);
 }
 
 #[test]
