@@ -89,10 +89,8 @@ impl<'a> Tally<'a> {
 
     /// The nodes to blame if the rollout has to stop.
     fn casualties(&self) -> Vec<&Vote<'a>> {
-        // Waiting for unheard nodes would let the next commit load the failed files again.
-        let counted = self.counted().count();
         let failed: Vec<_> = self.with(Answer::Failed).collect();
-        if 2 * failed.len() > counted {
+        if 2 * failed.len() > self.total() {
             failed
         } else if self.total() == 0 {
             // If every node has gone down with the release, that is no coincidence.
@@ -173,6 +171,18 @@ fn answer(
         [Some(release.own.commit), Some(release.global.commit)].contains(&node.fetched)
     };
     releases().any(has_commit).then_some(Answer::Vanished)
+}
+
+/// Whether a subcluster's candidate would have stopped, but for nodes that a new leader has not heard yet. A newer
+/// release has to wait for them, because it would have the others load the failed files again.
+pub(super) fn is_in_doubt(draft: &Draft<'_>, name: &str) -> bool {
+    let input = draft.input;
+    let Some(state) = draft.states.get(name) else { return false };
+    let Some(rollout) = state.rollout().filter(|rollout| rollout.awaits_majority()) else {
+        return false;
+    };
+    let tally = Tally::of(input, name, state, rollout, rollout.started.max(input.leading_since));
+    tally.unheard.awaited() > 0 && 2 * tally.with(Answer::Failed).count() > tally.counted().count()
 }
 
 /// Counts the votes on a release that all nodes are assigned. Returns the cause if they stop its rollout.

@@ -15,7 +15,7 @@ use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::state::{
     Census, PAUSED_BY_RESTORE, ReleaseHeads, RepositoryHead, Rollout, RolloutStates, Stage, Track,
 };
-use super::{stops, windows};
+use super::{majority, stops, windows};
 
 /// Handles new changes and new settings.
 pub(super) fn follow_commits(draft: &mut Draft<'_>) {
@@ -236,7 +236,7 @@ fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange])
     let is_released = is_urgent || plan.waves.is_empty() && track.paused_by.is_none();
     // Waves would take a release that was meant for all nodes away from those that have not polled yet.
     let must_wait = !is_released && track.rollout.as_ref().is_some_and(Rollout::awaits_majority);
-    if is_urgent || may_start && !must_wait {
+    if is_urgent || may_start && !must_wait && !majority::is_in_doubt(draft, name) {
         start(draft, name, plan, is_released);
     }
 }
