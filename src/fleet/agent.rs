@@ -48,6 +48,8 @@ pub struct AgentMemory {
     /// Whether the mail server may have been restarted with a release that is not stable. Leaving that release may
     /// then need another restart.
     pub may_have_restarted: bool,
+    /// The release at which `may_have_restarted` was cleared, if the node could not tell whether it was stable.
+    pub restarted_with: Option<ReleaseId>,
     /// The release on trial. If it is set at the start of a run, the trial was interrupted.
     pub trial: Option<ReleaseId>,
     /// The releases whose trials have been interrupted once, newest last.
@@ -240,6 +242,12 @@ impl AgentRun {
             let unloads =
                 memory.installed.filter(must_leave).is_some_and(|installed| installed != current);
             memory.withdrawn = Some(current).filter(must_leave);
+            let is_left = |restarted: &mut ReleaseId| {
+                files.is_newer(*restarted, stable)
+                    || files.has_same_files(*restarted, current)
+                        && !files.has_same_files(current, stable)
+            };
+            memory.may_have_restarted |= memory.restarted_with.take_if(is_left).is_some();
             memory.reload_pending |= unloads && request.has_mail_server;
         }
         if request.retries {
@@ -597,7 +605,13 @@ impl AgentRun {
         let is_loaded = memory.installed == Some(current) || kind == AssignmentKind::Newest;
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
-            memory.may_have_restarted &= memory.reload_pending || memory.installed != Some(current);
+            if memory.may_have_restarted
+                && !memory.reload_pending
+                && memory.installed == Some(current)
+            {
+                memory.may_have_restarted = false;
+                memory.restarted_with = (kind == AssignmentKind::Newest).then_some(current);
+            }
         }
     }
 }

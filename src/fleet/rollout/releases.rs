@@ -307,12 +307,10 @@ pub(super) fn complete(draft: &mut Draft<'_>) {
     let may_follow = !delays_releases(draft.input.settings);
     for name in draft.names() {
         let Some(track) = draft.track(&name) else { continue };
-        // Nodes may have restarted in a wave, so they must know that a promoted release can still stop.
-        let is_immediate = |rollout: &Rollout| rollout.is_released() && rollout.waves.is_empty();
         let follows_newest = may_follow
             && !track.has_waiting_release()
             && track.paused_by.is_none()
-            && track.rollout.as_ref().is_none_or(is_immediate);
+            && track.rollout.as_ref().is_none_or(Rollout::is_released);
         let state = draft.state(&name);
         if let Some(track) = &mut state.track
             && std::mem::replace(&mut track.follows_newest, follows_newest) != follows_newest

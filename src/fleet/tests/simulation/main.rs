@@ -250,8 +250,9 @@ fn node_leaves_its_own_bad_commit_although_the_stable_release_is_newer() {
 }
 
 #[test]
-fn node_restarts_when_it_leaves_a_promoted_release_on_a_site_without_waves() {
+fn node_restarts_when_it_leaves_a_stopped_release_on_a_site_without_waves() {
     repeat_full(80_772_939_167);
+    repeat_full(32_859_301_735);
 }
 
 #[test]
