@@ -232,10 +232,7 @@ impl AgentRun {
             memory.reverted_at = assignment.reverted_at;
             let stable = assignment.stable.id();
             // Without waves, a node takes every release for stable until a stop reaches it.
-            let is_unhealthy = memory.health == NodeHealth::Unhealthy;
-            memory.last_stable.take_if(|last| {
-                files.is_newer(*last, stable) || is_unhealthy && *last == current && *last != stable
-            });
+            memory.last_stable.take_if(|release| files.is_newer(*release, stable));
             let proven = memory.last_stable;
             let must_leave =
                 |other: &ReleaseId| ![Some(release), Some(stable), proven].contains(&Some(*other));

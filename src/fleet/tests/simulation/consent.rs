@@ -315,3 +315,17 @@ fn cluster_manager_does_not_prove_a_change_to_global() {
     fleet.then(Step::Freeze(WEST, false)).wait(LATER);
     fleet.expect(EAST, Stopped, &[(1, 1)]);
 }
+
+#[test]
+fn outage_during_a_stop_does_not_cost_a_node_its_last_good_release() {
+    let mut fleet = two_sites(&[], true);
+    let edit = Edit::File { file: 0, effect: Impact::Rejected, every: 3 };
+    fleet.change(EAST, 0).then(Step::Commit(CommitSpec::new(EAST, edit))).wait(LATER);
+    fleet.then(Step::Node(0, NodeStep::Sicken(100)));
+    fleet.commit(EAST, 2, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(1)))).wait(LATER);
+    fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
+    assert_eq!(fleet.0.phase(EAST), Stopped);
+    let node = &fleet.0.hosts[0].as_ref().unwrap().node;
+    assert!(node.is_healthy(&fleet.0.history, fleet.0.now));
+}

@@ -257,9 +257,12 @@ impl Oracle {
         let is_in_wave =
             assignment.kind == AssignmentKind::Wave && assignment.release.id() == release;
         // A failed or interrupted trial returns to what worked. `check_outcome` requires the stable release after that.
+        let has_worked = record.healthy_with.last() == Some(&release);
+        // Without waves, the author tests a commit on the node, so the agent assumes that it works.
+        let is_own_commit = record.committed.contains(&release);
         let is_way_back = !load.is_trial
             && record.followed.contains(&release)
-            && record.healthy_with.last() == Some(&release)
+            && (has_worked || is_own_commit)
             && !history.is_newer(release, assignment.stable.id());
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
         record.tried.take_if(|tried| load.is_trial || *tried != release);
@@ -277,7 +280,9 @@ impl Oracle {
             describe("which is half a commit")
         });
         if let Err(rule) = self.permission(history, node, release) {
-            self.require(rule, is_way_back, || describe("which it should not run"));
+            self.require(rule, rule == Rule::BackToStable && is_way_back, || {
+                describe("which it should not run")
+            });
         }
         if is_in_wave && load.is_trial {
             let is_unverified = node.spec.can_restart && node.needs_restart(history);
