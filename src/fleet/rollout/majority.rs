@@ -14,7 +14,7 @@ use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::progress::{failure_of, timeout_of};
 use super::state::{ReleaseHeads, Rollout, RolloutState, Stage};
 use super::stops::StopCause;
-use super::waves::{MAX_NAMED, UnheardNodes, WaveTimers};
+use super::waves::{MAX_NAMED, UnheardNodes, WaveTimers, is_evidence};
 use crate::OFFLINE_AFTER;
 
 /// What a node says about the candidate.
@@ -208,9 +208,7 @@ pub(super) fn count(
     let mut casualties = tally.casualties();
     let confirmed = tally.with(Answer::Confirmed).count();
     let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.total();
-    // A cluster manager proves nothing about `global` for the mail servers of other subclusters.
-    let is_evidence =
-        tally.votes.iter().any(|vote| vote.node.has_mail_server) || !input.nodes.has_mail_server();
+    let is_evidence = is_evidence(input, &rollout.plan, tally.votes.iter().map(|vote| vote.node));
     // Other subclusters may still be testing the revision of `global`, and a subcluster with waves waits for them.
     let may_advance = !is_confirmed
         && (is_evidence || !rollout.is_shared)
@@ -235,7 +233,7 @@ pub(super) fn count(
     }
     if is_confirmed && let Some(rollout) = draft.track_mut(name)?.rollout.as_mut() {
         timers.majority_since = None;
-        rollout.census.count = if is_evidence { confirmed } else { 0 };
+        rollout.census.is_evidence = is_evidence;
         if let Stage::Released { is_confirmed, .. } = &mut rollout.stage {
             *is_confirmed = true;
         }

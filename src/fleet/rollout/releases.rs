@@ -330,7 +330,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     let finished = track.rollout.take_if(|rollout| {
         // Without waves, a subcluster keeps what its nodes have confirmed, whatever happens in the others. The
         // rollout of `global` itself stays until they are done, because it is what proves the revision.
-        let is_kept = name != GLOBAL && rollout.plan.waves.is_empty() && rollout.census.count > 0;
+        let is_kept = name != GLOBAL && rollout.plan.waves.is_empty() && rollout.census.is_evidence;
         rollout.is_finished() && !is_paused && (!rollout.is_shared || is_kept)
     });
     if let Some(rollout) = &finished {
@@ -393,10 +393,10 @@ pub(super) fn awaited_subclusters<'a>(
     for (name, track) in tracks.clone() {
         match shared(track).filter(|rollout| rollout.candidate.global.content == newest.content) {
             Some(rollout) if track.paused_by.is_none() => match &rollout.stage {
-                Stage::Passed => is_tested |= rollout.census.count > 0,
+                Stage::Passed => is_tested |= rollout.census.is_evidence,
                 Stage::Released { promoted_by, is_confirmed: true } => {
                     is_tested |= promoted_by.is_some() || !rollout.plan.waves.is_empty();
-                    is_confirmed |= name != GLOBAL && rollout.census.count > 0;
+                    is_confirmed |= name != GLOBAL && rollout.census.is_evidence;
                 }
                 _ => running.push(name.clone()),
             },

@@ -157,6 +157,8 @@ pub(crate) struct Census {
     pub(crate) reached: Vec<u64>,
     /// The first buckets of the others.
     pub(crate) pending: Vec<u64>,
+    /// Whether the reached nodes can prove a revision of `global` for other subclusters.
+    pub(crate) is_evidence: bool,
 }
 
 /// The nodes that a wave has reached.

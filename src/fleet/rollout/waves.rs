@@ -14,6 +14,7 @@ use std::time::Duration;
 use ecconfigd_api::{NodeSample, RolloutWait, Timestamp, WaitReason};
 
 use super::gates::{self, GateAction, GateWatch};
+use super::nodes::NodeObservation;
 use super::plan::{Plan, Wave, bucket_of};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::progress::{self, NodeProgress, Progress};
@@ -147,13 +148,30 @@ impl WaveTimers {
     }
 }
 
-fn take_census(nodes: &[NodeProgress<'_>]) -> Census {
+fn take_census(input: &PlannerInput<'_>, plan: &Plan, nodes: &[NodeProgress<'_>]) -> Census {
     let counted = |is_reached| {
         nodes.iter().filter(move |node| node.is_counted() && node.wave.is_some() == is_reached)
     };
     let sample =
         |is_reached| counted(is_reached).take(MAX_SAMPLED).map(|node| node.bucket).collect();
-    Census { count: counted(true).count(), reached: sample(true), pending: sample(false) }
+    Census {
+        count: counted(true).count(),
+        reached: sample(true),
+        pending: sample(false),
+        is_evidence: is_evidence(input, plan, counted(true).map(|node| node.node)),
+    }
+}
+
+/// Whether these nodes can prove a revision of `global`. A cluster manager cannot, unless the site has no mail server.
+pub(super) fn is_evidence<'a>(
+    input: &PlannerInput<'_>,
+    plan: &Plan,
+    nodes: impl Iterator<Item = &'a NodeObservation>,
+) -> bool {
+    let mut nodes = nodes.peekable();
+    let is_known = |name: &String| UnheardNodes::of(input, name, plan).awaited() == 0;
+    let is_site_without_mail = || !input.nodes.has_mail_server() && input.keys.keys().all(is_known);
+    nodes.peek().is_some() && (nodes.any(|node| node.has_mail_server) || is_site_without_mail())
 }
 
 /// How many nodes of the previous leader's census this leader has not heard of. Counting is not enough, because a
@@ -351,7 +369,8 @@ pub(super) fn advance(
         let mut rollout = before.clone();
         let (missing, deadline) = timers.missing(&rollout);
         if timers.knows_all_nodes || input.now > deadline {
-            (rollout.census, timers.knows_all_nodes) = (take_census(&nodes), true);
+            rollout.census = take_census(input, &rollout.plan, &nodes);
+            timers.knows_all_nodes = true;
             rollout.lost = if input.has_heard_all_members { 0 } else { rollout.lost + missing };
         }
         // Stricter settings may have arrived after this step counted the failures. The next step then stops the rollout.

@@ -307,13 +307,19 @@ fn cluster_manager_does_not_prove_a_change_to_global() {
         has_mail_server: subcluster != LAB,
         ..NodeSpec::ORDINARY
     };
-    let policy = Policy { frozen: [false, true, true, false], ..Policy::NO_ROLLOUTS };
-    let scenario =
-        Scenario { policy, nodes: [EAST, WEST, LAB].map(node).into(), steps: Vec::new() };
-    let mut fleet = Fleet(World::new(&scenario, false));
-    fleet.wait(5).commit(GLOBAL, 0, Impact::FailsAtOnce, Pace::Planned);
-    fleet.then(Step::Freeze(WEST, false)).wait(LATER);
-    fleet.expect(EAST, Stopped, &[(1, 1)]);
+    for waves in [&[][..], &["100%"]] {
+        let policy = Policy {
+            waves: [&[], &[], &[], waves],
+            frozen: [false, true, true, false],
+            ..Policy::NO_ROLLOUTS
+        };
+        let scenario =
+            Scenario { policy, nodes: [EAST, WEST, LAB].map(node).into(), steps: Vec::new() };
+        let mut fleet = Fleet(World::new(&scenario, false));
+        fleet.wait(5).commit(GLOBAL, 0, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
+        fleet.then(Step::Freeze(WEST, false)).wait(LATER);
+        fleet.expect(EAST, Stopped, &[(1, 1)]);
+    }
 }
 
 #[test]
