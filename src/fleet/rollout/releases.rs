@@ -57,9 +57,9 @@ fn pause_after_restore(draft: &mut Draft<'_>) {
         if draft.track(&name).is_none_or(|track| track.epoch == epoch) {
             continue;
         }
-        let global = draft.states.get(GLOBAL);
-        let is_pending =
-            global.is_some_and(|global| draft.states[&name].has_pending_changes(global));
+        // The epoch stays until the state first changes, so what has happened in this step is not from the backup.
+        let restored = draft.input.states.get(&name).zip(draft.input.states.get(GLOBAL));
+        let is_pending = restored.is_some_and(|(state, global)| state.has_pending_changes(global));
         let Some(track) = draft.track_mut(&name) else { continue };
         // The subclusters' pauses hold back `global`, whose own pause nobody would think of ending.
         if is_pending && name != GLOBAL {

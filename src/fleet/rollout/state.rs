@@ -361,12 +361,19 @@ impl RolloutState {
         state
     }
 
-    /// Whether changes would reach more nodes without anybody's action. `global` is the state of `global`.
+    /// Whether there are changes that are neither assigned to all nodes, nor paused, nor stopped. Those that wait
+    /// behind a stop count, because its revert releases them. `global` is the state of `global`.
     pub fn has_pending_changes(&self, global: &Self) -> bool {
-        let is_pending = |track: &Track| !track.newest.has_same_files(&track.released());
-        self.track.as_ref().is_some_and(is_pending)
-            && !self.is_paused()
-            && (self.is_rolling_out() || self.stop(global).is_none())
+        let Some(track) = &self.track else { return false };
+        let newest = track.newest;
+        let has_all_changes = |stop: &RolloutStop| {
+            let has_own = stop.release.own.commit == newest.own.commit
+                || track.stable.own.content == newest.own.content;
+            has_own
+                && (stop.release.global.commit == newest.global.commit || !track.changes_global())
+        };
+        let is_stopped = !self.is_rolling_out() && self.stop(global).is_some_and(has_all_changes);
+        !newest.has_same_files(&track.released()) && !self.is_paused() && !is_stopped
     }
 
     /// The releases other than the newest that nodes may be assigned, each with a word that says why.

@@ -294,6 +294,15 @@ fn restore_does_not_finish_a_rollout_that_was_aborted_after_the_backup() {
 }
 
 #[test]
+fn restore_pauses_the_changes_that_wait_behind_a_stop() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).control(EAST, Abort).change(EAST, 2).then(Step::Backup);
+    fleet.then(Step::Restore { keeps_rollouts: true });
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2)))).wait(LATER);
+    fleet.expect(EAST, Paused, &[(1, 1); 2]);
+}
+
+#[test]
 fn resuming_global_does_not_release_the_paused_change_of_a_subcluster() {
     let mut fleet = Fleet::new();
     fleet.change(EAST, 0).control(EAST, Pause).change(GLOBAL, 0).control(GLOBAL, Resume);

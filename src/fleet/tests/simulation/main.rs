@@ -239,6 +239,16 @@ fn crash_does_not_load_stopped_files() {
 }
 
 #[test]
+fn release_whose_reload_has_failed_is_no_fallback() {
+    repeat_full(32_859_238_776);
+}
+
+#[test]
+fn stop_after_a_restore_causes_no_pause() {
+    repeat_full(5_453_665_565);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);

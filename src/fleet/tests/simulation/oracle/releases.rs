@@ -33,7 +33,7 @@ pub(super) struct SubclusterFacts {
     pub(super) stable: ReleaseId,
     /// The files that were stable before, unless they were undone.
     previous: Option<ChangeSet>,
-    /// Whether the planner has taken no step since a restore.
+    /// Whether the pause after a restore has yet to show. A stop hides it.
     is_restored: bool,
     /// Whether the status last showed that there are no waves.
     has_no_waves: bool,
@@ -632,7 +632,8 @@ impl Oracle {
             });
         }
 
-        let is_restored = std::mem::take(&mut self.ledger.subclusters[index].is_restored);
+        let is_restored = self.ledger.subclusters[index].is_restored;
+        self.ledger.subclusters[index].is_restored &= status.state == RolloutPhase::Stopped;
         let is_pausing = (is_restored || step.is(RolloutAction::Pause, index))
             && status.state == RolloutPhase::Paused;
         let subcluster = &mut self.ledger.subclusters[index];
