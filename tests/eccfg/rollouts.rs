@@ -716,3 +716,18 @@ fn half_of_a_stopped_change_stays_stopped_while_its_subcluster_is_deleted() {
     assert!(node.ok("rollout --subcluster west").contains("stopped"));
     node.ok("rollout retry --subcluster west");
 }
+
+#[test]
+fn revert_ends_a_stop_although_one_half_was_undone_by_hand() {
+    let server = Server::start();
+    server.git().clone_of("default").push_file("own.txt", "1\n2\n3\n4\n5\n");
+    let node = Machine::of(&server);
+    node.commit_file("global/ecconfigd.conf", "rollout { freeze = yes }\n");
+    node.write("own.txt", "bad\n2\n3\n4\n5\n");
+    node.write("global/shared.txt", "bad\n");
+    node.ok("commit --add-all -m Both");
+    node.ok("rollout abort");
+    server.git().clone_of("default").push_file("own.txt", "1\n2\n3\n4\nlater\n");
+    succeeds(node.run("revert-revision --yes 3"));
+    assert!(node.ok("rollout").contains("frozen"));
+}

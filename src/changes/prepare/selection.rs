@@ -27,7 +27,7 @@ pub struct ChangeHistory<'a> {
 pub struct ChangeSelection {
     /// Their revisions.
     pub changes: SelectedChanges,
-    /// The IDs that the change which undoes them has to record.
+    /// What the change that undoes them has to record: the last commit of each part that still exists.
     pub ids: Vec<Id>,
 }
 
@@ -146,6 +146,9 @@ impl ChangeHistory<'_> {
             for part in parts.filter(|part| part.subcluster != change.subcluster) {
                 if let Some(span) = self.other_half(part)? {
                     spans.entry(&part.subcluster).or_default().insert(span.last, span);
+                    if !ids.contains(&span.commit) {
+                        ids.push(span.commit);
+                    }
                 }
             }
         }

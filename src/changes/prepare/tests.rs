@@ -131,7 +131,7 @@ fn any_revision_of_a_change_selects_all_of_it() {
     for (name, revision) in [("west", 2), ("west", 3), ("global", 2)] {
         let selection = site.select(|history| history.revision(name, revision)).unwrap();
         assert_eq!(site.undone(&selection), "west:c=later global:h=later");
-        assert!(site.records[0].parts.iter().any(|part| selection.ids == [part.commit]));
+        assert!(site.records[0].parts.iter().all(|part| selection.ids.contains(&part.commit)));
     }
     for missing in [0, 5] {
         let result = site.select(|history| history.revision("west", missing));
@@ -158,7 +158,8 @@ fn rollback_covers_the_other_halves_and_nothing_else_of_global() {
     let third = site.change("west:a=3 global:g=3");
     let selection = site.select(|history| history.after("west", 2)).unwrap();
     assert_eq!(site.undone(&selection), "west:a=1 global:g=1,h=unrelated");
-    assert_eq!(selection.ids, [third, second]);
+    let global_half = |change: usize| site.records[change].parts[1].commit;
+    assert_eq!(selection.ids, [third, second, global_half(3), global_half(1)]);
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub struct ChangeOptions {
     /// The stop that this change retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retries: Option<StopId>,
-    /// The changes that this change undoes completely.
+    /// The changes that this change undoes, each by all of its parts that still existed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reverts: Vec<Id>,
 }

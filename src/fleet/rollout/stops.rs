@@ -225,8 +225,10 @@ fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> b
     let mut changes = change::between(log, holder, base, stopped);
     // While a subcluster is deleted, a revert cannot undo the half that a change has there.
     let keeps_own_half = |change: &CommittedChange| {
-        let mut reverts = later.iter().filter(|revert| change.is_among(&revert.options.reverts));
-        change.has_part_in(holder) && !reverts.any(|revert| revert.has_part_in(holder))
+        change
+            .parts
+            .iter()
+            .any(|part| part.subcluster == holder && !reverted.contains(&part.commit))
     };
     changes.retain(|change| !change.is_among(&reverted) || keeps_own_half(change));
     // A new key changes no plaintext, so a stopped rotation would otherwise count as undone from the start.

@@ -315,7 +315,7 @@ impl World {
             .rev()
             .filter(|change| change.parts.iter().any(changes_files))
             .nth(count - 1)?;
-        options.reverts.push(reverted.id());
+        options.reverts.extend(reverted.parts.iter().map(|part| part.commit));
         // The author was shown the changes that wait in another subcluster than that of this one.
         options
             .includes
