@@ -691,8 +691,8 @@ fn author_of_a_joint_change_learns_where_it_waits() {
     assert!(printed.contains("The change to global will reach west later."), "{printed}");
 }
 
-#[test]
-fn half_of_a_stopped_change_stays_stopped_while_its_subcluster_is_deleted() {
+/// Stops a change to `west` and `global`, and deletes `west`.
+fn stop_in_deleted_subcluster() -> (Server, Machine) {
     let server = Server::start();
     let node = Machine::of(&server);
     node.ok("subcluster create west");
@@ -708,6 +708,20 @@ fn half_of_a_stopped_change_stays_stopped_while_its_subcluster_is_deleted() {
             .contains("a stop holds back in west")
     );
     succeeds(node.run("subcluster delete --yes west"));
+    (server, node)
+}
+
+#[test]
+fn stop_does_not_refer_to_a_new_subcluster_with_the_same_name() {
+    let (_server, node) = stop_in_deleted_subcluster();
+    node.ok("subcluster create west");
+    assert!(node.ok("changes").contains("stopped"));
+    assert!(node.ok("rollout").contains("revert-revision --global 3"));
+}
+
+#[test]
+fn half_of_a_stopped_change_stays_stopped_while_its_subcluster_is_deleted() {
+    let (_server, node) = stop_in_deleted_subcluster();
     assert!(node.ok("changes").contains("stopped"));
     let revert = "revert-revision --global 3";
     assert!(node.ok("rollout").contains(revert));

@@ -164,7 +164,12 @@ impl Collector<'_> {
             }
             for mut change in between.into_iter().rev().take(MAX_COMMITTED) {
                 change.parts.retain(|part| {
-                    state.has_subcluster(&part.subcluster) && self.may_read(&part.subcluster)
+                    // The subcluster may have been deleted, and its name reused.
+                    let subcluster = self.app.store.get(&part.subcluster);
+                    let is_gone = !state.has_subcluster(&part.subcluster)
+                        || subcluster
+                            .is_ok_and(|subcluster| subcluster.revision_of(part.commit).is_none());
+                    !is_gone && self.may_read(&part.subcluster)
                 });
                 if let Some(first) = change.parts.first() {
                     changes.insert((change.number, first.subcluster.clone(), first.commit), change);

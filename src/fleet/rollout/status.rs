@@ -56,7 +56,7 @@ pub fn replicated_status(
     subcluster: &str,
 ) -> RolloutStatus {
     combined(states, subcluster, |name| {
-        without_deleted_origin(status_of(states, newest(name), settings, name), |origin| {
+        without_deleted_origin(status_of(states, newest(name), settings, name), states, |origin| {
             newest(origin).is_some()
         })
     })
@@ -65,9 +65,13 @@ pub fn replicated_status(
 /// Of a stop in a subcluster that has been deleted since, only the revisions of `global` can be shown and undone.
 fn without_deleted_origin(
     mut status: RolloutStatus,
+    states: &RolloutStates,
     exists: impl Fn(&str) -> bool,
 ) -> RolloutStatus {
-    if let Some(stop) = status.stop.as_mut().filter(|stop| !exists(&stop.subcluster)) {
+    let Some(stop) = &mut status.stop else { return status };
+    // A new subcluster with the same name uses the revision numbers for other changes.
+    let mut history = states.get(&stop.subcluster).into_iter().flat_map(RolloutState::history);
+    if !exists(&stop.subcluster) || !history.any(|record| record.release == stop.release) {
         stop.release.own = stop.base.own;
     }
     status
@@ -83,7 +87,7 @@ pub(super) fn leader_status(
         let mut status = status_of(input.states, newest, input.settings, name);
         add_nodes(&mut status, input, timers.get(name));
         add_window(&mut status, input.states.get(name), (input.settings, input.zones), input.now);
-        without_deleted_origin(status, |origin| input.heads.contains_key(origin))
+        without_deleted_origin(status, input.states, |origin| input.heads.contains_key(origin))
     })
 }
 
