@@ -402,6 +402,9 @@ pub struct RolloutRequest {
     /// rejected if the release has changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<ReleaseId>,
+    /// The `time` of the stop that the status showed. The request is rejected if the rollout has stopped again since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_time: Option<u64>,
     /// The node to act on. Required for `hold` and `unhold`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -500,6 +503,19 @@ impl RolloutStatus {
     pub fn target(&self, action: RolloutAction) -> Option<ReleaseId> {
         let queued = self.queued.filter(|_| action == RolloutAction::Retry);
         queued.or(self.release).map(|release| release.id())
+    }
+}
+
+impl RolloutRequest {
+    /// A request that acts only on the release and the stop that `status` shows.
+    pub fn for_status(command: RolloutAction, status: &RolloutStatus) -> Self {
+        let stop_time = status.stop.as_ref().map(|stop| stop.time);
+        Self { command, release: status.target(command), stop_time, node: None }
+    }
+
+    /// A `hold` or `unhold`.
+    pub fn for_node(command: RolloutAction, node: &str) -> Self {
+        Self { command, release: None, stop_time: None, node: Some(node.to_owned()) }
     }
 }
 

@@ -123,7 +123,9 @@ impl From<PolicyRejection> for Error {
 impl From<CommandError> for Error {
     fn from(error: CommandError) -> Self {
         let (code, note) = match error {
-            CommandError::Changed(_) => (ErrorCode::RolloutChanged, "\nnote: nothing was changed"),
+            CommandError::Changed(_) | CommandError::StoppedAgain => {
+                (ErrorCode::RolloutChanged, "\nnote: nothing was changed")
+            }
             _ => (ErrorCode::InvalidRequest, ""),
         };
         Self::Problem(Problem::new(code, format!("{error}{note}")))

@@ -259,3 +259,24 @@ fn undeleted_subcluster_keeps_its_stop_and_holds() {
     assert_eq!(state()["state"], "paused");
     assert_eq!(assigned("other")["release"]["own"]["revision"], 1);
 }
+
+#[test]
+fn retry_of_an_earlier_stop_is_rejected() {
+    let server = start();
+    let clone = server.git().clone_of("default");
+    push(&clone, "a.conf", "a\n", &[]);
+    let release = id(&status(&server)["release"]);
+    let aborted =
+        server.curl(ROLLOUT).json("POST", json!({ "command": "abort", "release": release })).json();
+    let time = aborted["stop"]["time"].as_u64().unwrap();
+
+    let request = json!({ "command": "retry", "release": release, "stop_time": time - 1 });
+    assert_eq!(server.curl(ROLLOUT).json("POST", request).status, 409);
+    let stopped = clone.rev("HEAD");
+    clone.write("a.conf", "b\n");
+    clone.commit("Fix");
+    let retry = |time: u64| clone.git(&["push", "-o", &format!("retry={stopped}@{time}")]);
+    assert!(text(&retry(time - 1)).contains("has stopped again"));
+    succeeds(retry(time));
+    assert_eq!(status(&server)["state"], "running");
+}

@@ -31,6 +31,8 @@ pub struct PushOptions {
     pub(crate) include: Option<String>,
     /// The abbreviated ID of the stopped change to retry.
     pub(crate) retry: Option<String>,
+    /// From `retry=ID@TIME`: the time of the stop that the author has seen, in Unix seconds.
+    pub(crate) stop_time: Option<u64>,
     /// What the client says that the push undoes.
     pub(crate) undo: Option<UndoClaim>,
     /// The changes that this one undoes, as the server has established. Clients cannot set it.
@@ -57,7 +59,12 @@ impl PushOptions {
                 (WAVES, text) => read.plan.get_or_insert_default().waves = waves(text)?,
                 (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
                 (INCLUDE, text) => read.include = Some(change_id(INCLUDE, text)?),
-                (RETRY, text) => read.retry = Some(change_id(RETRY, text)?),
+                (RETRY, text) => {
+                    let timed =
+                        text.split_once('@').and_then(|(id, time)| Some((id, time.parse().ok()?)));
+                    read.retry = Some(change_id(RETRY, timed.map_or(text, |(id, _)| id))?);
+                    read.stop_time = timed.map(|(_, time)| time);
+                }
                 (UNDO, text) => read.undo = Some(undo_claim(text)?),
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),

@@ -6,8 +6,8 @@
 use ecconfigd_api::{ErrorCode, Problem, RolloutStop};
 use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
-    ChangeOptions, CommittedChange, PlannerCommand, RolloutStates, StopId, retried_subclusters,
-    stop_ids, waiting_changes,
+    ChangeOptions, CommandError, CommittedChange, PlannerCommand, RolloutStates, StopId,
+    retried_subclusters, stop_ids, waiting_changes,
 };
 use ecconfigd_git::protocol::{INCLUDE, Id, RETRY};
 use ecconfigd_momentum::GLOBAL;
@@ -38,7 +38,7 @@ pub(crate) fn change_options(
     let mut requested = options.requested();
     let Some(subcluster) = subclusters.first() else { return Ok(requested) };
     if let Some(id) = &options.retry {
-        requested.retries = Some(stop_to_retry(app, caller, subcluster, id)?);
+        requested.retries = Some(stop_to_retry(app, caller, subcluster, id, options.stop_time)?);
     }
     let mut recorded = options.inherited.amended_by(requested);
     // The stop that the author has named may have ended, and the audit log must not claim a retry then.
@@ -74,7 +74,13 @@ fn ensure_planned(app: &App, subcluster: &str) -> Result<(), Error> {
 }
 
 /// A fix may belong in `global` although the stop is another subcluster's, so the ID alone selects the stop.
-fn stop_to_retry(app: &App, caller: &Caller, subcluster: &str, id: &str) -> Result<StopId, Error> {
+fn stop_to_retry(
+    app: &App,
+    caller: &Caller,
+    subcluster: &str,
+    id: &str,
+    time: Option<u64>,
+) -> Result<StopId, Error> {
     let states = view::states(app);
     let others = states.keys().map(String::as_str).filter(|name| caller.sees(name));
     let named_stop = |name: &str| stop_ids(&states, name).find(|stop| has_id(stop.change, id));
@@ -90,6 +96,10 @@ fn stop_to_retry(app: &App, caller: &Caller, subcluster: &str, id: &str) -> Resu
         }
         return Err(Problem::new(ErrorCode::Rejected, text).into());
     };
+    let mut stops = states[&stop.subcluster].own_stops();
+    if time.is_some_and(|time| !stops.any(|stop| stop.time == time)) {
+        return Err(super::rejection(CommandError::StoppedAgain, &stop.subcluster));
+    }
     for name in retried_subclusters(&states, &stop) {
         app.authorize(caller.actor(), Action::DirectRollout(&name))?;
     }

@@ -92,7 +92,7 @@ pub async fn execute(
     app: &App,
     caller: &Caller,
     subcluster: &str,
-    RolloutRequest { command: action, release, node }: RolloutRequest,
+    RolloutRequest { command: action, release, stop_time, node }: RolloutRequest,
 ) -> Result<(), Error> {
     let missing = |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)));
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
@@ -100,7 +100,10 @@ pub async fn execute(
         let release = release.ok_or_else(|| missing("the release that the status shows"))?;
         let record = describe_action(action, subcluster);
         let (subcluster, by) = (subcluster.to_owned(), caller.label());
-        Ok::<_, Error>((record, PlannerCommand::Control { subcluster, action, release, by }))
+        Ok::<_, Error>((
+            record,
+            PlannerCommand::Control { subcluster, action, release, stop_time, by },
+        ))
     };
     let (record, command) = match action {
         RolloutAction::Pause

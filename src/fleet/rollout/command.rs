@@ -25,6 +25,8 @@ pub enum PlannerCommand {
         action: RolloutAction,
         /// The release that the administrator has seen: [`ecconfigd_api::RolloutStatus::target`].
         release: ReleaseId,
+        /// The time of the stop that the administrator has seen, if any.
+        stop_time: Option<u64>,
         /// The administrator's account.
         by: String,
     },
@@ -50,6 +52,9 @@ pub enum CommandError {
     /// The request named another release. Holds the one that the command would act on now.
     #[error("the rollout has changed, and is now at {0}")]
     Changed(Release),
+    /// The request named an earlier stop of the same release.
+    #[error("the rollout has stopped again in the meantime")]
+    StoppedAgain,
     /// The action does not apply in this phase.
     #[error("cannot {} {}", <&str>::from(.0), describe(*.1))]
     WrongPhase(RolloutAction, RolloutPhase),
@@ -76,8 +81,8 @@ fn describe(phase: RolloutPhase) -> String {
 
 pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result<(), CommandError> {
     match command {
-        PlannerCommand::Control { subcluster, action, release, by } => {
-            control(draft, subcluster, *action, *release, by)?;
+        PlannerCommand::Control { subcluster, action, release, stop_time, by } => {
+            control(draft, subcluster, *action, *release, *stop_time, by)?;
         }
         PlannerCommand::Hold { subcluster, node } => {
             let newest = draft.input.newest(subcluster);
@@ -111,6 +116,7 @@ fn control(
     subcluster: &str,
     action: RolloutAction,
     release: ReleaseId,
+    stop_time: Option<u64>,
     by: &str,
 ) -> Result<(), CommandError> {
     let input = draft.input;
@@ -127,6 +133,9 @@ fn control(
     let current = current.ok_or_else(|| CommandError::NoRevision(subcluster.to_owned()))?;
     if current.id() != release {
         return Err(CommandError::Changed(current));
+    }
+    if shown.stop.as_ref().zip(stop_time).is_some_and(|(stop, seen)| stop.time != seen) {
+        return Err(CommandError::StoppedAgain);
     }
     let mut names = match subcluster {
         GLOBAL => participants(&draft.states),

@@ -512,6 +512,7 @@ mod tests {
             subcluster: "east".into(),
             action: RolloutAction::Abort,
             release: states["east"].last_planned().unwrap().id(),
+            stop_time: None,
             by: "admin".into(),
         };
         step(&mut states, 2, &["east"], Some(abort));
@@ -554,6 +555,7 @@ mod tests {
             subcluster: "west".into(),
             action: RolloutAction::Abort,
             release: states["west"].last_planned().unwrap().id(),
+            stop_time: None,
             by: "admin".into(),
         };
         step(&mut stopped, 2, &["west"], Some(abort));

@@ -458,7 +458,10 @@ impl TestSite {
         let settings = &active_settings(&self.store).unwrap().settings;
         let status = replicated_status(&self.states, |name| self.newest(name), settings, name);
         let (subcluster, release, by) = (name.into(), status.target(action)?, ATTACKER.into());
-        self.plan(Some(PlannerCommand::Control { subcluster, action, release, by }), false)
+        self.plan(
+            Some(PlannerCommand::Control { subcluster, action, release, stop_time: None, by }),
+            false,
+        )
     }
 
     /// Takes a planning step. Unless `has_reports` is set, no wave advances.

@@ -68,7 +68,7 @@ pub(crate) fn change_hold(visit: &Visit) -> Result<Response<Body>, Error> {
     if visit.parameters.get("release") != assigned(visit, subcluster, name) {
         return Err(outdated("the node has been assigned another release"));
     }
-    let request = RolloutRequest { command, release: None, node: Some(name.to_owned()) };
+    let request = RolloutRequest::for_node(command, name);
     runtime.block_on(rollouts::execute(app, caller, subcluster, request))?;
     Ok(see_other(&url("node", &[("name", &name)])))
 }

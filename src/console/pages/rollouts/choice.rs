@@ -29,7 +29,7 @@ pub(in crate::pages) fn add(
         (Some(_), _) if waiting.is_empty() => return form,
         (Some(stop), _) => (
             "Do not retry the stop",
-            format!("{RETRY}={}", stop.change),
+            format!("{RETRY}={}@{}", stop.change, stop.time),
             "Retry the stop, and roll out these changes too",
         ),
         (None, Some(id)) if !waiting.is_empty() => (

@@ -42,7 +42,7 @@ fn is_offered(visit: &Visit, status: &RolloutStatus, action: RolloutAction) -> b
         && rollouts::may_execute(&visit.app, &visit.visitor.caller, &status.subcluster, action)
 }
 
-/// The form names the release on the page, so that it never acts on a later one.
+/// The form names the release and the stop on the page, so that it never acts on a later one.
 fn form(
     visit: &Visit,
     status: &RolloutStatus,
@@ -51,7 +51,10 @@ fn form(
     label: &str,
 ) -> Phrase {
     let Some(ReleaseId { own, global }) = status.target(action) else { return Phrase::default() };
-    let form = HtmlForm::post("rollout", &visit.visitor.token).hidden("s", &status.subcluster);
+    let mut form = HtmlForm::post("rollout", &visit.visitor.token).hidden("s", &status.subcluster);
+    if let Some(stop) = &status.stop {
+        form = form.hidden("stop_time", stop.time);
+    }
     Phrase::of(form.hidden("own", own).hidden("global", global).button(style, action.into(), label))
 }
 
@@ -101,7 +104,8 @@ pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let commit = |name| Id::from_hex(parameters.get(name).as_bytes());
     let release =
         commit("own").zip(commit("global")).map(|(own, global)| ReleaseId { own, global });
-    let request = RolloutRequest { command, release, node: None };
+    let stop_time = parameters.get("stop_time").parse().ok();
+    let request = RolloutRequest { command, release, stop_time, node: None };
     Handle::current().block_on(rollouts::execute(
         &visit.app,
         &visit.visitor.caller,

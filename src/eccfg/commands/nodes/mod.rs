@@ -150,7 +150,7 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
     };
     let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
     let was_held = listed.own.held;
-    let request = RolloutRequest { command, release: None, node: Some(node.to_owned()) };
+    let request = RolloutRequest::for_node(command, node);
     let path = format!("/subclusters/{}/rollout", percent_encode(&listed.own.subcluster));
     remote.send::<RolloutStatus>(Method::POST, &path, &request)?;
     json::changed(was_held != is_held);

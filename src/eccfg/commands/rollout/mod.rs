@@ -105,7 +105,7 @@ fn control(
             [&format!("to review the rollout, run `eccfg rollout --subcluster {subcluster}`")],
         ));
     }
-    let request = RolloutRequest { command: action, release, node: None };
+    let request = RolloutRequest::for_status(action, &before);
     let mut after: RolloutStatus = remote.send(Method::POST, &path(subcluster), &request)?;
     subcluster.clone_into(&mut after.subcluster);
     let is_repeat = matches!(action, RolloutAction::Pause | RolloutAction::Resume)

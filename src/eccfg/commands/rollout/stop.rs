@@ -85,8 +85,7 @@ pub fn offer_retry(session: &Session, subcluster: &str) -> Result<bool, Error> {
         }
         // The server may have closed the idle connection during the prompt.
         (remote, _) = session.connect_to_any(LoginAs::Caller)?;
-        let command = RolloutAction::Retry;
-        let request = RolloutRequest { command, release: stopped.target(command), node: None };
+        let request = RolloutRequest::for_status(RolloutAction::Retry, &stopped);
         let retried: RolloutStatus = remote.send(Method::POST, &path(name), &request)?;
         session.output.info(format_args!("Rollout of {}.", progress(&retried)));
     }

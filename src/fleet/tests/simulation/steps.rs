@@ -92,7 +92,13 @@ impl World {
                 let view = if is_outdated { &self.outdated } else { &self.servers.view };
                 let release = view.status(&self.history, repository).target(action).unwrap();
                 let (subcluster, by) = (REPOSITORIES[repository].to_owned(), "admin".to_owned());
-                self.execute(&PlannerCommand::Control { subcluster, action, release, by });
+                self.execute(&PlannerCommand::Control {
+                    subcluster,
+                    action,
+                    release,
+                    stop_time: None,
+                    by,
+                });
             }
             Step::Node(index, step) => self.take_on_node(index, step),
             Step::Election(seconds) => self.depose(seconds),
