@@ -38,7 +38,8 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
         release,
         base,
         time: input.now.seconds(),
-        wave: Some(rollout.waves.len()).filter(|wave| *wave > 0),
+        wave: Some(rollout.waves.len())
+            .filter(|wave| *wave > 0 && !rollout.is_finished() && !rollout.is_released()),
         aborted_by: None,
         failed: 0,
         nodes: Vec::new(),

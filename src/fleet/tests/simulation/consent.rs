@@ -344,3 +344,11 @@ fn outage_during_a_stop_does_not_cost_a_node_its_last_good_release() {
     let node = &fleet.0.hosts[0].as_ref().unwrap().node;
     assert!(node.is_healthy(&fleet.0.history, fleet.0.now));
 }
+
+#[test]
+fn abort_of_global_names_no_wave_that_the_subclusters_have_not_reached() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Settings(Policy { waves: [&["canary"]; 4], ..Policy::NO_ROLLOUTS }));
+    fleet.change(GLOBAL, 0).control(GLOBAL, Abort);
+    assert_eq!(fleet.0.servers.view.status(&fleet.0.history, EAST).wave, None);
+}
