@@ -81,9 +81,7 @@ fn in_rollout(
         return Some(if is_stopped {
             wait(ChangeState::Stopped, format!("stopped in {origin}: {}", stop.reason()))
         } else {
-            let reason =
-                format!("waits for the stop of change {:.7} in {origin} to end", stop.change);
-            wait(ChangeState::Queued, reason)
+            wait(ChangeState::Queued, format!("waits for the stop in {origin} to end"))
         });
     }
     let awaited = status.waiting.as_ref().map(|waiting| waiting.reason);
@@ -252,7 +250,7 @@ mod tests {
         for later in [("west", 3), ("east", 2), (GLOBAL, 3)] {
             let wait = committed(&[later], &rollouts, "").unwrap();
             assert_eq!(wait.state, ChangeState::Queued);
-            assert_eq!(wait.reason, "waits for the stop of change 2222222 in west to end");
+            assert_eq!(wait.reason, "waits for the stop in west to end");
         }
     }
 

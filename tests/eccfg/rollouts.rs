@@ -256,10 +256,7 @@ fn changes_lists_what_waits_in_the_subclusters_that_the_caller_may_read() {
     let stopped = &site.server.bare("default", &["rev-parse", "boot^"])[..7];
     let table = node.ok("changes");
     assert!(table.contains(&format!("{stopped}  default+global  stopped")), "{table}");
-    assert!(
-        table.contains(&format!("waits for the stop of change {stopped} in default")),
-        "{table}"
-    );
+    assert!(table.contains("waits for the stop in default"), "{table}");
     let shown = node.ok(&format!("changes {stopped}"));
     assert!(
         shown.contains("+++ b/global/b.txt\n") && shown.contains("+password = ********\n"),
