@@ -19,6 +19,7 @@ use git2::Oid;
 use serde::{Deserialize, Serialize};
 
 use crate::edit::remove_from_tree;
+use crate::merge::revision::tree_of;
 use crate::merge::{MergeStrategy, merge};
 use crate::tree_files::{FileVersion, TreeFiles, difference, write_tree};
 use crate::{
@@ -97,10 +98,11 @@ impl SavedProposal {
         let (mut files, mut message) = (Vec::new(), String::new());
         for &(checkout, commit) in commits {
             let repository = &checkout.repository;
-            message =
-                String::from_utf8_lossy(repository.find_commit(commit)?.message_bytes()).into();
-            let [before, after] = crate::merge::revision::trees_of(repository, commit)?;
-            for (path, versions) in difference(repository, [before, after])? {
+            let commit = repository.find_commit(commit)?;
+            message = String::from_utf8_lossy(commit.message_bytes()).into();
+            let parent = commit.parent_ids().next().unwrap_or(Oid::ZERO_SHA1);
+            let before = tree_of(repository, parent.into())?;
+            for (path, versions) in difference(repository, [before, commit.tree_id()])? {
                 files.extend(save_file(working_copy, checkout, &new, &path, versions)?);
             }
         }

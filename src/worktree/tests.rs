@@ -118,7 +118,8 @@ fn reverting_a_deletion_does_not_bring_back_unsafe_names() {
         let deletion = home.commit(&[], Some(hostile));
         // libgit2's merge fails on some of these names, and drops others.
         let repository = &home.working_copy.checkouts[0].repository;
-        let [to, from] = crate::merge::revision::trees_of(repository, deletion).unwrap();
+        let from = repository.find_commit(deletion).unwrap().tree_id();
+        let to = repository.find_commit(hostile).unwrap().tree_id();
         let change = crate::TreeChange { checkout: 0, from, to };
         let _ = home.working_copy.updater(&home.lock).merge_changes(&[change]);
         home.assert_nothing_planted();

@@ -12,19 +12,6 @@ use crate::tree_files::{Difference, TreeFiles, blocking_file, difference, read_t
 /// Begins the line of a commit message that names the origin of a cherry-pick.
 const TRAILER: &str = "Cherry-picked-from: ";
 
-/// The trees of a commit's first parent and of the commit. The tree before the first commit is empty.
-///
-/// # Errors
-/// If the repository cannot be read or written.
-pub fn trees_of(repository: &Repository, commit: Oid) -> Result<[Oid; 2], Error> {
-    let commit = repository.find_commit(commit)?;
-    let before = match commit.parent_ids().next() {
-        Some(parent) => repository.find_commit(parent)?.tree_id(),
-        None => write_tree(repository, &TreeFiles::new())?,
-    };
-    Ok([before, commit.tree_id()])
-}
-
 /// The tree of a commit, which is empty for the zero ID.
 ///
 /// # Errors
