@@ -77,16 +77,10 @@ impl<V> StateTable<V> {
     /// The rows whose keys have this prefix, with the prefix removed.
     pub(crate) fn with_prefix<'a>(
         &'a self,
-        prefix: &'a str,
+        prefix: &str,
     ) -> impl Iterator<Item = (&'a str, &'a V)> {
         let rows = self.rows.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         rows.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
-    }
-
-    /// The values of the rows whose keys have this prefix.
-    pub(crate) fn starting_with<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a V> {
-        let rows = self.rows.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-        rows.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, value)| value)
     }
 
     /// The first key that is not less than this one.

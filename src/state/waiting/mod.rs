@@ -187,7 +187,7 @@ impl Changes {
 
     /// The waiting and cancelled changes that have a part in the subcluster, sorted by name.
     pub fn with_part_in(&self, subcluster: &str) -> Vec<&WaitingChange> {
-        self.waiting.starting_with(&key(subcluster, "")).collect()
+        self.waiting.with_prefix(&key(subcluster, "")).map(|(_, record)| record).collect()
     }
 
     /// Like [`Self::with_part_in`], without the halves that joint changes have in `global`.
