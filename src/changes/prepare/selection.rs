@@ -118,14 +118,15 @@ impl ChangeHistory<'_> {
         let mut last = subcluster.head()?.revision;
         while last > base {
             let commit = Id::from(browse::commit_of(&subcluster, last)?);
+            let record = (self.record)(name, commit);
+            let mut parts = record.iter().flat_map(|record| &record.parts);
             // The push that creates `boot` brings a history, and nobody wants to undo all of that.
-            let record = (self.record)(name, commit)
-                .filter(|record| part_in(record, name).is_some_and(|part| !part.parent.is_zero()));
-            let part = record.as_ref().and_then(|record| part_in(record, name));
+            let part = parts.find(|part| part.subcluster == name && !part.parent.is_zero());
             let span = match part.and_then(|part| span_of(&subcluster, part)) {
                 Some(span) => span,
                 None => single_span(&subcluster, last)?,
             };
+            let record = if part.is_some() { record } else { None };
             last = span.first - 1;
             changes.push(FoundChange { subcluster: name.to_owned(), span, record });
         }
@@ -241,10 +242,6 @@ impl FoundChange {
 fn recorded_ids(changes: &[FoundChange]) -> Vec<Id> {
     let recorded = changes.iter().filter(|change| change.record.is_some());
     recorded.map(|change| change.span.commit).collect()
-}
-
-fn part_in<'a>(change: &'a CommittedChange, subcluster: &str) -> Option<&'a ChangePart> {
-    change.parts.iter().find(|part| part.subcluster == subcluster)
 }
 
 /// `None` if the part is no longer on `boot`.
