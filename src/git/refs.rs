@@ -8,6 +8,8 @@ use crate::protocol::Id;
 
 /// The live configuration. The branch only moves forward and cannot be deleted.
 pub const BOOT: &str = "refs/heads/boot";
+/// The prefix of the branches of the changes that wait.
+pub const PROPOSALS: &str = "refs/heads/proposals/";
 
 /// A compare-and-swap of one reference. The zero ID means that the reference does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

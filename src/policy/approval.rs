@@ -3,12 +3,10 @@
 use std::cmp::Reverse;
 
 use ecconfigd_git::protocol::Id;
+pub use ecconfigd_git::refs::PROPOSALS;
 use ecconfigd_settings::{RulePattern, SETTINGS_FILE, Settings};
 
 use crate::{ChangeSource, ConfigChange, PolicyRejection};
-
-/// The prefix of the branches that hold proposals.
-pub const PROPOSALS: &str = "refs/heads/proposals/";
 
 /// These files define the rules and the cluster membership, so write access to one implies access to everything.
 const CRITICAL_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/mbus.conf"];

@@ -3,10 +3,9 @@
 //! The private halves never enter the log or the state, whose old versions stay on disk for an unknown time. Each
 //! member keeps them in one file, from which a destroyed key can be erased.
 
-use ecconfigd_git::refs::{Author, BOOT};
+use ecconfigd_git::refs::{Author, BOOT, PROPOSALS};
 use serde::{Deserialize, Serialize};
 
-use crate::waiting::PROPOSALS;
 use crate::{Refs, Rejection, State, StateTable};
 
 /// The keys of all subclusters, keyed by `SUBCLUSTER/RECIPIENT`. They outlive their subcluster, which may be undeleted.

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use ecconfigd_accounts::{AccountChange, AccountEdit, SubclusterScope};
 use ecconfigd_api::AuditAction;
 use ecconfigd_base::time::format_utc;
-use ecconfigd_git::refs::{BOOT, RefUpdate};
+use ecconfigd_git::refs::{BOOT, PROPOSALS, RefUpdate};
 use serde::{Deserialize, Serialize};
 
-use crate::waiting::{CANCELLED, PROPOSALS};
+use crate::waiting::CANCELLED;
 use crate::{
     ApiTokenChange, Authority, Command, JoinTokenChange, NodeKey, NodeKeyChange, Operation, Origin,
     RefTransaction, SecretKeyChange, SecretKeyOperation, State, SubclusterChange,

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use ecconfigd_accounts::Role;
 use ecconfigd_api::AuditAction;
+use ecconfigd_git::refs::PROPOSALS;
 use serde::{Deserialize, Serialize};
 
-use crate::waiting::PROPOSALS;
 use crate::{
     ApiTokenChange, Authority, Command, Credential, JoinTokenChange, LogRequest, NodeKeyChange,
     Rejection, State, StateTable, SubclusterChange,

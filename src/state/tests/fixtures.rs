@@ -2,9 +2,8 @@
 
 use ecconfigd_accounts::{AccountId, Password, Rights, StoredAccount};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_git::refs::{Author, RefUpdate};
+use ecconfigd_git::refs::{Author, PROPOSALS, RefUpdate};
 
-use crate::waiting::PROPOSALS;
 use crate::*;
 
 /// A Unix time that no test reaches.

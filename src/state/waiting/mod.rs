@@ -11,6 +11,7 @@ mod transition;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_git::refs::PROPOSALS;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::adoption::{adopt_branches, split_joint_changes};
@@ -18,8 +19,6 @@ pub(crate) use self::transition::apply_transitions;
 pub use self::transition::{ChangeTransition, ProposalPush, TransitionStep};
 use crate::{Cancellation, Change, ChangeStatus, Changes, Rejection, State};
 
-/// The prefix of the branches of the changes that wait.
-pub(crate) const PROPOSALS: &str = "refs/heads/proposals/";
 /// The prefix of the branches of rejected and cancelled changes, which only the server writes.
 pub const CANCELLED: &str = "refs/heads/cancelled/";
 /// Maximum number of proposals and pending scheduled changes of one account in one subcluster.
