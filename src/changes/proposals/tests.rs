@@ -1,7 +1,7 @@
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_git::tree_files::{FILE, FileVersion, read_tree, write_tree};
 use ecconfigd_policy::approval::PROPOSALS;
-use ecconfigd_repository::{Author, BOOT, Quarantine, RefUpdate};
+use ecconfigd_repository::{Author, BOOT, Quarantine};
 use ecconfigd_state::{
     Authority, ChangeTransition, ClusterTime, Command, Credential, LogRequest, Operation, Outcome,
     ProposalPush, RefTransaction, RequestId, State, SubclusterChange, TransitionStep,
@@ -84,9 +84,8 @@ impl Site {
         pack: Option<&Quarantine>,
         all: Vec<ChangeTransition>,
     ) {
-        let update = |RefCommand { name, old, new }| RefUpdate { name, old, new };
         let transaction = RefTransaction {
-            updates: commands.into_iter().map(update).collect(),
+            updates: commands,
             pack: pack.and_then(Quarantine::pack).map(str::to_owned),
             ..RefTransaction::default()
         };

@@ -20,7 +20,7 @@ use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{
-    Applied, InlinePack, PackLimits, Quarantine, ReceiveOptions, RefUpdate, Subcluster,
+    Applied, InlinePack, PackLimits, Quarantine, ReceiveOptions, Subcluster,
 };
 
 pub use self::commit::{AcceptedCommit, DraftCommit, DraftContent};
@@ -267,11 +267,12 @@ impl Push<'_> {
     /// If the change is rejected or cannot be committed.
     pub fn commit(&self, prepared: &PreparedChange, submission: Submission) -> Result<(), Error> {
         let PreparedChange { change, quarantine } = prepared;
-        let command = |RefUpdate { name, old, new }| RefCommand { old, new, name };
-        let commands: Vec<RefCommand> = change.updates.iter().cloned().map(command).collect();
         let Self { app, subcluster, caller } = *self;
-        let parts =
-            vec![PartUpdates { subcluster, quarantine: Some(quarantine), commands: &commands }];
+        let parts = vec![PartUpdates {
+            subcluster,
+            quarantine: Some(quarantine),
+            commands: &change.updates,
+        }];
         let options = &PushOptions::default();
         let origin = ChangeOrigin::Server;
         NewChange { app, caller, parts, options, origin, submission }.commit().map(drop)

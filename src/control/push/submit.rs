@@ -15,7 +15,7 @@ use ecconfigd_policy::roles::PushRights;
 use ecconfigd_policy::running::RunningCharge;
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{Applied, Author, BOOT, Quarantine, RUNNING, RefUpdate, Subcluster};
+use ecconfigd_repository::{Applied, Author, BOOT, Quarantine, RUNNING, Subcluster};
 use ecconfigd_state::{
     AuditEvent, ChangeOptions, Operation, Origin, RefTransaction, SubclusterChange, TransitionStep,
     WaitingChange,
@@ -211,7 +211,7 @@ impl<'a> NewChange<'a> {
             let moves_boot = part.boot().is_some();
             let other_authors = other_authors(&validation.verdicts).filter(|_| moves_boot);
             let transaction = RefTransaction {
-                updates: updates(part.commands.iter().cloned().chain(branches)),
+                updates: part.commands.iter().cloned().chain(branches).collect(),
                 pack: part.quarantine.and_then(Quarantine::pack).map(str::to_owned),
                 origin: other_authors.map(|revisions| Origin::Pushed(revisions.commits.clone())),
                 forced: validation.forced.clone().filter(|_| moves_boot),
@@ -335,7 +335,7 @@ pub(crate) fn submit_step(
     let author = Author { who: sender.who.clone(), from: sender.from.clone(), when: app.now() };
     let mut operations = Vec::new();
     for part in &record.change.parts {
-        let updates = updates(record.branch_updates(&app.log.state(), &part.subcluster, &step));
+        let updates = record.branch_updates(&app.log.state(), &part.subcluster, &step);
         operations.push(SubclusterChange {
             subcluster: part.subcluster.clone(),
             change: Operation::Move(RefTransaction { updates, ..RefTransaction::default() }),
@@ -365,10 +365,6 @@ fn describe_options(options: &ChangeOptions, subcluster: &str) -> Vec<AuditEvent
 
 fn warning_lines(messages: &[String]) -> String {
     messages.iter().map(|message| format!("warning: {message}\n")).collect()
-}
-
-fn updates(commands: impl IntoIterator<Item = RefCommand>) -> Vec<RefUpdate> {
-    commands.into_iter().map(|RefCommand { name, old, new }| RefUpdate { name, old, new }).collect()
 }
 
 /// Whether a file that is named like a secret may have changed.

@@ -12,7 +12,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{RefUpdate, Subcluster, SubclusterName};
+use ecconfigd_repository::{Subcluster, SubclusterName};
 use ecconfigd_state::{Command, Operation, Overrides, RETENTION_DAYS};
 
 use super::{Administrator, new_name};
@@ -245,10 +245,7 @@ fn overlay_once(
     let prepared =
         prepare::commit(destination, parent, files, (&caller.author(), &message), &app.spool_dir)?;
     let Some((boot, quarantine)) = prepared else { return Ok(()) };
-    let prepared = PreparedChange::new(
-        vec![RefUpdate { name: boot.name, old: boot.old, new: boot.new }],
-        quarantine,
-    );
+    let prepared = PreparedChange::new(vec![boot], quarantine);
     Push { app, subcluster: destination, caller }.commit(&prepared, caller.submission())?;
     let (who, client) = (&caller.label(), caller.client);
     let (from, name) = (source.name(), destination.name());

@@ -6,6 +6,7 @@ use super::limits::{
     MAX_ATOMIC_COMMANDS, MAX_COMMANDS, MAX_PUSH_OPTIONS, MAX_REF_NAME, MAX_SHALLOWS,
 };
 use super::{Error, Id, Pkt, PktReader, Sideband};
+use crate::refs::RefUpdate;
 
 /// The push option that deploys a configuration despite validation errors. Its value is the reason.
 pub const FORCE_INVALID: &str = "force-invalid";
@@ -43,16 +44,8 @@ pub struct PushRequest {
     pub has_too_many: bool,
 }
 
-/// One ref update.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefCommand {
-    /// The value that the client last saw, or zero to create the ref.
-    pub old: Id,
-    /// The new value, or zero to delete the ref.
-    pub new: Id,
-    /// The full ref name.
-    pub name: String,
-}
+/// A reference update that a push requests. git's protocol calls it a command.
+pub type RefCommand = RefUpdate;
 
 /// The format of the status report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

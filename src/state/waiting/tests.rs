@@ -1,4 +1,4 @@
-use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
+use ecconfigd_git::refs::{Author, BOOT};
 
 use super::*;
 use crate::tests::fixtures::{api_token, create_refs, password, proposal, send, with_accounts};
@@ -20,9 +20,7 @@ fn site() -> State {
 
 fn command(moves: Vec<(&str, Vec<RefCommand>)>, transition: ChangeTransition) -> Command {
     let mut changes = Vec::new();
-    for (subcluster, commands) in moves {
-        let update = |RefCommand { name, old, new }| RefUpdate { name, old, new };
-        let updates = commands.into_iter().map(update).collect();
+    for (subcluster, updates) in moves {
         changes.push(SubclusterChange {
             subcluster: subcluster.into(),
             change: Operation::Move(RefTransaction { updates, ..RefTransaction::default() }),

@@ -26,7 +26,7 @@ use ecconfigd_policy::proposal::{PatchDigest, People, Reviewed};
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_policy::{ChangeSource, authorize_deletion};
 use ecconfigd_repository::{
-    Author, BOOT, Head, Quarantine, RefUpdate, RemovedRepository, SubclusterName, browse,
+    Author, BOOT, Head, Quarantine, RemovedRepository, SubclusterName, browse,
 };
 use ecconfigd_state::{
     Change, ChangeStatus, Contribution, Credential, DeletedSubcluster, Operation, RefTransaction,
@@ -319,10 +319,8 @@ impl TestSite {
         if validate_push(&self.store, &[part], &|| true).unwrap()[0].has_rejection() {
             return None;
         }
-        let updates = commands.iter().cloned();
-        let updates = updates.map(|RefCommand { name, old, new }| RefUpdate { name, old, new });
         let change = RefTransaction {
-            updates: updates.collect(),
+            updates: commands.to_vec(),
             pack: pack.and_then(Quarantine::pack).map(str::to_owned),
             ..RefTransaction::default()
         };
