@@ -76,7 +76,7 @@ impl JointPush<'_> {
                     warnings += &accepted.warnings();
                     accepted.applied.into_iter().map(Ok).collect()
                 }
-                Err(error) => vec![self.own.outcome(Err(error)); change.parts.len()],
+                Err(error) => vec![Err(self.own.report_failure(&error)); change.parts.len()],
             }
         };
         validations[0].findings.text.push_str(&warnings);

@@ -19,9 +19,7 @@ use ecconfigd_changes::{PreparedChange, PushValidation, Verdict};
 use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{
-    Applied, InlinePack, PackLimits, Quarantine, ReceiveOptions, Subcluster,
-};
+use ecconfigd_repository::{InlinePack, PackLimits, Quarantine, ReceiveOptions, Subcluster};
 
 pub use self::commit::{AcceptedCommit, DraftCommit, DraftContent};
 pub use self::joint::JointPush;
@@ -213,7 +211,7 @@ impl Push<'_> {
                 }
                 Err(Error::Repository(Stale { .. } | BadRef(_) | Locked(_)) | Error::Secret(_))
                     if !is_atomic && count > 1 => {}
-                Err(error) => return vec![self.outcome(Err(error)); count],
+                Err(error) => return vec![Err(self.report_failure(&error)); count],
             }
         }
         let (first, second) = part.commands.split_at(count / 2);
@@ -246,19 +244,14 @@ impl Push<'_> {
         self.report_of(request, validation, outcomes)
     }
 
-    /// Converts a result to the outcome for the client.
-    fn outcome(&self, result: Result<Applied, Error>) -> CommandOutcome {
-        match result {
-            Ok(applied) => Ok(applied),
-            Err(Error::Repository(repository::Error::Stale { .. })) => {
-                METRICS.refusals.count("stale");
-                Err(Problem::fetch_first())
-            }
-            Err(error) => {
-                self.log_failure(&error);
-                Err(error.problem())
-            }
+    /// Counts or logs a failed submission, and returns the problem for the client.
+    fn report_failure(&self, error: &Error) -> Problem {
+        if matches!(error, Error::Repository(repository::Error::Stale { .. })) {
+            METRICS.refusals.count("stale");
+            return Problem::fetch_first();
         }
+        self.log_failure(error);
+        error.problem()
     }
 
     /// Commits a change that the server has prepared. It is validated and logged like a push. Blocks.
