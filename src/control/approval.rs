@@ -134,8 +134,7 @@ pub fn status(app: &App, (subcluster, name): (&str, &str)) -> Result<ProposalSta
     status_of(app, &app.log.state(), &review(app, subcluster, name)?)
 }
 
-/// A proposal with its patch and its effective changes. `is_masked` hides passwords and private keys in the patch.
-/// Blocks.
+/// A proposal with its unmasked patch and its effective changes. Blocks.
 ///
 /// # Errors
 /// If the proposal does not exist, or a repository or the settings cannot be read.
@@ -143,10 +142,9 @@ pub fn show(
     app: &App,
     caller: &Caller,
     (subcluster, name): (&str, &str),
-    is_masked: bool,
 ) -> Result<ProposalStatus, Error> {
     let review = &review(app, subcluster, name)?;
-    let diff = secrets::compared_patch(app, caller, review, is_masked)?;
+    let diff = secrets::compared_patch(app, caller, review, false)?;
     let status = status_with_patch(app, caller, review, &diff)?;
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     let effective_changes = changes::summarize_proposal(&app.store, review, &is_visible);

@@ -257,7 +257,7 @@ fn describe_uncommitted(status: ProposalStatus) -> Option<ListedChange> {
 
 fn add_patch(app: &App, caller: &Caller, change: &mut ListedChange) -> Result<(), Error> {
     if let Some(status) = &mut change.proposal {
-        *status = approval::show(app, caller, (&status.subcluster, &status.name), false)?;
+        *status = approval::show(app, caller, (&status.subcluster, &status.name))?;
         return Ok(());
     }
     let mut builder = DiffBuilder::new(Audience::Reader);

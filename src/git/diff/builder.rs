@@ -62,17 +62,16 @@ pub struct DiffBuilder {
 }
 
 impl Diff {
-    /// The diff of these entries, with `prefix` in front of each path.
+    /// The diff of these entries for a [reader](Audience::Reader), with `prefix` in front of each path.
     ///
     /// # Errors
     /// If a blob cannot be read.
     pub fn of_entries(
-        audience: Audience,
         repository: &Repository,
         prefix: &str,
         entries: &[PatchEntry],
     ) -> Result<Self, Error> {
-        let mut builder = DiffBuilder::new(audience);
+        let mut builder = DiffBuilder::new(Audience::Reader);
         for entry in entries {
             builder.add(repository, prefix, entry, None)?;
         }
@@ -98,7 +97,7 @@ impl Diff {
                 entries.push(PatchEntry { path: path.clone(), old, new });
             }
         }
-        Self::of_entries(Audience::Reader, repository, prefix, &entries)
+        Self::of_entries(repository, prefix, &entries)
     }
 
     /// The diff between two versions of a file that are in no repository, for a [reader](Audience::Reader).

@@ -1,7 +1,7 @@
 //! A revision's metadata and diff.
 
 use ecconfigd_git::commit_signature::CommitSignature;
-use ecconfigd_git::diff::{Audience, Diff, PatchEntry};
+use ecconfigd_git::diff::{Diff, PatchEntry};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::masking::mask;
 use git2::{ObjectType, Oid};
@@ -114,7 +114,7 @@ pub fn changed_entries(
 /// # Errors
 /// If a file cannot be read.
 pub fn diff(subcluster: &Subcluster, entries: &[PatchEntry]) -> Result<Diff, Error> {
-    subcluster.read(|repository| Ok(Diff::of_entries(Audience::Reader, repository, "", entries)?))
+    subcluster.read(|repository| Ok(Diff::of_entries(repository, "", entries)?))
 }
 
 /// The commit of a revision.

@@ -40,7 +40,7 @@ pub(super) async fn get(
     name: String,
 ) -> Result<Response<Body>, Error> {
     let (worker, reader) = (app.clone(), caller.clone());
-    let read = move || approval::show(&worker, &reader, (&subcluster, &name), false);
+    let read = move || approval::show(&worker, &reader, (&subcluster, &name));
     let status = app.pools.reads.run_for(caller, read).await??;
     // The URL of a joint proposal may name `global`, which every node can read.
     caller.authorize(app, Action::ReadFiles(&status.subcluster)).await?;
