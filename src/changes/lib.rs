@@ -39,7 +39,7 @@ pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_
 pub use push_rules::{
     OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict, authorize_creation,
     entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored, measure_running,
-    validate_push,
+    targets_live_config, validate_push,
 };
 pub use secret_copies::{PossibleCopies, check_existing_links};
 pub use settings::{

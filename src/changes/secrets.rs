@@ -24,6 +24,7 @@ use ecconfigd_settings::SETTINGS_NAME;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::proposals::base_of;
+use crate::targets_live_config;
 
 /// Maximum number of different secrets that one push may add or change.
 const MAX_SECRETS: usize = 50_000;
@@ -197,7 +198,7 @@ pub(crate) fn pushed_steps(
     each_revision: bool,
 ) -> Result<Vec<(Oid, Oid)>, Error> {
     let mut steps = Vec::new();
-    for command in commands.iter().filter(|command| may_add_secrets(command)) {
+    for command in commands.iter().filter(|command| targets_live_config(command)) {
         let old = Oid::from(command.old);
         let tip = Oid::from(command.new);
         if command.name != BOOT {
@@ -217,11 +218,6 @@ pub(crate) fn pushed_steps(
         }
     }
     Ok(steps)
-}
-
-/// Whether [`check_push`] examines this command.
-pub fn may_add_secrets(command: &RefCommand) -> bool {
-    !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
 }
 
 fn check_without_key(subcluster: &Subcluster, file: &VisitedFile<'_>) -> Result<(), Error> {

@@ -33,4 +33,4 @@ pub(super) use imported::check_imported;
 pub use imported::{entry_rejection_reason, is_ordinary_ref};
 pub use other_authors::OtherAuthorRevisions;
 pub use running_size::measure_running;
-pub use validate::{PushPart, PushValidation, Pusher, Verdict, validate_push};
+pub use validate::{PushPart, PushValidation, Pusher, Verdict, targets_live_config, validate_push};

@@ -165,7 +165,7 @@ fn with_repositories<T>(
 }
 
 /// Whether a command changes the live configuration or proposes a change to it.
-fn targets_live_config(command: &RefCommand) -> bool {
+pub fn targets_live_config(command: &RefCommand) -> bool {
     !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
 }
 

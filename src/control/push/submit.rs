@@ -289,7 +289,7 @@ impl<'a> NewChange<'a> {
         validation: &PushValidation,
     ) -> Result<BTreeSet<String>, Error> {
         let PartUpdates { subcluster, quarantine, commands } = *part;
-        if !commands.iter().any(changes::secrets::may_add_secrets) {
+        if !commands.iter().any(changes::targets_live_config) {
             return Ok(BTreeSet::new());
         }
         let has_keys = !self.app.log.state().secret_keys.of(part.name()).is_empty();
