@@ -22,10 +22,7 @@ pub fn changed_paths(
 }
 
 /// Like [`changed_paths`], with the exact paths, blobs and modes.
-///
-/// # Errors
-/// If an object cannot be read.
-pub fn changed_entries(
+fn changed_entries(
     repository: &Repository,
     old: Option<Oid>,
     new: Option<Oid>,
@@ -44,7 +41,7 @@ pub fn changed_between(repository: &Repository, old: Oid, new: Oid) -> Result<Ve
     entries_between(repository, old, new).map(paths_of)
 }
 
-/// Like [`changed_entries`], for two commits. A zero `old` means the empty tree.
+/// Like [`changed_between`], with the exact paths, blobs and modes.
 ///
 /// # Errors
 /// If an object cannot be read.

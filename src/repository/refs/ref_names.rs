@@ -11,7 +11,7 @@ pub fn is_protected(name: &str) -> bool {
 }
 
 /// Maximum length of a name component, in bytes: `NAME_MAX` minus git's `.lock` suffix.
-pub const MAX_COMPONENT: usize = 250;
+const MAX_COMPONENT: usize = 250;
 
 /// Whether the ref is a branch or a tag. The server stores no other refs.
 pub fn is_allowed(name: &str) -> bool {
