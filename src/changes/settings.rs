@@ -116,10 +116,7 @@ pub fn may_change_rules(
             &settings_at(repository, boot.new)?,
         ))
     };
-    let compared = store.get(GLOBAL).and_then(|global| match quarantine {
-        Some(quarantine) => keeps_rules(&quarantine.repository(&global)?),
-        None => global.read(keeps_rules),
-    });
+    let compared = store.get(GLOBAL).and_then(|global| global.read_with(quarantine, keeps_rules));
     !compared.unwrap_or(false)
 }
 

@@ -72,16 +72,12 @@ pub fn change_id(
     quarantine: Option<&Quarantine>,
     commit: Id,
 ) -> Result<Id, Error> {
-    let read = |repository: &Repository| {
+    subcluster.read_with(quarantine, |repository| {
         let commit = repository.find_commit(commit.into())?;
         let ids = commit.parent_ids().chain([commit.tree_id()]);
         let ids: String = ids.map(|id| id.to_string()).collect();
         let author = commit.author();
         let parts = [ids.as_bytes(), author.name_bytes(), commit.message_raw_bytes()];
         Ok(Oid::hash_object(ObjectType::Blob, &parts.join(&b'\n'))?.into())
-    };
-    match quarantine {
-        Some(quarantine) => read(&quarantine.repository(subcluster)?),
-        None => subcluster.read(read),
-    }
+    })
 }

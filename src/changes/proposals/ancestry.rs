@@ -38,7 +38,7 @@ impl ProposalAncestry {
             return Ok(Self::default());
         }
         let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
-        let examine = |repository: &Repository| {
+        subcluster.read_with(quarantine, |repository| {
             let pending = pending_commits(repository, tip.into(), &[head.into()])?;
             let mut contributions = BTreeSet::new();
             let pushes =
@@ -53,11 +53,7 @@ impl ProposalAncestry {
             let mut ancestors = pending.iter().filter(|commit| Id::from(**commit) != tip);
             let predecessor = ancestors.find_map(|commit| scheduled_at(&waiting, name, *commit));
             Ok(Self { contributions, predecessor })
-        };
-        match quarantine {
-            Some(quarantine) => examine(&quarantine.repository(subcluster)?),
-            None => subcluster.read(examine),
-        }
+        })
     }
 }
 

@@ -76,10 +76,8 @@ pub fn is_signed_payload_stored(
     quarantine: Option<&Quarantine>,
     commit: Id,
 ) -> Result<bool, Error> {
-    let signed = match quarantine {
-        Some(quarantine) => SignedCommit::read(&quarantine.repository(subcluster)?, commit)?,
-        None => subcluster.read(|repository| SignedCommit::read(repository, commit))?,
-    };
+    let signed =
+        subcluster.read_with(quarantine, |repository| SignedCommit::read(repository, commit))?;
     Ok(signed.is_stored(store))
 }
 

@@ -158,10 +158,7 @@ fn with_repositories<T>(
     let Some((part, others)) = parts.split_first() else { return work(open) };
     let next =
         |repository: &Repository| with_repositories(others, &[open, &[repository]].concat(), work);
-    match part.quarantine {
-        Some(quarantine) => next(&quarantine.repository(part.subcluster)?),
-        None => part.subcluster.read(next),
-    }
+    part.subcluster.read_with(part.quarantine, next)
 }
 
 /// Whether a command changes the live configuration or proposes a change to it.

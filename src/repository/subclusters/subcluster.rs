@@ -27,7 +27,7 @@ use crate::updates::{intent_record, overrides};
 use crate::{
     Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedCorruption,
 };
-use crate::{ParseOverrides, segments};
+use crate::{ParseOverrides, Quarantine, segments};
 
 /// A repository with the snapshot that its readers see.
 pub struct Subcluster {
@@ -223,6 +223,21 @@ impl Subcluster {
     /// Those of `work`, or if the repository cannot be opened.
     pub fn read<T>(&self, work: impl FnOnce(&Repository) -> Result<T, Error>) -> Result<T, Error> {
         self.handles.with(work).map_err(|error| self.suspected_corruption.report(&self.name, error))
+    }
+
+    /// Like [`Self::read`], with the objects of the quarantine if there is one.
+    ///
+    /// # Errors
+    /// Same as [`Self::read`].
+    pub fn read_with<T>(
+        &self,
+        quarantine: Option<&Quarantine>,
+        work: impl FnOnce(&Repository) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        match quarantine {
+            Some(quarantine) => work(&quarantine.repository(self)?),
+            None => self.read(work),
+        }
     }
 
     /// Closes all handles. A handle holds open every pack that it has read, even after the pack is deleted.
