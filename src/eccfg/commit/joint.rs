@@ -5,13 +5,10 @@ use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{BootUpdate, ConnectionError, PushResult, Remote, SubclusterHead};
 use ecconfigd_worktree::Checkout;
-use git2::{ObjectType, Oid};
+use git2::Oid;
 
 use super::push::{UnpushedCommit, revision_number, with_progress};
-use super::saved::with_saved_copy;
-use super::schedule;
 use crate::Error;
-use crate::error::CreatedProposal;
 use crate::session::Session;
 
 fn update(half: UnpushedCommit<'_>) -> BootUpdate<'_> {
@@ -62,27 +59,13 @@ pub fn push_both(
 }
 
 /// Creates one proposal for a commit to a subcluster and one to `global`, in that order.
-///
-/// # Errors
-/// An error from the server, or [`Error::Worktree`] if the local copy cannot be saved.
 pub fn propose_both(
     session: &Session,
     remote: &mut Remote,
+    name: &str,
     commits: [UnpushedCommit<'_>; 2],
-) -> Result<CreatedProposal, Error> {
-    let both = commits.map(|half| half.commit.to_string()).concat();
-    let name = format!("{:.7}", Oid::hash_object(ObjectType::Blob, both.as_bytes())?);
-    let updates = commits.map(update);
-    with_saved_copy(session, &name, &commits, || {
-        match with_progress(session, |progress| remote.propose_joint(&name, updates, progress)) {
-            // Running the same command twice within a second produces the same commits.
-            Err(client::Error::Stale { .. }) => Ok(()),
-            result => result,
-        }
-    })?;
-    let [own, global] = updates.map(|update| update.subcluster);
-    let approvals = schedule::approvals(session, remote, (own, &name))?;
-    Ok(CreatedProposal { subcluster: format!("{own} and {global}"), name, approvals })
+) -> Result<(), client::Error> {
+    with_progress(session, |progress| remote.propose_joint(name, commits.map(update), progress))
 }
 
 fn is_outcome_unknown(error: &client::Error) -> bool {

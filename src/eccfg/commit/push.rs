@@ -4,7 +4,7 @@ use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{PushResult, TransferProgress};
 use ecconfigd_worktree::{BOOT, Checkout, TreeFiles, revisions, write_tree};
-use git2::{Oid, Signature};
+use git2::{ObjectType, Oid, Signature};
 
 use super::draft::{DraftChange, DraftPart};
 use super::joint::{propose_both, push_both};
@@ -114,11 +114,7 @@ impl Submitter<'_> {
                 return Ok(pushed?);
             }
         }
-        schedule::prepare(session, &mut self.remote);
-        let proposal = match both {
-            Some(both) => propose_both(session, &mut self.remote, both)?,
-            None => self.propose_one(first)?,
-        };
+        let proposal = self.propose(commits)?;
         Err(Error::Proposed { proposal, force_invalid: self.options.deploy.force_invalid.clone() })
     }
 
@@ -136,18 +132,32 @@ impl Submitter<'_> {
         })
     }
 
-    fn propose_one(&mut self, unpushed: UnpushedCommit<'_>) -> Result<CreatedProposal, Error> {
-        let name = format!("{:.7}", unpushed.commit);
-        with_saved_copy(self.session, &name, &[unpushed], || {
-            match self.push_one(&format!("proposals/{name}"), unpushed) {
-                // Running the same command twice within a second produces the same commit.
-                Ok(_) | Err(client::Error::Stale { .. }) => Ok(()),
-                Err(error) => Err(error),
+    /// Creates one proposal for the commits, of which there are one or two.
+    fn propose(&mut self, commits: &[UnpushedCommit<'_>]) -> Result<CreatedProposal, Error> {
+        let session = self.session;
+        let id = match commits {
+            [own, global] => {
+                let both = format!("{}{}", own.commit, global.commit);
+                Oid::hash_object(ObjectType::Blob, both.as_bytes())?
+            }
+            _ => commits[0].commit,
+        };
+        let name = format!("{id:.7}");
+        schedule::prepare(session, &mut self.remote);
+        with_saved_copy(session, &name, commits, || {
+            let sent = match commits.try_into() {
+                Ok(both) => propose_both(session, &mut self.remote, &name, both),
+                Err(_) => self.push_one(&format!("proposals/{name}"), commits[0]).map(drop),
+            };
+            match sent {
+                // Running the same command twice within a second produces the same commits.
+                Err(client::Error::Stale { .. }) => Ok(()),
+                result => result,
             }
         })?;
-        let subcluster = unpushed.checkout.subcluster.clone();
-        let approvals = schedule::approvals(self.session, &mut self.remote, (&subcluster, &name))?;
-        Ok(CreatedProposal { subcluster, name, approvals })
+        let targets = Vec::from_iter(commits.iter().map(|part| part.checkout.subcluster.as_str()));
+        let approvals = schedule::approvals(session, &mut self.remote, (targets[0], &name))?;
+        Ok(CreatedProposal { subcluster: targets.join(" and "), name, approvals })
     }
 }
 
