@@ -3,7 +3,7 @@
 use ecconfigd_agent::fetch_commit;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
-use ecconfigd_client::{BootUpdate, ConnectionError, PushResult, Remote, SubclusterHead};
+use ecconfigd_client::{BootUpdate, ConnectionError, PushResult, Remote};
 use ecconfigd_worktree::Checkout;
 use git2::Oid;
 
@@ -80,26 +80,15 @@ fn find_committed(
 ) -> Result<Option<[PushResult; 2]>, Error> {
     let names = commits.map(|half| half.checkout.subcluster.as_str());
     let heads = remote.confirmed_subclusters(&names)?;
-    let mut find =
-        |UnpushedCommit { checkout, commit, .. }: UnpushedCommit<'_>| -> Result<_, Error> {
-            let Some(newest) = fetch_head(session, remote, checkout, &heads)? else {
-                return Ok(None);
-            };
-            let revision = revision_number(checkout, newest, commit)?;
-            Ok(revision.is_some().then_some(PushResult { revision }))
-        };
-    Ok(find(commits[0])?.zip(find(commits[1])?).map(Into::into))
-}
-
-/// Fetches the checkout's revision from `heads`. Returns `None` if the subcluster has none.
-fn fetch_head(
-    session: &Session,
-    remote: &mut Remote,
-    checkout: &Checkout,
-    heads: &[SubclusterHead],
-) -> Result<Option<Oid>, Error> {
-    let head = heads.iter().find(|head| head.name == checkout.subcluster);
-    let Some(newest) = head.and_then(|head| head.commit).map(Oid::from) else { return Ok(None) };
-    fetch_commit(session.agent(), remote, checkout, newest)?;
-    Ok(Some(newest))
+    let mut results = Vec::new();
+    for UnpushedCommit { checkout, commit, .. } in commits {
+        let head = heads.iter().find(|head| head.name == checkout.subcluster);
+        let Some(newest) = head.and_then(|head| head.commit).map(Oid::from) else { continue };
+        fetch_commit(session.agent(), remote, checkout, newest)?;
+        let revision = revision_number(checkout, newest, commit)?;
+        if revision.is_some() {
+            results.push(PushResult { revision });
+        }
+    }
+    Ok(results.try_into().ok())
 }
