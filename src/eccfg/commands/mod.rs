@@ -1,7 +1,7 @@
 //! One file per command. `eccfg watch` is in `agent`.
 
 pub mod audit;
-pub mod change;
+mod change;
 mod changes;
 mod helper;
 mod inspect;

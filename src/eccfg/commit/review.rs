@@ -10,7 +10,6 @@ use super::Submitter;
 use super::draft::DraftChange;
 use crate::Error;
 use crate::cli::args::DeployOptions;
-use crate::commands::change::commit::print_effective_changes;
 use crate::commands::promote::FileChanges;
 use crate::commands::rollout::{included_line, request_status};
 use crate::output::diagnostics::print_diagnostics;
@@ -114,15 +113,9 @@ impl Submitter<'_> {
             differences.push((checkout, before, after));
         }
         let comparison = Comparison::of_files(request.working_copy, differences)?;
-        let report = comparison.validate_change()?;
-        print_diagnostics(self.session, &comparison, &report);
         let is_enforced = request.validation == DraftValidation::Enforce
             && self.options.deploy.force_invalid.is_none();
-        if is_enforced && report.has_errors() {
-            return Err(Error::InvalidCommit);
-        }
-        print_effective_changes(self.session, &comparison);
-        Ok(())
+        validate_and_print(self.session, &comparison, is_enforced)
     }
 
     fn waiting_changes(&mut self, draft: &DraftChange<'_>) -> Result<WaitingChanges, Error> {
@@ -135,6 +128,31 @@ impl Submitter<'_> {
         }
         Ok(WaitingChanges::of(status))
     }
+}
+
+/// Prints the diagnostics of a change, and then its effective diff as a note, which keeps that out of the original's
+/// output. With `is_enforced`, errors end the command with [`Error::InvalidCommit`].
+pub fn validate_and_print(
+    session: &Session,
+    comparison: &Comparison<'_>,
+    is_enforced: bool,
+) -> Result<(), Error> {
+    let report = comparison.validate_change()?;
+    print_diagnostics(session, comparison, &report);
+    if is_enforced && report.has_errors() {
+        return Err(Error::InvalidCommit);
+    }
+    if session.output.is_quiet {
+        return Ok(());
+    }
+    match comparison.effective_diff(&[], None).map(|diff| diff.summary()) {
+        Ok(lines) if lines.is_empty() => {}
+        Ok(lines) => session
+            .output
+            .note(format_args!("effective changes include:\n  {}", lines.join("\n  "))),
+        Err(error) => tracing::debug!("cannot compute the effective changes: {error}"),
+    }
+    Ok(())
 }
 
 impl WaitingChanges {

@@ -21,7 +21,7 @@ use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::follow_up::EarlierChange;
 use crate::commit::message::message_or_prompt;
 use crate::commit::next_step::print_next_steps;
-use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::review::{DraftValidation, ReviewRequest, validate_and_print};
 use crate::commit::{PushedCommit, Submitter, finish, revisions_of};
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
@@ -158,29 +158,7 @@ fn validate_changes(
         print_diagnostics(session, &comparison, &report);
         return Err(Error::InvalidSettings);
     }
-    let report = comparison.validate_change()?;
-    print_diagnostics(session, &comparison, &report);
-    match report.has_errors() && options.submit.deploy.force_invalid.is_none() {
-        false => {
-            print_effective_changes(session, &comparison);
-            Ok(())
-        }
-        true => Err(Error::InvalidCommit),
-    }
-}
-
-/// Prints the short form of the effective diff as a note, which keeps it out of the original's output.
-pub fn print_effective_changes(session: &Session, comparison: &Comparison<'_>) {
-    if session.output.is_quiet {
-        return;
-    }
-    match comparison.effective_diff(&[], None).map(|diff| diff.summary()) {
-        Ok(lines) if lines.is_empty() => {}
-        Ok(lines) => session
-            .output
-            .note(format_args!("effective changes include:\n  {}", lines.join("\n  "))),
-        Err(error) => tracing::debug!("cannot compute the effective changes: {error}"),
-    }
+    validate_and_print(session, &comparison, options.submit.deploy.force_invalid.is_none())
 }
 
 fn ensure_not_updated(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<(), Error> {
