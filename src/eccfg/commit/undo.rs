@@ -19,8 +19,6 @@ pub struct Undo<'a> {
     subcluster: String,
     pub selector: ChangeSelector,
     pub parts: Vec<UndonePart<'a>>,
-    /// The commit message.
-    pub message: String,
 }
 
 /// What is undone in one repository.
@@ -71,8 +69,7 @@ impl<'a> Undo<'a> {
             )?;
             parts.push(UndonePart { index, checkout, selected, merged });
         }
-        let message = selector.undo_message();
-        Ok(Self { subcluster: subcluster.to_owned(), selector, parts, message })
+        Ok(Self { subcluster: subcluster.to_owned(), selector, parts })
     }
 
     pub fn part(&self, checkout: &Checkout) -> Option<&UndonePart<'a>> {

@@ -80,7 +80,7 @@ fn revert<'a>(
     // The options on the command line are for the edits.
     let options = std::mem::take(&mut submitter.remote.push_options);
     let draft = submitter.draft(ChangeRecipe::undoing(working_copy, undo))?;
-    let pushed = submitter.push(draft, &undo.message).inspect_err(|_| {
+    let pushed = submitter.push(draft, &undo.selector.undo_message()).inspect_err(|_| {
         session.output.note("your edits were not committed, because the revert has to come first");
     })?;
     pushed.iter().for_each(|commit| commit.print(session.output));

@@ -88,7 +88,7 @@ fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
         UndoTarget::After(text) => ChangeSelector::After(number(text)?),
         UndoTarget::Stop(id) => ChangeSelector::Stop(id.to_owned()),
     };
-    let mut undo = Undo::new(session, &mut remote, &working_copy, &checkout.subcluster, selector)?;
+    let undo = Undo::new(session, &mut remote, &working_copy, &checkout.subcluster, selector)?;
     if !undo.conflicts().is_empty() {
         if !request.is_manual {
             return Err(report_conflicts(session, &undo, index != 0));
@@ -97,9 +97,6 @@ fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
         drop(undo);
         ensure_at_newest(&working_copy, &newest)?;
         return merge_on_disk(session, &lock, working_copy, &changes, "eccfg commit");
-    }
-    if let Some(message) = &request.submit.message {
-        undo.message.clone_from(message);
     }
     let mut submitter = Submitter::new(session, request.submit, remote, lock);
     let draft = submitter.draft(ChangeRecipe::undoing(&working_copy, &undo))?;
@@ -122,7 +119,8 @@ fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
     if !submitter.review(&draft, &review)? {
         return Ok(());
     }
-    let pushed = submitter.push(draft, &undo.message)?;
+    let default = undo.selector.undo_message();
+    let pushed = submitter.push(draft, request.submit.message.as_deref().unwrap_or(&default))?;
     submitter.report(&pushed);
     pull_result(session, !pushed.is_empty())?;
     finish(session, &request.submit.wait, &revisions_of(&pushed))
