@@ -2,11 +2,10 @@
 
 use ecconfigd_api::{ProposalStatus, ScheduleStatus};
 use ecconfigd_client as client;
-use ecconfigd_client::{Remote, sanitize};
+use ecconfigd_client::{Remote, percent_encode, sanitize};
 use ecconfigd_worktree::GLOBAL;
 
 use crate::cli::time::{due_time, local_time};
-use crate::commit::schedule::scheduled_path;
 use crate::session::Session;
 
 /// Maximum number of changes that `eccfg rollout` mentions.
@@ -15,11 +14,13 @@ const MAX_MENTIONED: usize = 3;
 /// Mentions the next changes that will reach a subcluster's nodes. Prints nothing if the server cannot tell.
 pub fn print_upcoming(session: &Session, remote: &mut Remote, subcluster: &str) {
     let names = [subcluster].into_iter().chain((subcluster != GLOBAL).then_some(GLOBAL));
-    let request =
-        |name| -> Result<Vec<ProposalStatus>, client::Error> { remote.get(&scheduled_path(name)) };
+    let request = |name| -> Result<Vec<ProposalStatus>, client::Error> {
+        remote.get(&format!("/subclusters/{}/scheduled", percent_encode(name)))
+    };
     let mut all: Vec<_> = names.flat_map(request).flatten().collect();
     all.sort_by_key(|change| change.schedule.as_ref().map(|schedule| schedule.at));
-    let pending = scheduled(&all).filter(|(_, schedule)| schedule.cancelled.is_none());
+    let scheduled = all.iter().filter_map(|change| Some((change, change.schedule.as_ref()?)));
+    let pending = scheduled.filter(|(_, schedule)| schedule.cancelled.is_none());
     for (index, (change, schedule)) in pending.enumerate().take(MAX_MENTIONED + 1) {
         let name = &change.name;
         let target = change.target();
@@ -47,8 +48,4 @@ pub(super) fn describe(change: &ProposalStatus, schedule: &ScheduleStatus) -> St
             change.name
         ),
     }
-}
-
-fn scheduled(all: &[ProposalStatus]) -> impl Iterator<Item = (&ProposalStatus, &ScheduleStatus)> {
-    all.iter().filter_map(|change| Some((change, change.schedule.as_ref()?)))
 }

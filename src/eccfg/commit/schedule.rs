@@ -13,11 +13,6 @@ use crate::connection::best_effort::try_proposal;
 use crate::error::CreatedProposal;
 use crate::session::Session;
 
-/// The URL path of a subcluster's scheduled changes.
-pub fn scheduled_path(subcluster: &str) -> String {
-    format!("/subclusters/{}/scheduled", percent_encode(subcluster))
-}
-
 /// With `--at`, adds the push option for the next proposal.
 pub fn prepare(session: &Session, remote: &mut Remote) {
     if let Some(at) = session.scheduled_at.get() {
