@@ -96,19 +96,8 @@ impl PatchFormat {
     }
 }
 
-/// The patch between two sets of files, without secrets, private keys and passwords.
-///
-/// # Errors
-/// [`Error::Worktree`] if a file cannot be read.
-pub fn masked_patch(
-    checkout: &Checkout,
-    before: &TreeFiles,
-    after: &TreeFiles,
-) -> Result<PaintedText, Error> {
-    Ok(painted(&Diff::of_files(&checkout.repository, checkout.prefix, before, after)?))
-}
-
-fn painted(diff: &Diff) -> PaintedText {
+/// Highlights the headers and the changed lines.
+pub fn painted(diff: &Diff) -> PaintedText {
     let mut patch = PaintedText::default();
     diff.print(|part, text| match part {
         PatchPart::FileHeader => patch.paint(Highlight::FileHeader, text),

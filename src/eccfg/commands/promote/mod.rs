@@ -13,6 +13,7 @@ use ecconfigd_api::{SecretComparison, SecretComparisonRequest};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::{json, secret_path};
 use ecconfigd_client::{Remote, SubclusterHead, TransferProgress, percent_encode};
+use ecconfigd_git::diff::Diff;
 use ecconfigd_git::merge::revision::secret_name;
 use ecconfigd_worktree::{Checkout, FileStatus, GLOBAL, TreeFiles, read_tree};
 use git2::{Oid, Repository};
@@ -27,7 +28,7 @@ use crate::history::History;
 use crate::history::reversal::changed_files;
 use crate::output::changes::file_json;
 use crate::output::color::PaintedText;
-use crate::output::patch::{PatchFormat, masked_patch};
+use crate::output::patch::{PatchFormat, painted};
 use crate::session::Session;
 
 /// A revision of a subcluster.
@@ -210,7 +211,9 @@ impl FileChanges<'_> {
         if is_optional && session.output.is_quiet {
             return Ok(());
         }
-        session.output.print_painted(&masked_patch(self.checkout, self.before, self.after)?)?;
+        let Checkout { repository, prefix, .. } = self.checkout;
+        let masked = Diff::of_files(repository, prefix, self.before, self.after)?;
+        session.output.print_painted(&painted(&masked))?;
         session
             .output
             .print(format_args!("Files to change in {target} (A added, D deleted, M modified):"));
