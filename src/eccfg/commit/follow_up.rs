@@ -38,10 +38,7 @@ impl EarlierChange {
         wanted: &str,
         named: Vec<Vec<u8>>,
     ) -> Result<Self, Error> {
-        let names = Vec::from_iter(
-            working_copy.checkouts.iter().map(|checkout| checkout.subcluster.as_str()),
-        );
-        let subclusters = submitter.remote.subclusters(&names)?;
+        let subclusters = submitter.remote.subclusters(&working_copy.subclusters())?;
         let (_, status) = proposals::find(&mut submitter.remote, &subclusters, wanted)?;
         let name = sanitize(status.name.as_bytes());
         if status.schedule.is_none() || status.cancellation().is_some() {
