@@ -133,14 +133,11 @@ pub(super) fn add_failure(page: &mut Page, error: &Error) {
     page.fail(error.status(), &format!("Change rejected: {}", error.public()));
 }
 
-/// Builds a preview page, which starts with the error of the previous attempt if there was one.
-type PreviewFunction = fn(&Visit, Option<&Error>) -> Result<Page, Error>;
-
-/// Returns the result of a confirmation. After a failure, shows a current preview.
+/// Returns the result of a confirmation. After a failure, shows a current preview that starts with the error.
 pub(super) fn or_preview(
     visit: &Visit,
     result: Result<Response<Body>, Error>,
-    preview: PreviewFunction,
+    preview: impl FnOnce(&Visit, Option<&Error>) -> Result<Page, Error>,
 ) -> Result<Response<Body>, Error> {
     result.or_else(|error| match preview(visit, Some(&error)) {
         Ok(page) => Ok(visit.respond(&page)),

@@ -19,20 +19,21 @@ use crate::visit::{BrowsedLocation, Visit};
 const LISTED: usize = 20;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
-    preview_revert(visit, None)
+    preview(visit, &reverted(visit)?, None)
 }
 
 pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
-    or_preview(visit, commit(visit, &reverted(visit)?), preview_revert)
+    let selector = reverted(visit)?;
+    or_preview(visit, commit(visit, &selector), |visit, failure| preview(visit, &selector, failure))
 }
 
 pub(crate) fn rollback_page(visit: &Visit) -> Result<Page, Error> {
-    preview_rollback(visit, None)
+    preview(visit, &ChangeSelector::After(visit.location()?.revision), None)
 }
 
 pub(crate) fn submit_rollback(visit: &Visit) -> Result<Response<Body>, Error> {
     let selector = ChangeSelector::After(visit.location()?.revision);
-    or_preview(visit, commit(visit, &selector), preview_rollback)
+    or_preview(visit, commit(visit, &selector), |visit, failure| preview(visit, &selector, failure))
 }
 
 fn reverted(visit: &Visit) -> Result<ChangeSelector, Error> {
@@ -40,14 +41,6 @@ fn reverted(visit: &Visit) -> Result<ChangeSelector, Error> {
         "" => ChangeSelector::Revision(visit.location()?.revision),
         id => ChangeSelector::Stop(id.to_owned()),
     })
-}
-
-fn preview_revert(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
-    preview(visit, &reverted(visit)?, failure)
-}
-
-fn preview_rollback(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
-    preview(visit, &ChangeSelector::After(visit.location()?.revision), failure)
 }
 
 fn commit(visit: &Visit, selector: &ChangeSelector) -> Result<Response<Body>, Error> {
