@@ -13,24 +13,11 @@ use crate::{Checkout, Error, FILE, FileVersion, TreeEditor, disk};
 
 impl TreeEditor<'_> {
     /// Writes `PATH.age` and its plaintext, and schedules it for the next commit. If `PATH` is tracked, its deletion is
-    /// scheduled. `tree_path` is `PATH`.
+    /// scheduled. `tree_path` is `PATH`. Without `plaintext`, none is kept on disk.
     ///
     /// # Errors
     /// [`Error::InvalidSecretPath`], [`Error::Blocked`] if another file is in the way, or [`Error::File`] or
     /// [`Error::Git`] if writing fails.
-    pub fn write_secret(
-        &self,
-        tree_path: &[u8],
-        ciphertext: &[u8],
-        plaintext: &[u8],
-    ) -> Result<(), Error> {
-        self.write_encrypted(tree_path, ciphertext, Some(plaintext))
-    }
-
-    /// Like [`Self::write_secret`], but without `plaintext`, none is kept on disk.
-    ///
-    /// # Errors
-    /// The same as for [`Self::write_secret`].
     pub fn write_encrypted(
         &self,
         tree_path: &[u8],

@@ -164,7 +164,7 @@ fn file_in_the_way_is_saved_outside_the_tree_only_if_the_update_is_accepted() {
 #[test]
 fn uncommitted_secret_survives_updates_and_cannot_be_committed_in_clear_text() {
     let mut tree = Tree::with(&[("a", "old"), ("x", "1")]);
-    tree.editor().write_secret(b"a", b"ciphertext", b"new plaintext").unwrap();
+    tree.editor().write_encrypted(b"a", b"ciphertext", Some(b"new plaintext")).unwrap();
     tree.update(&[("a", "old"), ("y", "2")]);
     assert_eq!((tree.file("a"), &*tree.changes()), (private("new plaintext"), "D a, A a.age"));
 
@@ -236,7 +236,7 @@ fn private_keys_and_the_history_are_restricted_in_new_and_existing_working_copie
 fn copy_of_a_secret_that_is_being_replaced_cannot_be_committed() {
     let tree = Tree::with(&[("a.age", "<one>")]);
     fs::copy(tree.path("a"), tree.path("a.old")).unwrap();
-    tree.editor().write_secret(b"a", b"ciphertext", b"new plaintext").unwrap();
+    tree.editor().write_encrypted(b"a", b"ciphertext", Some(b"new plaintext")).unwrap();
     let checked =
         tree.working_copy.secrets().ensure_no_plaintext(&tree.working_copy.changes().unwrap());
     assert!(matches!(checked, Err(Error::Plaintext { .. })), "{checked:?}");
@@ -245,7 +245,7 @@ fn copy_of_a_secret_that_is_being_replaced_cannot_be_committed() {
 #[test]
 fn plaintext_is_set_aside_outside_the_tree() {
     let tree = Tree::with(&[("a", "old")]);
-    tree.editor().write_secret(b"a", b"ciphertext", b"new plaintext").unwrap();
+    tree.editor().write_encrypted(b"a", b"ciphertext", Some(b"new plaintext")).unwrap();
     let deletion = &tree.working_copy.changes().unwrap()[0];
     assert_eq!(tree.editor().set_aside(deletion).unwrap(), None);
     assert_eq!(tree.changes(), "D a, A a.age");
