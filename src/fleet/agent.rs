@@ -599,7 +599,12 @@ impl AgentRun {
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
         memory.has_unproven_files = (memory.has_unproven_files || kind != AssignmentKind::Newest)
             && ![Some(stable.id()), memory.installed].contains(&Some(current));
-        let is_loaded = memory.installed == Some(current) || kind == AssignmentKind::Newest;
+        // Without waves, the release may yet stop, and a failed reload is all that the node knows about it.
+        let is_loaded = if kind == AssignmentKind::Newest {
+            !self.has_reload_failed
+        } else {
+            memory.installed == Some(current)
+        };
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
             if memory.may_have_restarted

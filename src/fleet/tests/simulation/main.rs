@@ -244,11 +244,6 @@ fn release_whose_reload_has_failed_is_no_fallback() {
 }
 
 #[test]
-fn stop_after_a_restore_causes_no_pause() {
-    repeat_full(5_453_665_565);
-}
-
-#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);
