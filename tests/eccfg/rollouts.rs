@@ -742,3 +742,15 @@ fn revert_ends_a_stop_although_one_half_was_undone_by_hand() {
     succeeds(node.run("revert-revision --yes 3"));
     assert!(node.ok("rollout").contains("frozen"));
 }
+
+#[test]
+fn offer_to_replace_a_stop_of_global_lists_what_waits_in_the_subcluster() {
+    let site = Site::new("bake = 600");
+    site.server.git().clone_of("global").push_file("shared.txt", "bad\n");
+    let node = &site.nodes[1];
+    node.ok("rollout abort");
+    site.clone.push_file("queued.txt", "queued\n");
+    node.write("a.conf", "mine\n");
+    let (_, shown) = node.interact("commit -m Mine", &[("in their place? (y/n) ", "y")]);
+    assert!(shown.split_once("in their place?").unwrap().0.contains("queued.txt"), "{shown}");
+}

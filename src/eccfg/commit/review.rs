@@ -4,7 +4,7 @@ use ecconfigd_api::{IncludedRevision, RolloutStatus};
 use ecconfigd_base::json;
 use ecconfigd_git::protocol::INCLUDE;
 use ecconfigd_validation::counted;
-use ecconfigd_worktree::WorkingCopy;
+use ecconfigd_worktree::{GLOBAL, WorkingCopy};
 
 use super::Submitter;
 use super::draft::DraftChange;
@@ -119,7 +119,9 @@ impl Submitter<'_> {
     }
 
     fn waiting_changes(&mut self, draft: &DraftChange<'_>) -> Result<WaitingChanges, Error> {
-        let Some(first) = draft.parts.first() else {
+        // The status of a subcluster also lists what waits in `global`.
+        let own = draft.parts.iter().find(|part| part.checkout.subcluster != GLOBAL);
+        let Some(first) = own.or(draft.parts.first()) else {
             return Ok(WaitingChanges::of(RolloutStatus::default()));
         };
         let mut status = request_status(&mut self.remote, &first.checkout.subcluster)?;
