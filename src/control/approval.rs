@@ -272,7 +272,7 @@ pub fn approve_now(
     (subcluster, name): (&str, &str),
     request: &ApprovalRequest,
 ) -> Result<AcceptedApproval, Error> {
-    let options = PushOptions::read(&request.options).map_err(Error::BadRequest)?;
+    let options = PushOptions::read_strictly(&request.options).map_err(Error::BadRequest)?;
     let attempt = || {
         retry_if_stale(|| {
             let app = &administrator.app;
@@ -364,6 +364,11 @@ fn try_approve(
     } else if is_new {
         let step = TransitionStep::Approve { account: record.account, binding: record.binding };
         submit_step(app, &review.record, step, submission)?;
+    }
+    if !is_final && !request.options.is_empty() {
+        let message =
+            "your options have no effect, because only the last approval commits the change".into();
+        status.warnings.push(PatchWarning { code: "options".into(), path: None, message });
     }
     Ok(AcceptedApproval { status, notice, moves, needs_recount: is_new && !is_final })
 }

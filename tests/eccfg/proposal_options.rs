@@ -1,6 +1,7 @@
 //! What becomes of the rollout options of a proposal when it is approved.
 
 use ecconfigd_base::time::{format_utc, unix_now};
+use serde_json::json;
 
 use crate::fixture::{Server, succeeds};
 use crate::machine::Machine;
@@ -73,4 +74,20 @@ fn wait_fails_if_the_approval_commits_nothing() {
     propose_fix(&server, &[&format!("at={tomorrow}")]);
     let printed = node.fails(1, &format!("approve fix --wait {SECOND}"));
     assert!(printed.contains("your approval was recorded"), "{printed}");
+}
+
+#[test]
+fn approval_ignores_no_option_in_silence() {
+    let (server, node) = site("");
+    succeeds(server.ecconfigd(
+        &["passwd", "--force", "--create", "--role", "administrator", "third"],
+        "secret\n",
+    ));
+    server.git().clone_of("global").push_file("ecconfigd.conf", "approval { required = 2 }\n");
+    propose_fix(&server, &[]);
+    let misspelled = json!({ "commit": "1".repeat(40), "options": ["wavs=10%"] });
+    let response = server.curl("/subclusters/default/proposals/fix").json("POST", misspelled);
+    assert!(String::from_utf8(response.body).unwrap().contains("unknown push option"));
+    let printed = node.warns(&format!("approve fix --waves 10% {SECOND}"));
+    assert!(printed.contains("your options have no effect"), "{printed}");
 }

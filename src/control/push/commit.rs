@@ -63,22 +63,11 @@ impl DraftCommit<'_> {
     }
 
     fn checked_options(&self) -> Result<PushOptions, Error> {
-        let options = PushOptions::read(self.options).map_err(Error::BadRequest)?;
+        let options = PushOptions::read_strictly(self.options).map_err(Error::BadRequest)?;
         if self.propose && options.at.is_some() {
             return Err(Error::BadRequest("at cannot be combined with propose".into()));
         }
-        // Unlike git, a program shows no warning, and would deploy without the option that it has misspelled.
-        let is_unknown = |option: &&String| {
-            PushOptions::read(std::slice::from_ref(option))
-                .is_ok_and(|read| !read.unknown.is_empty() || read.undo.is_some())
-        };
-        match self.options.iter().find(is_unknown) {
-            Some(option) => {
-                let option: String = option.chars().take(40).collect();
-                Err(Error::BadRequest(format!("unknown push option {option:?}")))
-            }
-            None => Ok(options),
-        }
+        Ok(options)
     }
 }
 

@@ -89,6 +89,19 @@ impl PushOptions {
         }
     }
 
+    /// Parses the options of an API request, and rejects unknown ones. Unlike git, a program shows no warning, and
+    /// would deploy without the option that it has misspelled.
+    pub(crate) fn read_strictly(options: &[String]) -> Result<Self, String> {
+        for option in options {
+            let read = Self::read(std::slice::from_ref(option))?;
+            if !read.unknown.is_empty() || read.undo.is_some() {
+                let option: String = option.chars().take(40).collect();
+                return Err(format!("unknown push option {option:?}"));
+            }
+        }
+        Self::read(options)
+    }
+
     /// Ensures that a push with `at` only creates one proposal.
     pub(crate) fn check_commands(&self, commands: &[RefCommand]) -> Result<(), String> {
         let Some(at) = self.at else { return Ok(()) };
