@@ -91,3 +91,15 @@ fn approval_ignores_no_option_in_silence() {
     let printed = node.warns(&format!("approve fix --waves 10% {SECOND}"));
     assert!(printed.contains("your options have no effect"), "{printed}");
 }
+
+#[test]
+fn repeated_request_with_another_option_is_another_proposal() {
+    let (server, node) = frozen_site();
+    let id = waiting_change(&server);
+    node.ok("rollout abort");
+    let propose = |options: &[String]| {
+        let request = json!({ "expected_revision": 2, "message": "Undo", "undo": { "revision": 2 }, "propose": true, "options": options });
+        server.curl("/subclusters/default/commits").json("POST", request).json()["proposal"].clone()
+    };
+    assert_ne!(propose(&[]), propose(&[format!("retry={id}")]));
+}

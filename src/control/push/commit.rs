@@ -6,7 +6,7 @@ use data_encoding::HEXLOWER;
 use ecconfigd_api::{
     ChangeSelector, CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem, is_held_back,
 };
-use ecconfigd_changes::proposals::option_list;
+
 use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
 use ecconfigd_git::merge::revision::with_origin;
 use ecconfigd_git::protocol::{Id, RefCommand};
@@ -362,10 +362,10 @@ impl PendingCommit<'_> {
 
     /// The same for each attempt at this change, so that concurrent attempts cannot create two proposals.
     fn proposal_name(&self) -> String {
-        let PushOptions { at, .. } = self.options;
-        let options = option_list(&self.options.requested());
+        let mut options = self.draft.options.to_vec();
+        options.sort();
         let ids: String = self.halves.iter().map(|half| half.change_id.to_string()).collect();
-        let hash = Sha256::digest(format!("{ids} {at:?} {options:?}"));
+        let hash = Sha256::digest(format!("{ids} {options:?}"));
         format!("{:.7}", HEXLOWER.encode(&hash))
     }
 
