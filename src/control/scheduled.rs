@@ -222,22 +222,26 @@ fn deploy(
     });
     let mut options = record.change.options.clone();
     let stopped = rollouts::stopped_among(app, &reached_subclusters(state, record));
+    let mut delays = Vec::new();
     if !stopped.is_empty() && options.reverts.is_empty() {
         let delay = format!(
             "is committed, but is held back in {} until somebody ends the stop there",
             stopped.join(" and ")
         );
-        notifications::report_delay(app, record, &delay)?;
+        delays.push(delay);
     }
     if options.now
         && let Some(reason) = rollout_facts(app, record)?.lost_now()
     {
         options.now = false;
         let delay = format!("is deployed without --now, because {reason}");
-        notifications::report_delay(app, record, &delay)?;
+        delays.push(delay);
         submission.intent.extend(events(record, |subcluster| {
             format!("did not skip the waves for change {} to {subcluster}: {reason}", record.name)
         }));
+    }
+    if !delays.is_empty() {
+        notifications::report_delay(app, record, &delays.join(", and "))?;
     }
     let options = PushOptions { inherited: options, ..PushOptions::default() };
     approval::commit(author, review, &options, submission, status).map(drop)
