@@ -233,8 +233,9 @@ fn overlay_once(
 ) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
     let from = source.head()?;
-    let copied = overlaid_files(administrator, source, from.commit, destination)?;
+    // Read first, so that a commit during the comparison of the secrets makes this one stale.
     let parent = destination.snapshot().head.map_or(0, |head| head.revision);
+    let copied = overlaid_files(administrator, source, from.commit, destination)?;
     let message = copy_message(
         source.name().as_str(),
         from.revision,
