@@ -94,6 +94,8 @@ pub enum Error {
 /// A proposal that a command has just created.
 #[derive(Debug)]
 pub struct CreatedProposal {
+    /// Whether it was created from local files, which `eccfg changes restore` can bring back.
+    pub is_restorable: bool,
     pub(crate) subcluster: String,
     pub(crate) name: String,
     /// The number of approvals given and required, if the server reported them in time.
@@ -302,14 +304,17 @@ fn at_most_two<const N: usize>(hints: [&str; N]) -> Vec<String> {
 }
 
 fn proposed(proposal: &CreatedProposal, force_invalid: Option<&str>) -> String {
-    let CreatedProposal { subcluster, name, approvals } = proposal;
+    let CreatedProposal { subcluster, name, approvals, is_restorable } = proposal;
     let count = approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
     let count = count.unwrap_or_default();
     let reason = force_invalid.and_then(|reason| shlex::try_quote(reason).ok());
     let option = reason.map(|reason| format!(" --force-invalid {reason}")).unwrap_or_default();
-    format!(
+    let mut text = format!(
         "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
-         hint: ask another administrator to run `eccfg approve {name}{option}`\n\
-         hint: to edit the change again, run `eccfg changes restore {name}`"
-    )
+         hint: ask another administrator to run `eccfg approve {name}{option}`"
+    );
+    if *is_restorable {
+        text += &format!("\nhint: to edit the change again, run `eccfg changes restore {name}`");
+    }
+    text
 }

@@ -157,7 +157,12 @@ impl Submitter<'_> {
         })?;
         let targets = Vec::from_iter(commits.iter().map(|part| part.checkout.subcluster.as_str()));
         let approvals = schedule::approvals(session, &mut self.remote, (targets[0], &name))?;
-        Ok(CreatedProposal { subcluster: targets.join(" and "), name, approvals })
+        Ok(CreatedProposal {
+            subcluster: targets.join(" and "),
+            name,
+            approvals,
+            is_restorable: true,
+        })
     }
 }
 

@@ -56,7 +56,7 @@ pub fn approvals(
 pub fn report(session: &Session, result: Result<(), Error>) -> Result<(), Error> {
     let Some(at) = session.scheduled_at.get() else { return result };
     let Err(Error::Proposed { proposal, .. }) = &result else { return result };
-    let CreatedProposal { subcluster, name, approvals } = proposal;
+    let CreatedProposal { subcluster, name, approvals, .. } = proposal;
     json::changed(true);
     json::push("scheduled", serde_json::json!({ "name": name, "at": at }));
     session.output.info(format_args!(

@@ -188,7 +188,12 @@ impl SubclusterCopy<'_> {
         if let Some(name) = response.proposal {
             let name = sanitize(name.as_bytes());
             let approvals = schedule::approvals(session, remote, (destination, &name))?;
-            let proposal = CreatedProposal { subcluster: destination.to_owned(), name, approvals };
+            let proposal = CreatedProposal {
+                subcluster: destination.to_owned(),
+                name,
+                approvals,
+                is_restorable: false,
+            };
             return Err(Error::Proposed {
                 proposal,
                 force_invalid: submit.deploy.force_invalid.clone(),
