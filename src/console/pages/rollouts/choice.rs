@@ -25,6 +25,7 @@ pub(in crate::pages) fn add(
     let newest_waiting = included::newest_waiting(&visit.app, subcluster, &waiting);
     waiting.retain(|included| !undone.contains(&included.subcluster, included.revision));
     let rules = visit.app.settings().settings.rollout.of(subcluster).clone();
+    let is_delayed = !rules.waves.is_empty() || rules.is_frozen || status.window.is_some();
     let (default, other, label) = match (&status.stop, newest_waiting) {
         (Some(_), _) if waiting.is_empty() => return form,
         (Some(stop), _) => (
@@ -37,7 +38,7 @@ pub(in crate::pages) fn add(
             format!("{NOW} {INCLUDE}={id}"),
             "Deploy to all nodes now, with these changes",
         ),
-        (None, _) if rules.waves.is_empty() && !rules.is_frozen => return form,
+        (None, _) if !is_delayed => return form,
         (None, _) => ("Follow the rollout plan", NOW.to_owned(), "Deploy to all nodes now"),
     };
     for line in describe(&status, waiting) {
