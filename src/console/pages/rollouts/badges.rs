@@ -48,7 +48,10 @@ pub(crate) fn outcome(visit: &Visit, subcluster: &str, revision: u64) -> Phrase 
         }
     }
     let is_older = |record: &RolloutRecord| record.release.own.revision < revision;
-    match record_of(state.history(), revision) {
+    // The stable revision is also part of each release that has stopped because of `global`.
+    let is_own =
+        |record: &&RolloutRecord| stable != Some(revision) || has_succeeded(record.outcome);
+    match record_of(state.history(), revision).filter(is_own) {
         Some(record) => outcome_badge(record.outcome),
         None if state.follows_newest() || stable == Some(revision) => {
             Phrase::badge(Tone::Neutral, "Released")
