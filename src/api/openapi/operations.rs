@@ -160,7 +160,7 @@ fn changes(api: &mut Document) {
         .returns::<ChangeList>(200, "The changes of the subclusters that the caller may read.")
         .errors(&[404]);
     api.add("listProposals", "GET /subclusters/{subcluster}/proposals", "List the proposals")
-        .returns::<Vec<ProposalStatus>>(200, "The first 200 proposals, without patches.");
+        .returns::<Vec<ProposalStatus>>(200, "The open proposals, without patches.");
     api.add("getProposal", "GET /subclusters/{subcluster}/proposals/{proposal}", "Show a waiting change")
         .returns::<ProposalStatus>(200, "The proposal with its patch.");
     api.add("approveProposal", "POST /subclusters/{subcluster}/proposals/{proposal}", "Approve a proposal")
