@@ -13,7 +13,8 @@ use super::change::{self, CommittedChange, Requests};
 use super::plan::{Plan, PlanRequest, delays_releases, is_frozen};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::state::{
-    Census, PAUSED_BY_RESTORE, ReleaseHeads, RepositoryHead, Rollout, RolloutStates, Stage, Track,
+    Census, PAUSED_BY_RESTORE, ReleaseHeads, RepositoryHead, Rollout, RolloutState, RolloutStates,
+    Stage, Track,
 };
 use super::{majority, stops, windows};
 
@@ -235,7 +236,12 @@ fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange])
     let (plan, is_urgent) = plan_newest(input, name, track, arrived);
     let is_released = is_urgent || plan.waves.is_empty() && track.paused_by.is_none();
     // Waves would take a release that was meant for all nodes away from those that have not polled yet.
-    let must_wait = !is_released && track.rollout.as_ref().is_some_and(Rollout::awaits_majority);
+    // One that they have confirmed in this step becomes stable first.
+    let before = input.states.get(name).and_then(RolloutState::rollout);
+    let is_unsettled = |rollout: &Rollout| {
+        rollout.awaits_majority() || before.is_some_and(Rollout::awaits_majority)
+    };
+    let must_wait = !is_released && track.rollout.as_ref().is_some_and(is_unsettled);
     if is_urgent || may_start && !must_wait && !majority::is_in_doubt(draft, name) {
         start(draft, name, plan, is_released);
     }

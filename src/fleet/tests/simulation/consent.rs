@@ -352,3 +352,11 @@ fn abort_of_global_names_no_wave_that_the_subclusters_have_not_reached() {
     fleet.change(GLOBAL, 0).control(GLOBAL, Abort);
     assert_eq!(fleet.0.servers.view.status(&fleet.0.history, EAST).wave, None);
 }
+
+#[test]
+fn confirmed_release_becomes_stable_before_the_next_one_starts_its_waves() {
+    let mut fleet = without_waves();
+    fleet.0.take(Step::Commit(good(EAST, 0)));
+    fleet.wait(1).commit(EAST, 2, Impact::Good, Pace::CustomWaves);
+    fleet.control(EAST, Abort).expect(EAST, Stopped, &[(2, 2); 2]);
+}
