@@ -233,6 +233,15 @@ impl Oracle {
         if let Some(newest) = assignment.newest.filter(|newest| !newest.is_stopped) {
             record.grant(newest.release.id(), view.index);
         }
+        // Without waves, a commit restarts nothing, even if it removes what the node was restarted with.
+        if let Some((before, since)) = &record.assigned
+            && before.kind == AssignmentKind::Newest
+            && !self.reverts[node.spec.subcluster]
+                .iter()
+                .any(|revert| since < revert && *revert <= view.index)
+        {
+            record.restarted_with &= history.files(release);
+        }
         let is_manual = retries || assignment.newest.is_some();
         record.assigned = Some((assignment, view.index));
         self.require(Rule::NoGoingBackwards, !goes_back, || {
