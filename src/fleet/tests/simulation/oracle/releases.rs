@@ -423,9 +423,10 @@ impl Oracle {
         let (stable, supersedes) = (subcluster.stable, subcluster.rollout.is_some());
         let released = subcluster.rollout.as_ref().filter(|watch| watch.is_released);
         let base = released.map_or(stable, |watch| watch.candidate);
-        let rule = match step.is(RolloutAction::Promote, index) {
-            true => Rule::CommandsNameTheirTarget,
-            false => Rule::OnlyAPersonEndsAStop,
+        let rule = if step.is(RolloutAction::Promote, index) {
+            Rule::CommandsNameTheirTarget
+        } else {
+            Rule::OnlyAPersonEndsAStop
         };
         self.check_stops_hold(history, index, candidate, rule);
 
@@ -590,10 +591,8 @@ impl Oracle {
     ) {
         let (history, view, name) = (step.history, step.view, REPOSITORIES[index]);
         let status = view.status(history, index);
-        let (stable, subcluster) = (
-            view.state(index).stable().or(status.stable).unwrap(),
-            &mut self.ledger.subclusters[index],
-        );
+        let stable = view.state(index).stable().or(status.stable).unwrap();
+        let subcluster = &mut self.ledger.subclusters[index];
         let is_proven = history.files(stable.id()) == history.files(subcluster.stable);
         subcluster.stable = stable.id();
         subcluster.has_no_waves = status.state == RolloutPhase::None;
