@@ -104,11 +104,11 @@ impl<'a> Tally<'a> {
     /// come faster than the nodes poll would keep the stable release ever further behind.
     fn confirmed_predecessor(&self, rollout: &Rollout) -> Option<ReleaseHeads> {
         let position = |vote: &Vote<'_>| {
-            if vote.answer == Answer::Confirmed {
-                return rollout.superseded.len().checked_sub(1);
-            }
             let agent = vote.node.agent.filter(|agent| agent.health == NodeHealth::Healthy)?;
-            rollout.superseded.iter().position(|release| release.id() == agent.current)
+            // After a revert, an early release has the candidate's files, but says nothing about those in between.
+            let own = rollout.superseded.iter().position(|release| release.id() == agent.current);
+            let last = rollout.superseded.len().checked_sub(1);
+            own.or(last.filter(|_| vote.answer == Answer::Confirmed))
         };
         let mut positions: Vec<Option<usize>> = self.counted().map(position).collect();
         positions.resize(self.total(), None);

@@ -244,6 +244,16 @@ fn release_whose_reload_has_failed_is_no_fallback() {
 }
 
 #[test]
+fn stop_after_a_restore_causes_no_pause() {
+    repeat_full(5_453_665_565);
+}
+
+#[test]
+fn node_does_not_confirm_a_reverted_release_that_it_has_not_reached() {
+    repeat_full(5_455_826_974);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);
