@@ -206,16 +206,20 @@ impl Oracle {
         let step =
             PlanningStep { history, view, pushes: std::mem::take(&mut self.pushes), control };
         let undone = self.expected_undos(&step);
-        // The reports that stop a candidate may also confirm the one before it.
-        let is_base_of_stop = |name: &str, release: Release| {
-            events.iter().any(|(stopped, event)| {
-                stopped == name
-                    && matches!(event, RolloutEvent::Stopped(stop) if stop.base == release)
-            })
+        // The step that stops or undoes a candidate may first confirm the one before it, in any subcluster.
+        let last_end = events.iter().rposition(|(_, event)| {
+            matches!(
+                event,
+                RolloutEvent::Stopped(_) | RolloutEvent::Stable(_, RolloutOutcome::Undo)
+            )
+        });
+        let comes_first = |name: &str, release: Release| {
+            let event = (name.to_owned(), RolloutEvent::Stable(release, RolloutOutcome::Immediate));
+            events[..last_end.unwrap_or(0)].contains(&event)
         };
         for (name, event) in events.iter().filter(|(name, _)| index_of(name) != GLOBAL) {
             if let RolloutEvent::Stable(release, RolloutOutcome::Immediate) = *event
-                && is_base_of_stop(name, release)
+                && comes_first(name, release)
             {
                 self.check_stable(&step, index_of(name), release, RolloutOutcome::Immediate);
             }
@@ -254,7 +258,7 @@ impl Oracle {
                 }
                 RolloutEvent::Stable(_, RolloutOutcome::Undo) => {}
                 RolloutEvent::Stable(release, RolloutOutcome::Immediate)
-                    if is_base_of_stop(name, release) => {}
+                    if comes_first(name, release) => {}
                 RolloutEvent::Stable(release, outcome) => {
                     self.check_stable(&step, index, release, outcome);
                 }
