@@ -124,7 +124,7 @@ impl Oracle {
             suspects,
             is_shared,
             // The half in the subcluster may have been undone before the stop.
-            is_undone: is_shared && history.tree(base.own) == history.tree(release.own),
+            is_undone: is_shared && history.changed_files(base.own, release.own).is_empty(),
             is_fully_undone: false,
             is_retried: false,
             is_retried_in_origin: false,
