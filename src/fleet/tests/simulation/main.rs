@@ -177,7 +177,11 @@ fn number_from(variable: &str) -> Option<u64> {
 fn rules_hold_with_fixed_seeds() {
     match number_from("ECCONFIGD_SIMULATION_SEED") {
         Some(seed) => _ = explore(seed..seed + 1, Scenario::draw),
-        None => explore_and_check_coverage(0, 1000),
+        None => {
+            explore_and_check_coverage(0, 1000);
+            // A reverted change is committed again, which none of those scenarios does.
+            repeat_full(3241);
+        }
     }
 }
 
