@@ -513,6 +513,11 @@ impl Track {
         self.newest.global.content != self.stable.global.content
     }
 
+    /// In the state of `global`: whether the subclusters have yet to prove the files of its newest revision.
+    pub(crate) fn has_unproven_global(&self) -> bool {
+        self.newest.global.content != self.proven.head.content
+    }
+
     /// Like [`Self::changes_global`], for the release that reaches nodes next: a candidate with waves to go, or else the
     /// newest one.
     pub(crate) fn next_changes_global(&self) -> bool {

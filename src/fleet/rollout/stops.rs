@@ -111,9 +111,7 @@ fn holders(
     is_shared: bool,
     changes: &[CommittedChange],
 ) -> BTreeSet<String> {
-    let is_global_pending =
-        |track: &Track| track.newest.global.content != track.proven.head.content;
-    if !is_shared || !draft.track(GLOBAL).is_some_and(is_global_pending) {
+    if !is_shared || !draft.track(GLOBAL).is_some_and(Track::has_unproven_global) {
         return BTreeSet::from([origin.to_owned()]);
     }
     let parts = changes.iter().flat_map(|change| &change.parts);
@@ -188,7 +186,9 @@ pub(super) fn end_if_undone(draft: &mut Draft<'_>, holder: &str) {
     let log = draft.input.log;
     let Some(track) = draft.track_mut(holder) else { return };
     let mut stops = std::mem::take(&mut track.stops);
-    stops.retain(|stop| track.has_waiting_release() && !is_undone(log, holder, track, stop));
+    // The nodes of `global` itself may have files that the subclusters have not proven.
+    let is_pending = track.has_waiting_release() || holder == GLOBAL && track.has_unproven_global();
+    stops.retain(|stop| is_pending && !is_undone(log, holder, track, stop));
     track.stops = stops;
 }
 

@@ -258,6 +258,12 @@ fn node_does_not_confirm_a_reverted_release_that_it_has_not_reached() {
 }
 
 #[test]
+fn stop_of_global_lasts_although_its_own_rollout_was_an_undo() {
+    repeat_full(5_457_925_005);
+    repeat_full(5_458_966_976);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);
