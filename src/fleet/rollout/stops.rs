@@ -339,14 +339,10 @@ pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
         if let Some(track) = state.track.as_mut().filter(|_| is_holder) {
             track.stops.retain(|stop| !stop.is_copy_of(&retried));
         }
-        if is_holder || is_shared {
+        // A rollout in progress is not what was retried, so its failures still count.
+        if is_holder || is_shared && !state.is_rolling_out() {
             state.attempt += 1;
-            let generation = state.next_generation();
-            // Nodes try again what has failed on them, so their earlier answers do not count.
-            let rollout = state.track.as_mut().and_then(|track| track.rollout.as_mut());
-            if let Some(rollout) = rollout.filter(|rollout| rollout.awaits_majority()) {
-                rollout.generation = generation;
-            }
+            state.next_generation();
         }
     }
     for name in deferred_without_stop(draft) {

@@ -264,6 +264,11 @@ fn stop_of_global_lasts_although_its_own_rollout_was_an_undo() {
 }
 
 #[test]
+fn retry_does_not_discard_the_failures_of_another_rollout() {
+    repeat_full(5_457_885_567);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);
