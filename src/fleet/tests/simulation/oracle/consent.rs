@@ -111,7 +111,11 @@ impl Oracle {
         let mut lines = history.files(release) & !history.files(base);
         // A joint change of another subcluster is stopped as a whole, unless that one has already completed it.
         for push in pushes.iter().filter(|_| is_shared) {
-            for part in SUBCLUSTERS.filter(|part| *part != origin) {
+            let lacks_global = |part: usize| {
+                history.tree(self.ledger.subclusters[part].stable.global)
+                    != history.tree(release.global)
+            };
+            for part in SUBCLUSTERS.filter(|part| *part != origin && lacks_global(*part)) {
                 lines |= history.tree(push.after[part]) & !history.tree(push.before[part]);
             }
         }

@@ -403,7 +403,9 @@ impl Oracle {
             let must_stop = is_shared
                 && has_same_global
                 && self.is_unproven_global(history, index, release.global);
-            if has_stopped && watch.policy.reverts {
+            let policy =
+                if is_superseded { history.policy(step.view.heads[GLOBAL]) } else { watch.policy };
+            if has_stopped && policy.reverts {
                 self.reverts[index].push(step.view.index);
             }
             if has_stopped {
