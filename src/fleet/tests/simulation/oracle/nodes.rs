@@ -220,6 +220,10 @@ impl Oracle {
         if assignment.kind == AssignmentKind::Newest && record.followed.last() != Some(&release) {
             record.followed.push(release);
         }
+        // A node that has missed a whole stop keeps what it has until a trial succeeds.
+        if assignment.kind == AssignmentKind::Newest && record.followed.contains(&node.current) {
+            record.grant(node.current, view.index);
+        }
         record.failure.take_if(|failure| failure.rule == Rule::UnhealthyIsNotOk);
         // A retry reaches the node with its assignment, and stays in effect for what failed before.
         let is_retried =
@@ -271,7 +275,7 @@ impl Oracle {
         let is_own_commit = record.committed.contains(&release);
         let is_way_back = !load.is_trial
             && record.followed.contains(&release)
-            && (has_worked || is_own_commit)
+            && (has_worked || is_own_commit || record.has_booted)
             && !history.is_newer(release, assignment.stable.id());
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
         record.tried.take_if(|tried| load.is_trial || *tried != release);
