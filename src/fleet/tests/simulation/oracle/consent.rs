@@ -119,6 +119,12 @@ impl Oracle {
                 lines |= history.tree(push.after[part]) & !history.tree(push.before[part]);
             }
         }
+        // If the lines of a change that was reverted before the stop are back, another change has them.
+        for push in pushes.iter().filter(|push| self.is_reverted(history, push, &step.view.heads)) {
+            for (before, after) in push.before.into_iter().zip(push.after) {
+                lines &= history.tree(before) | !history.tree(after);
+            }
+        }
         let stop = OpenStop {
             origin,
             ids: copies.chain([stop]).map(|copy| copy.change).collect(),
