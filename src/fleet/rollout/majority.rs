@@ -88,9 +88,11 @@ impl<'a> Tally<'a> {
     }
 
     /// The nodes to blame if the rollout has to stop.
-    fn casualties(&self) -> Vec<&Vote<'a>> {
+    fn casualties(&self, has_successor: bool) -> Vec<&Vote<'a>> {
+        // A newer release would load the failed files again, so the decision cannot wait for unheard nodes then.
+        let counted = if has_successor { self.counted().count() } else { self.total() };
         let failed: Vec<_> = self.with(Answer::Failed).collect();
-        if 2 * failed.len() > self.total() {
+        if 2 * failed.len() > counted {
             failed
         } else if self.total() == 0 {
             // If every node has gone down with the release, that is no coincidence.
@@ -173,18 +175,6 @@ fn answer(
     releases().any(has_commit).then_some(Answer::Vanished)
 }
 
-/// Whether a subcluster's candidate would have stopped, but for nodes that a new leader has not heard yet. A newer
-/// release has to wait for them, because it would have the others load the failed files again.
-pub(super) fn is_in_doubt(draft: &Draft<'_>, name: &str) -> bool {
-    let input = draft.input;
-    let Some(state) = draft.states.get(name) else { return false };
-    let Some(rollout) = state.rollout().filter(|rollout| rollout.awaits_majority()) else {
-        return false;
-    };
-    let tally = Tally::of(input, name, state, rollout, rollout.started.max(input.leading_since));
-    tally.unheard.awaited() > 0 && 2 * tally.with(Answer::Failed).count() > tally.counted().count()
-}
-
 /// Counts the votes on a release that all nodes are assigned. Returns the cause if they stop its rollout.
 pub(super) fn count(
     draft: &mut Draft<'_>,
@@ -205,7 +195,9 @@ pub(super) fn count(
     if tally.lost > 0 {
         return Some(StopCause::Failed { count: tally.lost, nodes: Vec::new() });
     }
-    let mut casualties = tally.casualties();
+    let has_successor =
+        input.newest(name).is_some_and(|newest| !newest.has_same_files(&rollout.candidate));
+    let mut casualties = tally.casualties(has_successor);
     let confirmed = tally.with(Answer::Confirmed).count();
     let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.total();
     let is_evidence = is_evidence(input, &rollout.plan, tally.votes.iter().map(|vote| vote.node));

@@ -16,7 +16,7 @@ use super::state::{
     Census, PAUSED_BY_RESTORE, ReleaseHeads, RepositoryHead, Rollout, RolloutState, RolloutStates,
     Stage, Track,
 };
-use super::{majority, stops, windows};
+use super::{stops, windows};
 
 /// Handles new changes and new settings.
 pub(super) fn follow_commits(draft: &mut Draft<'_>) {
@@ -242,7 +242,7 @@ fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange])
         rollout.awaits_majority() || before.is_some_and(Rollout::awaits_majority)
     };
     let must_wait = !is_released && track.rollout.as_ref().is_some_and(is_unsettled);
-    if is_urgent || may_start && !must_wait && !majority::is_in_doubt(draft, name) {
+    if is_urgent || may_start && !must_wait {
         start(draft, name, plan, is_released);
     }
 }

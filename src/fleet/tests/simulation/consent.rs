@@ -226,13 +226,11 @@ fn mail_servers_that_fall_silent_together_with_the_leader_stop_the_release() {
 }
 
 #[test]
-fn failure_holds_back_later_commits_while_unheard_nodes_could_outvote_it() {
+fn unheard_nodes_do_not_let_the_next_commit_load_failed_files() {
     let mut fleet = two_sites(&[], true);
     fleet.then(lose_leader_and_second_site(1000));
     fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Planned).wait(20).change(EAST, 2);
-    let assigned = fleet.0.servers.view.assignment(&fleet.0.history, EAST, "mta-0");
-    assert_eq!(assigned.release.own.revision, 2);
-    fleet.wait(LATER).expect(EAST, Stopped, &[(1, 1); 3]);
+    fleet.expect(EAST, Stopped, &[(1, 1); 3]);
 }
 
 #[test]
@@ -240,8 +238,7 @@ fn failure_of_the_only_node_that_a_new_leader_has_heard_is_no_majority() {
     let mut fleet = two_sites(&[], true);
     let edit = Edit::File { file: 0, effect: Impact::FailsAtOnce, every: 3 };
     fleet.then(lose_leader_and_second_site(150)).then(Step::Commit(CommitSpec::new(EAST, edit)));
-    fleet.wait(20).change(EAST, 2).wait(LATER);
-    fleet.expect(EAST, RolloutPhase::None, &[(1, 1), (3, 1), (3, 1)]);
+    fleet.wait(LATER).expect(EAST, RolloutPhase::None, &[(1, 1), (2, 1), (2, 1)]);
 }
 
 #[test]
