@@ -233,6 +233,12 @@ impl AgentRun {
             let stable = assignment.stable.id();
             // Without waves, a node takes every release for stable until a stop reaches it.
             memory.last_stable.take_if(|release| files.is_newer(*release, stable));
+            // An outage says nothing against a release that has passed its trial, but a local commit had none.
+            if memory.health == NodeHealth::Unhealthy
+                && memory.installed.is_some_and(|installed| installed != current)
+            {
+                memory.last_stable.take_if(|last| *last == current && *last != stable);
+            }
             let proven = memory.last_stable;
             let must_leave =
                 |other: &ReleaseId| ![Some(release), Some(stable), proven].contains(&Some(*other));
