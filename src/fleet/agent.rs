@@ -290,7 +290,9 @@ impl AgentRun {
             }
             // A crash after the swap must not leave the mail server on the previous files.
             AgentAction::Install { .. } => memory.reload_pending |= self.request.has_mail_server,
-            AgentAction::CheckOut(_) => {
+            AgentAction::CheckOut(release) => {
+                // After an interrupted revert, these files would pass for the ones to reload.
+                memory.installed.take_if(|installed| *installed == release);
                 memory.has_unproven_files = true;
                 memory.has_stopped_files = true;
             }

@@ -269,6 +269,11 @@ fn retry_does_not_discard_the_failures_of_another_rollout() {
 }
 
 #[test]
+fn stopped_files_that_are_fetched_after_an_interrupted_revert_are_not_loaded() {
+    repeat_full(5_465_266_877);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);
