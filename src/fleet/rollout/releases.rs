@@ -401,7 +401,9 @@ pub(super) fn awaited_subclusters<'a>(
             Some(rollout) if track.paused_by.is_none() => match &rollout.stage {
                 Stage::Passed => is_tested |= rollout.census.is_evidence,
                 Stage::Released { promoted_by, is_confirmed: true } => {
-                    is_tested |= promoted_by.is_some() || !rollout.plan.waves.is_empty();
+                    let has_skipped_waves = promoted_by.is_some() || !rollout.plan.waves.is_empty();
+                    is_tested |=
+                        has_skipped_waves && (name == GLOBAL || rollout.census.is_evidence);
                     is_confirmed |= name != GLOBAL && rollout.census.is_evidence;
                 }
                 _ => running.push(name.clone()),

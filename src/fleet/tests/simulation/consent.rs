@@ -1,6 +1,6 @@
 //! Stops that only a person ends, options that belong to their change, and sites without waves.
 
-use ecconfigd_api::RolloutAction::{Abort, Pause, Resume, Retry};
+use ecconfigd_api::RolloutAction::{Abort, Pause, Promote, Resume, Retry};
 use ecconfigd_api::RolloutPhase;
 use ecconfigd_api::RolloutPhase::{Complete, Frozen, Paused, Running, Stopped};
 
@@ -323,7 +323,7 @@ fn cluster_manager_does_not_prove_a_change_to_global() {
             Scenario { policy, nodes: [EAST, WEST, LAB].map(node).into(), steps: Vec::new() };
         let mut fleet = Fleet(World::new(&scenario, false));
         fleet.wait(5).commit(GLOBAL, 0, Impact::FailsAtOnce, Pace::Planned).wait(LATER);
-        fleet.then(Step::Freeze(WEST, false)).wait(LATER);
+        fleet.control(LAB, Promote).then(Step::Freeze(WEST, false)).wait(LATER);
         fleet.expect(EAST, Stopped, &[(1, 1)]);
     }
 }
