@@ -226,10 +226,11 @@ impl Oracle {
         }
         // The first stop ends every watch whose rollout has stopped in this step.
         for (name, event) in events {
-            if let RolloutEvent::Stopped(stop) = event
-                && let Some(verdict) = &stop.gates
-            {
+            let RolloutEvent::Stopped(stop) = event else { continue };
+            if let Some(verdict) = &stop.gates {
                 self.check_gate_stop(history, index_of(name), stop, verdict);
+            } else if stop.aborted_by.is_none() {
+                self.check_blame(history, index_of(name), stop);
             }
         }
         for (name, event) in events {
@@ -369,9 +370,6 @@ impl Oracle {
             is_aborted == stop.aborted_by.is_some(),
             || stop.reason(),
         );
-        if !is_aborted && stop.gates.is_none() {
-            self.check_blame(history, origin, stop);
-        }
         let base =
             if origin == GLOBAL { stop.base.id() } else { self.ledger.subclusters[origin].stable };
         let is_shared = self.is_unproven_global(history, origin.max(1), release.global)
