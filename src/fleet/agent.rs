@@ -229,29 +229,7 @@ impl AgentRun {
         // The order to revert stands until it has been carried out, even if there is a local commit in the meantime.
         let must_revert = assignment.reverted_at > memory.reverted_at || memory.withdrawn.is_some();
         if is_restored || must_revert && assignment.kind != AssignmentKind::Held {
-            memory.reverted_at = assignment.reverted_at;
-            let stable = assignment.stable.id();
-            // Without waves, a node takes every release for stable until a stop reaches it.
-            memory.last_stable.take_if(|release| files.is_newer(*release, stable));
-            // An outage says nothing against a release that has passed its trial, but a local commit had none.
-            if memory.health == NodeHealth::Unhealthy
-                && memory.installed.is_some_and(|installed| installed != current)
-            {
-                memory.last_stable.take_if(|last| *last == current && *last != stable);
-            }
-            let proven = memory.last_stable;
-            let must_leave =
-                |other: &ReleaseId| ![Some(release), Some(stable), proven].contains(&Some(*other));
-            let unloads =
-                memory.installed.filter(must_leave).is_some_and(|installed| installed != current);
-            memory.withdrawn = Some(current).filter(must_leave);
-            let is_left = |restarted: &mut ReleaseId| {
-                files.is_newer(*restarted, stable)
-                    || files.has_same_files(*restarted, current)
-                        && !files.has_same_files(current, stable)
-            };
-            memory.may_have_restarted |= memory.restarted_with.take_if(is_left).is_some();
-            memory.reload_pending |= unloads && request.has_mail_server;
+            memory.withdraw_unproven(files, &assignment, request.has_mail_server);
         }
         if request.retries {
             (memory.failures, memory.past_failures, memory.interrupted) = Default::default();
@@ -702,6 +680,49 @@ impl AgentMemory {
             has_mail_server,
             updates,
         }
+    }
+
+    /// Notes what the node has to leave, now that a stop or an undo has reached it.
+    fn withdraw_unproven(
+        &mut self,
+        files: &impl NodeFiles,
+        assignment: &Assignment,
+        has_mail_server: bool,
+    ) {
+        self.reverted_at = assignment.reverted_at;
+        let current = files.current();
+        let stable = assignment.stable.id();
+
+        // Without waves, a node takes every release for stable until now, even its own commit, which had no trial.
+        let may_be_stopped =
+            assignment.kind == AssignmentKind::Newest || files.is_newer(current, stable);
+        let is_untried = may_be_stopped
+            && self.last_stable == Some(current)
+            && current != stable
+            && self.installed.is_some_and(|installed| files.is_newer(current, installed));
+        if is_untried {
+            self.last_stable = self.installed;
+            self.has_unproven_files = true;
+        }
+        self.last_stable.take_if(|release| files.is_newer(*release, stable));
+
+        let allowed = [Some(assignment.release.id()), Some(stable), self.last_stable];
+        let must_leave = |release: &ReleaseId| !allowed.contains(&Some(*release));
+        let unloads =
+            self.installed.filter(must_leave).is_some_and(|installed| installed != current);
+        self.reload_pending |= unloads && has_mail_server;
+        // If the stop is already over, a retreat would only skip the trial of the newest release.
+        let awaits_trial = is_untried
+            && assignment.kind == AssignmentKind::Newest
+            && self.health != NodeHealth::Unhealthy;
+        self.withdrawn = Some(current).filter(|current| must_leave(current) && !awaits_trial);
+
+        let is_left = |restarted: &mut ReleaseId| {
+            files.is_newer(*restarted, stable)
+                || files.has_same_files(*restarted, current)
+                    && !files.has_same_files(current, stable)
+        };
+        self.may_have_restarted |= self.restarted_with.take_if(is_left).is_some();
     }
 
     fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {

@@ -357,3 +357,20 @@ fn confirmed_release_becomes_stable_before_the_next_one_starts_its_waves() {
     fleet.wait(1).commit(EAST, 2, Impact::Good, Pace::CustomWaves);
     fleet.control(EAST, Abort).expect(EAST, Stopped, &[(2, 2); 2]);
 }
+
+#[test]
+fn node_that_misses_the_stop_of_its_own_commit_does_not_fall_back_on_it() {
+    for effect in [Impact::Rejected, Impact::FailsAtOnce] {
+        let watching = NodeSpec { subcluster: EAST, ..NodeSpec::ORDINARY };
+        let nodes = vec![NodeSpec { site: 1, ..watching }, watching, watching];
+        let scenario = Scenario { policy: Policy::NO_ROLLOUTS, nodes, steps: Vec::new() };
+        let mut fleet = Fleet(World::new(&scenario, false));
+        let bad = Edit::File { file: 0, effect: Impact::FailsAtOnce, every: 1 };
+        fleet.wait(5).change(EAST, 0);
+        fleet.then(Step::Commit(CommitSpec { node: Some(0), ..CommitSpec::new(EAST, bad) }));
+        fleet.then(Step::CutOff { site: 1, seconds: 60, is_leader: false }).wait(20);
+        fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(1))));
+        fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::File { file: 2, effect, every: 3 })));
+        fleet.wait(LATER).expect(EAST, RolloutPhase::None, &[(2, 1), (5, 1), (5, 1)]);
+    }
+}
