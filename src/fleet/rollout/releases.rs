@@ -425,7 +425,12 @@ pub(super) fn awaited_subclusters<'a>(
         return running;
     }
     let mut awaited = skipped;
-    awaited.retain(|(_, track)| track.has_waiting_release() || track.paused_by.is_some());
+    awaited.retain(|(_, track)| {
+        let is_testing = |rollout: &Rollout| rollout.candidate.global.content == newest.content;
+        track.has_waiting_release()
+            || track.paused_by.is_some()
+            || track.rollout.as_ref().is_some_and(is_testing)
+    });
     if awaited.is_empty() {
         // No subcluster will test a revision that has been undone, so those that have it must replace their candidate.
         awaited.extend(tracks.filter(|(_, track)| {

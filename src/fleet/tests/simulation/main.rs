@@ -274,6 +274,11 @@ fn stopped_files_that_are_fetched_after_an_interrupted_revert_are_not_loaded() {
 }
 
 #[test]
+fn revert_of_global_waits_for_a_subcluster_that_still_tests_those_files() {
+    repeat_full(5_467_356_971);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);
