@@ -278,6 +278,10 @@ impl Oracle {
     }
 
     pub(super) fn check_wave(&mut self, history: &CommitGraph, index: usize, wave: usize) {
+        // The planner may have refused to skip the waves, because of an empty commit for example.
+        if let Some(watch) = &mut self.ledger.subclusters[index].rollout {
+            watch.has_waves |= watch.demands.is_urgent;
+        }
         if wave > 1 {
             self.check_evidence(history, index);
         }
