@@ -129,8 +129,10 @@ impl Plan {
         nodes: &NodeTable,
         subcluster: &str,
     ) -> Self {
+        let reverts_on_failure = self.reverts_on_failure || other.reverts_on_failure;
         if self.waves.is_empty() || other.waves.is_empty() {
-            return if self.waves.is_empty() { other } else { self };
+            let plan = if self.waves.is_empty() { other } else { self };
+            return Self { reverts_on_failure, ..plan };
         }
         let size = |wave: &Wave| wave.size(nodes, subcluster);
         let mut waves = self.waves[..started].to_vec();
@@ -148,7 +150,7 @@ impl Plan {
             at_once: self.at_once.min(other.at_once),
             // A node that is given longer to become healthy must not time out meanwhile.
             node_timeout: self.node_timeout.max(other.node_timeout),
-            reverts_on_failure: self.reverts_on_failure || other.reverts_on_failure,
+            reverts_on_failure,
             gates: [self.gates, other.gates].into_iter().flatten().reduce(GatePlan::strictest),
         }
     }

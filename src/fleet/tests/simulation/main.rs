@@ -279,6 +279,11 @@ fn revert_of_global_waits_for_a_subcluster_that_still_tests_those_files() {
 }
 
 #[test]
+fn looser_on_failure_does_not_apply_to_a_paused_rollout_without_waves() {
+    repeat_full(5_471_527_978);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);
