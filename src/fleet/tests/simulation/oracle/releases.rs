@@ -272,7 +272,10 @@ impl Oracle {
             let is_paused_by_gates = events.iter().any(|(name, event)| {
                 index_of(name) == index && matches!(event, RolloutEvent::Paused(_))
             });
-            self.check_subcluster(&step, index, is_paused_by_gates);
+            let has_stopped = events.iter().any(|(name, event)| {
+                index_of(name) == index && matches!(event, RolloutEvent::Stopped(_))
+            });
+            self.check_subcluster(&step, index, is_paused_by_gates && !has_stopped);
         }
         for (index, files) in undone {
             let is_stable = history.files(self.ledger.subclusters[index].stable) == files;
@@ -372,7 +375,10 @@ impl Oracle {
         );
         let base =
             if origin == GLOBAL { stop.base.id() } else { self.ledger.subclusters[origin].stable };
-        let is_shared = self.is_unproven_global(history, origin.max(1), release.global)
+        // An undo in this step may have proven the revision. `check_global` verifies that.
+        let proven = step.view.state(GLOBAL).proven_global().map(|part| part.commit);
+        let is_shared = proven != Some(release.global)
+            && self.is_unproven_global(history, origin.max(1), release.global)
             && history.tree(base.global) != history.tree(release.global);
         self.note_stop(step, stop, is_shared);
         self.ledger.subclusters[origin].paused = None;
