@@ -284,6 +284,11 @@ fn looser_on_failure_does_not_apply_to_a_paused_rollout_without_waves() {
 }
 
 #[test]
+fn crash_at_the_start_of_a_trial_does_not_blame_the_previous_release() {
+    repeat_full(5_472_608_578);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);

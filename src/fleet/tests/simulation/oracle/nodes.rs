@@ -384,6 +384,10 @@ impl Oracle {
         record.struggle(release);
         (record.is_on_trial, record.blamed_at) = (false, self.now);
         record.disturbed_at = self.now;
+        // The agent cannot tell whether the trial reached the mail server, so it must not blame the previous release.
+        if node.memory.trial.is_some() {
+            record.struggles.extend(record.tried.take());
+        }
     }
 
     pub fn on_loop(&mut self, node: &Node, action: AgentAction) {
