@@ -310,6 +310,10 @@ impl AgentRun {
         (memory.trial, memory.reload_pending) = (None, before.reload_pending);
         match result {
             ActionResult::Installed { needs_reload } => {
+                // A fallback that was blocked on the way here is no longer needed.
+                if release == self.assignment.release.id() {
+                    self.blocked = None;
+                }
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
                 (memory.installed, memory.withdrawn) = (Some(release), None);

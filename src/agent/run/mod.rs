@@ -451,8 +451,9 @@ impl Execution<'_> {
             .events
             .failed
             .filter(|release| failures.iter().any(|failed| failed.release == *release));
-        let (obstacle, reload_failure) =
-            (self.events.obstacle.take(), self.events.reload_failure.take());
+        let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
+        let obstacle = self.events.obstacle.take().filter(|_| is_blocked);
+        let reload_failure = self.events.reload_failure.take();
         if let Some(release) = failed {
             let context = self.update.context;
             reload_failure.inspect(|failure| context.emit(AgentEvent::RevertReloadFailed(failure)));
