@@ -34,6 +34,9 @@ pub struct AgentMemory {
     pub installed: Option<ReleaseId>,
     /// The last release that was installed while it was stable.
     pub last_stable: Option<ReleaseId>,
+    /// Whether the checked-out files are left over from a rollout, and were neither stable nor installed. They may be
+    /// a stopped release that was fetched for editing.
+    pub has_unproven_files: bool,
     /// Whether a stopped release has been checked out for editing since the last installation.
     pub has_stopped_files: bool,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
@@ -268,6 +271,7 @@ impl AgentRun {
             AgentAction::CheckOut(release) => {
                 // After an interrupted revert, these files would pass for the ones to reload.
                 memory.installed.take_if(|installed| *installed == release);
+                memory.has_unproven_files = true;
                 memory.has_stopped_files = true;
             }
             AgentAction::Done(outcome) => self.conclude(memory, current, outcome),
@@ -368,7 +372,7 @@ impl AgentRun {
         let must_adopt = !is_installed
             && is_usable
             && !keeps_stopped_files
-            && (must_reload || self.must_load(files, outcome));
+            && (must_reload || self.must_load(memory, files, outcome));
         let is_changing = (target != current || must_adopt) && self.blocked != Some(target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
@@ -473,11 +477,16 @@ impl AgentRun {
         current: ReleaseId,
         wanted: ReleaseId,
     ) -> Option<ReleaseId> {
-        let may_stay = !self.would_reload_unchecked(memory, current);
+        let has_rollouts = self.assignment.kind != AssignmentKind::Newest;
+        // Without rollouts, files that were never loaded are the node's own commit, unless a rollout has left them.
+        let is_own_commit = !has_rollouts && !memory.has_unproven_files;
+        let may_stay = !self.would_reload_unchecked(memory, current) || is_own_commit;
         let fallbacks = [
             self.is_unproven(wanted).then_some(self.assignment.stable.id()),
             may_stay.then_some(current),
             memory.last_stable,
+            // Without rollouts, a local commit becomes `last_stable` even if the check rejects it.
+            memory.installed.filter(|_| !has_rollouts),
         ];
         fallbacks.into_iter().flatten().find(|release| self.is_usable(memory, *release))
     }
@@ -495,13 +504,21 @@ impl AgentRun {
         self.request.has_mail_server && memory.reload_pending && memory.installed != Some(current)
     }
 
-    /// Whether the mail server has to load files that were committed on this node or fetched for editing.
-    fn must_load(&self, files: &impl NodeFiles, outcome: AgentOutcome) -> bool {
+    /// Whether the mail server has to load files that were committed on this node or fetched for editing. Without
+    /// waves it does not load a commit, as in the original: the user has usually reloaded it already to test the change.
+    fn must_load(
+        &self,
+        memory: &AgentMemory,
+        files: &impl NodeFiles,
+        outcome: AgentOutcome,
+    ) -> bool {
         let is_in_wave = self.assignment.kind == AssignmentKind::Wave;
         // A local commit moves only the repository that it changes, so the files may hold half of a joint commit.
         let is_torn = || files.is_newer(self.assignment.release.id(), files.current());
         match outcome {
-            AgentOutcome::Current => true,
+            AgentOutcome::Current => {
+                self.assignment.kind != AssignmentKind::Newest || memory.has_unproven_files
+            }
             // A node that is ahead only by a change to the settings counts. Any other change waits for its own rollout.
             AgentOutcome::Ahead => {
                 is_in_wave
@@ -570,12 +587,20 @@ impl AgentRun {
         };
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
+        memory.has_unproven_files = (memory.has_unproven_files || kind != AssignmentKind::Newest)
+            && ![Some(stable.id()), memory.installed].contains(&Some(current));
         // Without waves, the release may yet stop, and a failed reload is all that the node knows about it.
-        let is_suspect = kind == AssignmentKind::Newest && self.has_reload_failed;
-        let is_loaded = memory.installed == Some(current) && !is_suspect;
+        let is_loaded = if kind == AssignmentKind::Newest {
+            !self.has_reload_failed
+        } else {
+            memory.installed == Some(current)
+        };
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
-            if memory.may_have_restarted && !memory.reload_pending {
+            if memory.may_have_restarted
+                && !memory.reload_pending
+                && memory.installed == Some(current)
+            {
                 memory.may_have_restarted = false;
                 memory.restarted_with = (kind == AssignmentKind::Newest).then_some(current);
             }
@@ -672,7 +697,17 @@ impl AgentMemory {
         let current = files.current();
         let stable = assignment.stable.id();
 
-        // Without waves, a node takes every release for stable until now.
+        // Without waves, a node takes every release for stable until now, even its own commit, which had no trial.
+        let may_be_stopped =
+            assignment.kind == AssignmentKind::Newest || files.is_newer(current, stable);
+        let is_untried = may_be_stopped
+            && self.last_stable == Some(current)
+            && current != stable
+            && self.installed.is_some_and(|installed| files.is_newer(current, installed));
+        if is_untried {
+            self.last_stable = self.installed;
+            self.has_unproven_files = true;
+        }
         self.last_stable.take_if(|release| files.is_newer(*release, stable));
 
         let allowed = [Some(assignment.release.id()), Some(stable), self.last_stable];
@@ -680,7 +715,11 @@ impl AgentMemory {
         let unloads =
             self.installed.filter(must_leave).is_some_and(|installed| installed != current);
         self.reload_pending |= unloads && has_mail_server;
-        self.withdrawn = Some(current).filter(must_leave);
+        // If the stop is already over, a retreat would only skip the trial of the newest release.
+        let awaits_trial = is_untried
+            && assignment.kind == AssignmentKind::Newest
+            && self.health != NodeHealth::Unhealthy;
+        self.withdrawn = Some(current).filter(|current| must_leave(current) && !awaits_trial);
 
         let is_left = |restarted: &mut ReleaseId| {
             files.is_newer(*restarted, stable)
@@ -809,7 +848,7 @@ mod tests {
     #[test]
     fn node_without_a_fallback_loads_its_previous_files_after_a_failed_trial() {
         let stable = release(2);
-        let mut memory = AgentMemory::default();
+        let mut memory = AgentMemory { has_unproven_files: true, ..AgentMemory::default() };
         let trial =
             AgentAction::Install { release: stable.id(), is_trial: true, may_restart: false };
         let steps = [HEALTHY, (trial, ActionResult::Failed)];

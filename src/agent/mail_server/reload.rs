@@ -117,7 +117,8 @@ pub fn may_load_node_files(context: Context<'_>) -> Result<bool, Error> {
         return Ok(true);
     }
     let check = TreeCheck::of(context, &working_copy)?;
-    Ok(state.memory.last_stable == current
+    let is_own_commit = !state.has_rollouts && !state.memory.has_unproven_files;
+    Ok((state.memory.last_stable == current || is_own_commit)
         && check.is_none_or(|check| check.validate(&paths.tree).is_ok()))
 }
 

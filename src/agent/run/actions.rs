@@ -164,7 +164,7 @@ impl<'a> Execution<'a> {
             return Ok(ActionResult::Rejected);
         }
         // The mail server does not read the settings, so a change to them alone needs no reload.
-        let is_loaded = before.installed == Some(self.current);
+        let is_loaded = before.installed == Some(self.current) || !self.state.has_rollouts;
         let is_settings_only = is_loaded
             && !before.reload_pending
             && !self.working_copy.is_moving()
@@ -217,8 +217,15 @@ impl<'a> Execution<'a> {
         {
             return Ok(ActionResult::Installed { needs_reload: false });
         }
-        // The files were already there, as local edits or a local commit, so no validator has run.
-        self.adopt((is_trial, may_restart), before)
+        // The files were already there, as local edits or a local commit, so no validator has run. Without rollouts,
+        // reloading those is up to the user.
+        match self.state.has_rollouts || before.reload_pending {
+            true => self.adopt((is_trial, may_restart), before),
+            false => Ok(match self.run_check() {
+                Ok(()) => ActionResult::Installed { needs_reload: false },
+                Err(cause) => self.note_rejection(release, &cause),
+            }),
+        }
     }
 
     fn adopt(&mut self, trial: (bool, bool), before: &AgentMemory) -> Result<ActionResult, Error> {
@@ -435,7 +442,10 @@ impl<'a> Execution<'a> {
         // A failed trial of the checked-out files has left them in the mail server.
         let has_failed = memory.failures.iter().any(|failed| failed.release == self.current)
             && memory.reload_pending;
-        let loaded = memory.installed.or(memory.last_stable).filter(|_| !has_failed);
+        let loaded = memory
+            .installed
+            .or(memory.last_stable)
+            .filter(|_| self.state.has_rollouts && !has_failed);
         let before = commits_of(self.working_copy, loaded.unwrap_or(self.current));
         let after = commits_of(self.working_copy, release);
         let is_new = |name: &String| {
