@@ -826,6 +826,40 @@ mod tests {
     }
 
     #[test]
+    fn blocked_fallback_does_not_fail_a_run_that_installs_its_assignment() {
+        let fallback = release(1).id();
+        let assigned = release(3);
+        let mut files = CheckedOut(release(2).id());
+        let mut memory = AgentMemory::bootstrapped(fallback, None);
+        memory.trial = Some(assigned.id());
+        let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
+        let assignment = ("default", assignment_of(assigned));
+        let mut run = AgentRun::start(&mut memory, &files, assignment, request).unwrap();
+
+        let mut was_blocked = false;
+        for _ in 0..10 {
+            let before = memory.clone();
+            let action = run.next(&mut memory, &files);
+            let result = match action {
+                AgentAction::Done(_) => break,
+                AgentAction::Install { release, .. } if release == fallback => {
+                    was_blocked = true;
+                    ActionResult::Blocked
+                }
+                AgentAction::Install { release, .. } => {
+                    files = CheckedOut(release);
+                    ActionResult::Installed { needs_reload: false }
+                }
+                _ => ActionResult::Succeeded,
+            };
+            run.finish((&mut memory, &before), &files, action, result);
+        }
+        assert!(was_blocked);
+        assert_eq!(memory.installed, Some(assigned.id()));
+        assert_eq!(run.next(&mut memory, &files), AgentAction::Done(AgentOutcome::Current));
+    }
+
+    #[test]
     fn node_without_a_fallback_does_not_load_stopped_files() {
         let stable = release(1);
         let stopped = release(2);
