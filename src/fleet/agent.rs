@@ -582,6 +582,15 @@ impl AgentRun {
             }
             _ => {}
         }
+        // The user may have reloaded the mail server with files that a stop has left behind.
+        let current = files.current();
+        let is_leftover = self.assignment.kind == AssignmentKind::Newest
+            && memory.has_unproven_files
+            && ![Some(self.assignment.release.id()), memory.installed, memory.last_stable]
+                .contains(&Some(current));
+        if is_leftover && !is_healthy {
+            memory.withdrawn = Some(current);
+        }
         memory.health = if is_healthy { NodeHealth::Healthy } else { NodeHealth::Unhealthy };
         self.is_healthy = Some(is_healthy);
     }
@@ -724,11 +733,9 @@ impl AgentMemory {
         let unloads =
             self.installed.filter(must_leave).is_some_and(|installed| installed != current);
         self.reload_pending |= unloads && has_mail_server;
-        // If the stop is already over, a retreat would only skip the trial of the newest release.
-        let awaits_trial = is_untried
-            && assignment.kind == AssignmentKind::Newest
-            && self.health != NodeHealth::Unhealthy;
-        self.withdrawn = Some(current).filter(|current| must_leave(current) && !awaits_trial);
+        // If the stop is already over, it may have been about another commit. The next health check decides.
+        let may_stay = is_untried && assignment.kind == AssignmentKind::Newest;
+        self.withdrawn = Some(current).filter(|current| must_leave(current) && !may_stay);
 
         let is_left = |restarted: &mut ReleaseId| {
             files.is_newer(*restarted, stable)
@@ -873,6 +880,15 @@ mod tests {
         let steps = [HEALTHY, (trial(4), ActionResult::Failed)];
         let action = update(&mut memory, release(2), assignment, &steps);
         assert_eq!(action, AgentAction::Adopt { is_trial: false, may_restart: false });
+    }
+
+    #[test]
+    fn unhealthy_node_leaves_its_stopped_commit_if_the_newest_release_is_rejected() {
+        let (mut memory, assignment) = own_commit_before_a_stop();
+        memory.last_stable = Some(release(2).id());
+        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
+        let steps = [unhealthy, (install(4), ActionResult::Rejected)];
+        assert_eq!(update(&mut memory, release(2), assignment, &steps), install(1));
     }
 
     #[test]
