@@ -4,72 +4,20 @@
 //! action, and passes the result to [`AgentRun::finish`]. Because the memory is stored before each action, the next
 //! run can tell that a trial was interrupted.
 
+mod memory;
+
 use std::cmp::Ordering;
 
 use ecconfigd_api::{
-    AgentReport, Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth,
-    Obstacle, ReleaseId, UpdateMethod,
+    Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth, Obstacle, ReleaseId,
 };
-use serde::{Deserialize, Serialize};
+
+pub use memory::{AgentMemory, SeenAssignment};
 
 /// Maximum number of failed releases that a node remembers. Every commit on top of a bad change adds one.
 const MAX_FAILURES: usize = 100;
 /// [`FailedRelease::attempt`] of a stable release. `eccfg rollout retry` is about a candidate, and does not retry it.
 const EVERY_ATTEMPT: u32 = u32::MAX;
-
-/// What a node remembers between updates and across reboots.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct AgentMemory {
-    /// The newest assignment that the node has seen.
-    pub seen: Option<SeenAssignment>,
-    /// The last assignment that the node has acted on.
-    pub handled: Option<HandledAssignment>,
-    /// The [`Assignment::reverted_at`] that the node has obeyed.
-    pub reverted_at: u64,
-    /// A release that the node has been told to leave.
-    pub withdrawn: Option<ReleaseId>,
-    /// The release that last passed this node's check and was handed to the mail server. It differs from the
-    /// checked-out release after a local commit, and after a stopped release was fetched for editing.
-    pub installed: Option<ReleaseId>,
-    /// The last release that was installed while it was stable.
-    pub last_stable: Option<ReleaseId>,
-    /// Whether the checked-out files are left over from a rollout, and were neither stable nor installed. They may be
-    /// a stopped release that was fetched for editing.
-    pub has_unproven_files: bool,
-    /// Whether a stopped release has been checked out for editing since the last installation.
-    pub has_stopped_files: bool,
-    /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
-    pub reload_pending: bool,
-    /// The result of the last health check.
-    pub health: NodeHealth,
-    /// Whether the mail server was unhealthy before `installed` was installed.
-    pub was_unhealthy: bool,
-    /// Whether the mail server may have been restarted with a release that is not stable. Leaving that release may
-    /// then need another restart.
-    pub may_have_restarted: bool,
-    /// The release at which `may_have_restarted` was cleared, if the node could not tell whether it was stable.
-    pub restarted_with: Option<ReleaseId>,
-    /// The release on trial. If it is set at the start of a run, the trial was interrupted.
-    pub trial: Option<ReleaseId>,
-    /// The releases whose trials have been interrupted once, newest last.
-    pub interrupted: Vec<ReleaseId>,
-    /// The releases that failed on this node, newest last, until a newer one succeeds.
-    pub failures: Vec<FailedRelease>,
-    /// Earlier failures. They are no longer reported, but a stop may assign such a release again.
-    pub past_failures: Vec<FailedRelease>,
-}
-
-/// The position of an assignment in the order of assignments.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeenAssignment {
-    /// The node's subcluster. Each has its own generations.
-    pub subcluster: String,
-    /// See [`Assignment::epoch`].
-    pub epoch: u64,
-    /// See [`Assignment::generation`].
-    pub generation: u64,
-}
 
 /// The node's working copy, as the caller finds it before each action.
 pub trait NodeFiles {
@@ -623,153 +571,6 @@ impl AgentRun {
                 memory.restarted_with = (kind == AssignmentKind::Newest).then_some(current);
             }
         }
-    }
-}
-
-impl AgentMemory {
-    /// The memory of a node that has just been bootstrapped. Its mail server loads `current` when it starts.
-    pub fn bootstrapped(current: ReleaseId, assignment: Option<(&str, &Assignment)>) -> Self {
-        let seen = assignment.map(|(subcluster, assignment)| SeenAssignment {
-            subcluster: subcluster.to_owned(),
-            epoch: assignment.epoch,
-            generation: assignment.generation,
-        });
-        let reverted_at = assignment.map_or(0, |(_, assignment)| assignment.reverted_at);
-        Self { seen, reverted_at, ..Self::default() }.with_last_stable(current, assignment)
-    }
-
-    fn with_last_stable(self, current: ReleaseId, assignment: Option<(&str, &Assignment)>) -> Self {
-        let is_stable = assignment.is_none_or(|(_, assignment)| assignment.stable.id() == current);
-        Self { last_stable: is_stable.then_some(current), ..self }
-    }
-
-    /// Whether `release` is unproven, so that a node that runs it has to check its health and report frequently.
-    pub fn is_watched(
-        &self,
-        assignment: &Assignment,
-        files: &impl NodeFiles,
-        release: ReleaseId,
-    ) -> bool {
-        !matches!(assignment.kind, AssignmentKind::Newest | AssignmentKind::Held)
-            && files.is_newer(release, assignment.stable.id())
-    }
-
-    /// The previous assignment, if it has failed and `release` differs from it only in the settings. Installing `release` would repeat that
-    /// failure, so the result of the action is [`ActionResult::Rejected`]. The node must have fetched `release`.
-    pub fn failure_with_same_files(
-        &self,
-        assignment: &Assignment,
-        files: &impl NodeFiles,
-        release: ReleaseId,
-    ) -> Option<ReleaseId> {
-        let previous = self.handled?.release;
-        let has_failed = self.unretried_failures(assignment).any(|failed| failed == previous);
-        (has_failed && files.has_same_files(release, previous)).then_some(previous)
-    }
-
-    fn unretried_failures(&self, assignment: &Assignment) -> impl Iterator<Item = ReleaseId> {
-        let is_retried = |failed: &FailedRelease| {
-            failed.attempt < assignment.attempt && assignment.kind != AssignmentKind::Held
-        };
-        let failures = self.failures.iter().chain(&self.past_failures);
-        failures.filter(move |failed| !is_retried(failed)).map(|failed| failed.release)
-    }
-
-    /// The node's report. It must not be sent during a run.
-    pub fn report(
-        &self,
-        current: ReleaseId,
-        has_mail_server: bool,
-        updates: UpdateMethod,
-    ) -> AgentReport {
-        let is_loaded =
-            self.installed == Some(current) && !(has_mail_server && self.reload_pending);
-        let health = match self.health {
-            _ if !has_mail_server && is_loaded => NodeHealth::Healthy,
-            NodeHealth::Unhealthy if has_mail_server => NodeHealth::Unhealthy,
-            health if is_loaded => health,
-            _ => NodeHealth::Unknown,
-        };
-        // The release to revert to may have failed afterwards, which must not hide this failure from the rollout.
-        let assigned = self.handled.map(|handled| handled.release);
-        let failed = self.failures.iter().find(|failed| Some(failed.release) == assigned);
-        AgentReport {
-            handled: self.handled,
-            current,
-            health,
-            was_unhealthy: self.was_unhealthy && self.installed == Some(current),
-            failed: failed.or(self.failures.last()).copied(),
-            has_mail_server,
-            updates,
-        }
-    }
-
-    /// Notes what the node has to leave, now that a stop or an undo has reached it.
-    fn withdraw_unproven(
-        &mut self,
-        files: &impl NodeFiles,
-        assignment: &Assignment,
-        has_mail_server: bool,
-    ) {
-        self.reverted_at = assignment.reverted_at;
-        let current = files.current();
-        let stable = assignment.stable.id();
-
-        // Without waves, a node takes every release for stable until now, even its own commit, which had no trial.
-        let may_be_stopped =
-            assignment.kind == AssignmentKind::Newest || files.is_newer(current, stable);
-        let is_untried = may_be_stopped
-            && self.last_stable == Some(current)
-            && current != stable
-            && self.installed.is_some_and(|installed| files.is_newer(current, installed));
-        if is_untried {
-            self.last_stable = self.installed;
-            self.has_unproven_files = true;
-        }
-        self.last_stable.take_if(|release| files.is_newer(*release, stable));
-
-        let allowed = [Some(assignment.release.id()), Some(stable), self.last_stable];
-        let must_leave = |release: &ReleaseId| !allowed.contains(&Some(*release));
-        let unloads =
-            self.installed.filter(must_leave).is_some_and(|installed| installed != current);
-        self.reload_pending |= unloads && has_mail_server;
-        // If the stop is already over, it may have been about another commit. The next health check decides.
-        let may_stay = is_untried && assignment.kind == AssignmentKind::Newest;
-        self.withdrawn = Some(current).filter(|current| must_leave(current) && !may_stay);
-
-        let is_left = |restarted: &mut ReleaseId| {
-            files.is_newer(*restarted, stable)
-                || files.has_same_files(*restarted, current)
-                    && !files.has_same_files(current, stable)
-        };
-        self.may_have_restarted |= self.restarted_with.take_if(is_left).is_some();
-    }
-
-    fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {
-        (self.trial, self.reload_pending) = (Some(release), true);
-        self.may_have_restarted |= may_restart;
-    }
-
-    fn forget(&mut self, release: ReleaseId) {
-        self.interrupted.retain(|interrupted| *interrupted != release);
-        self.failures.retain(|failed| failed.release != release);
-        self.past_failures.retain(|failed| failed.release != release);
-    }
-
-    /// Stops reporting the failures of releases that the current one has replaced.
-    fn clear_failures_before(&mut self, files: &impl NodeFiles, assignment: &Assignment) {
-        let (current, newest) =
-            (files.current(), assignment.newest.map(|newest| newest.release.id()));
-        // A fallback resolves nothing, although after a restore it can be newer than the release that failed.
-        if current != assignment.release.id() && Some(current) != newest {
-            return;
-        }
-        // A node's placeholder for its own commit, or a commit that a restore has lost, never gets a descendant.
-        let is_resolved = |failed: &mut FailedRelease| {
-            failed.release != current && !files.is_newer(failed.release, current)
-        };
-        self.past_failures.extend(self.failures.extract_if(.., is_resolved));
-        self.past_failures.drain(..self.past_failures.len().saturating_sub(MAX_FAILURES));
     }
 }
 
