@@ -6,6 +6,7 @@ use ecconfigd_base::time::{format_utc, unix_now};
 
 use crate::fixture::{Clone, Server, checked_json, eventually, succeeds, text};
 use crate::machine::Machine;
+use crate::update_stages::without_timeout;
 
 /// A server with three nodes in two waves: mta1, then the others. Their mail servers reject a configuration that
 /// contains `bad`.
@@ -117,6 +118,31 @@ impl Site {
         }
         printed
     }
+}
+
+#[test]
+fn pull_succeeds_if_a_local_edit_blocks_only_its_fallback() {
+    let site = Site::new("bake = 600");
+    let node = &site.nodes[1];
+    node.write("a.conf", "committed\n");
+    node.ok("commit -m Mine");
+    succeeds(site.clone.git(&["pull"]));
+    site.clone.push_file("b.conf", "theirs\n");
+    node.ok("rollout promote");
+
+    let marker = node.root.join("reloading");
+    let reload = format!("touch '{0}'; while [ -e '{0}' ]; do sleep 0.1; done", marker.display());
+    let mut pull = without_timeout(node, &["pull"]).env("ECCFG_RELOAD", reload).spawn().unwrap();
+    eventually("the reload starts", || marker.exists());
+    pull.kill().unwrap();
+    pull.wait().unwrap();
+    std::fs::remove_file(marker).unwrap();
+
+    node.write("a.conf", "edited\n");
+    let output = site.pull(1);
+    assert!(output.status.success(), "{}", text(&output));
+    assert_eq!(node.read("a.conf"), "edited\n");
+    assert_eq!(node.read("b.conf"), "theirs\n");
 }
 
 #[test]
