@@ -172,9 +172,11 @@ impl AgentMemory {
         let unloads =
             self.installed.filter(must_leave).is_some_and(|installed| installed != current);
         self.reload_pending |= unloads && has_mail_server;
-        // If the stop is already over, it may have been about another commit. The next health check decides.
-        let may_stay = is_untried && assignment.kind == AssignmentKind::Newest;
-        self.withdrawn = Some(current).filter(|current| must_leave(current) && !may_stay);
+        // If the stop is already over, a retreat would only skip the trial of the newest release.
+        let awaits_trial = is_untried
+            && assignment.kind == AssignmentKind::Newest
+            && self.health != NodeHealth::Unhealthy;
+        self.withdrawn = Some(current).filter(|current| must_leave(current) && !awaits_trial);
 
         let is_left = |restarted: &mut ReleaseId| {
             files.is_newer(*restarted, stable)

@@ -363,7 +363,7 @@ impl AgentRun {
         }
     }
 
-    /// Whether the change to `target` skips the trial, because a failure would leave nothing better to return to.
+    /// Whether the change to `target` leaves files to which a failed trial must not return.
     fn is_retreat(
         &self,
         memory: &AgentMemory,
@@ -371,15 +371,6 @@ impl AgentRun {
         target: ReleaseId,
         outcome: AgentOutcome,
     ) -> bool {
-        // Files that the agent never loaded say nothing about a release that is new to this node.
-        let is_new = ![Some(current), memory.installed, memory.last_stable].contains(&Some(target));
-        let has_fallback =
-            self.fallback(memory, current, target).is_some_and(|fallback| fallback != target);
-        let is_assigned = outcome == AgentOutcome::Current && !self.is_unproven(target);
-        if memory.installed != Some(current) && is_assigned && is_new && has_fallback {
-            return false;
-        }
-
         // A trial of the installed release could rule out the node's only fallback.
         let returns_to_installed = memory.installed == Some(target);
         let leaves_unchecked =
@@ -530,15 +521,6 @@ impl AgentRun {
             }
             _ => {}
         }
-        // The user may have reloaded the mail server with files that a stop has left behind.
-        let current = files.current();
-        let is_leftover = self.assignment.kind == AssignmentKind::Newest
-            && memory.has_unproven_files
-            && ![Some(self.assignment.release.id()), memory.installed, memory.last_stable]
-                .contains(&Some(current));
-        if is_leftover && !is_healthy {
-            memory.withdrawn = Some(current);
-        }
         memory.health = if is_healthy { NodeHealth::Healthy } else { NodeHealth::Unhealthy };
         self.is_healthy = Some(is_healthy);
     }
@@ -640,56 +622,6 @@ mod tests {
             run.finish((memory, &before), &files, *action, *result);
         }
         run.next(memory, &files)
-    }
-
-    /// A node without waves that has installed release 1 and committed release 2, and an assignment of release 4
-    /// that reports a stop since then.
-    fn own_commit_before_a_stop() -> (AgentMemory, Assignment) {
-        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
-        memory.installed = Some(release(1).id());
-        memory.health = NodeHealth::Healthy;
-        let mut assignment = assignment_of(release(4));
-        assignment.kind = AssignmentKind::Newest;
-        assignment.reverted_at = 1;
-        (memory, assignment)
-    }
-
-    fn trial(revision: u8) -> AgentAction {
-        AgentAction::Install { release: release(revision).id(), is_trial: true, may_restart: false }
-    }
-
-    fn install(revision: u8) -> AgentAction {
-        AgentAction::Install {
-            release: release(revision).id(),
-            is_trial: false,
-            may_restart: false,
-        }
-    }
-
-    #[test]
-    fn new_release_has_a_trial_after_a_missed_stop() {
-        let (mut memory, assignment) = own_commit_before_a_stop();
-        let steps = [HEALTHY, (trial(4), ActionResult::Failed)];
-        assert_eq!(update(&mut memory, release(2), assignment, &steps), install(1));
-    }
-
-    #[test]
-    fn new_release_has_a_trial_during_the_stop_of_a_later_one() {
-        let (mut memory, mut assignment) = own_commit_before_a_stop();
-        memory.last_stable = Some(release(2).id());
-        assignment.kind = AssignmentKind::Released;
-        let steps = [HEALTHY, (trial(4), ActionResult::Failed)];
-        let action = update(&mut memory, release(2), assignment, &steps);
-        assert_eq!(action, AgentAction::Adopt { is_trial: false, may_restart: false });
-    }
-
-    #[test]
-    fn unhealthy_node_leaves_its_stopped_commit_if_the_newest_release_is_rejected() {
-        let (mut memory, assignment) = own_commit_before_a_stop();
-        memory.last_stable = Some(release(2).id());
-        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
-        let steps = [unhealthy, (install(4), ActionResult::Rejected)];
-        assert_eq!(update(&mut memory, release(2), assignment, &steps), install(1));
     }
 
     #[test]
