@@ -85,7 +85,9 @@ impl Log {
         if config.layout.initial_state().exists() {
             files::remove_durably(&config.layout.initial_state())?;
         }
-        // A new log has already read the copy, so it is safe to overwrite.
+        // A new log has already read the copy, so it is safe to overwrite. `ecconfigd users` lists it, so it is
+        // repaired before the server is ready. The loop reports and retries a failure.
+        let _ = runtime.block_on(accounts::update_copy(&member));
         runtime.spawn(supervisor::task("account copy", accounts::copy_loop(member.clone())));
         runtime.spawn(supervisor::task("node key copy", node_keys::copy_loop(member.clone())));
         runtime.spawn(supervisor::task("secret keys", secret_keys::sync_loop(member.clone())));
