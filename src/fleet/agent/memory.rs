@@ -90,8 +90,9 @@ impl AgentMemory {
             && files.is_newer(release, assignment.stable.id())
     }
 
-    /// The previous assignment, if it has failed and `release` differs from it only in the settings. Installing `release` would repeat that
-    /// failure, so the result of the action is [`ActionResult::Rejected`]. The node must have fetched `release`.
+    /// The previous assignment, if it has failed and `release` differs from it only in the settings. Installing
+    /// `release` would repeat that failure, so the result of the action is [`super::ActionResult::Rejected`]. The node
+    /// must have fetched `release`.
     pub fn failure_with_same_files(
         &self,
         assignment: &Assignment,
