@@ -1,11 +1,13 @@
 //! Reads the node's assignment from a server's response. If there is none, the heads are assigned.
 
+use std::collections::BTreeSet;
+
 use ecconfigd_api::{Assignment, AssignmentKind, Release, ReleaseId};
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_fleet::agent::{AgentMemory, NodeFiles};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::SETTINGS_NAME;
-use ecconfigd_worktree::{Checkout, WorkingCopy, revisions};
+use ecconfigd_worktree::{WorkingCopy, difference, revisions};
 use git2::Oid;
 
 use super::heads::head_release;
@@ -127,20 +129,32 @@ impl NodeFiles for CheckedOutFiles<'_> {
     }
 
     fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
-        let pairs = [(release.own, other.own), (release.global, other.global)];
-        self.0.checkouts.iter().zip(pairs).all(|(checkout, (commit, other))| {
-            differs_only_in_settings(checkout, commit.into(), other.into()).unwrap_or(false)
-        })
+        self.changed_paths(release, other).is_ok_and(|paths| paths.is_empty())
     }
 }
 
-fn differs_only_in_settings(checkout: &Checkout, old: Oid, new: Oid) -> Result<bool, git2::Error> {
-    let repository = &checkout.repository;
-    let old = repository.find_commit(old)?.tree()?;
-    let new = repository.find_commit(new)?.tree()?;
-    let diff = repository.diff_tree_to_tree(Some(&old), Some(&new), None)?;
-    Ok(diff.deltas().all(|delta| {
-        checkout.subcluster == GLOBAL
-            && delta.new_file().path_bytes() == Some(SETTINGS_NAME.as_bytes())
-    }))
+impl CheckedOutFiles<'_> {
+    /// The tree paths of the files that differ between two releases, apart from the settings.
+    ///
+    /// # Errors
+    /// If the node does not have one of the commits.
+    pub fn changed_paths(
+        &self,
+        one: ReleaseId,
+        other: ReleaseId,
+    ) -> Result<BTreeSet<Vec<u8>>, git2::Error> {
+        let mut paths = BTreeSet::new();
+        let pairs = [(one.own, other.own), (one.global, other.global)];
+        for (checkout, (old, new)) in self.0.checkouts.iter().zip(pairs) {
+            let repository = &checkout.repository;
+            let old = repository.find_commit(old.into())?.tree_id();
+            let new = repository.find_commit(new.into())?.tree_id();
+            let mut changed = difference(repository, [old, new])?;
+            if checkout.subcluster == GLOBAL {
+                changed.remove(SETTINGS_NAME.as_bytes());
+            }
+            paths.extend(changed.keys().map(|path| checkout.tree_path(path)));
+        }
+        Ok(paths)
+    }
 }

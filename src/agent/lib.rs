@@ -43,7 +43,7 @@ pub use drift::{compare_running, expire_scan};
 pub use error::Error;
 pub use event::AgentEvent;
 pub use heads::{fetch_commit, fetch_newest, fetch_upstream, head_release, request_heads};
-pub use mail_server::check::{TreeCheck, check_own_commit};
+pub use mail_server::check::TreeCheck;
 pub use mail_server::reload::{ReloadError, is_enabled as is_reload_enabled, reload_command};
 pub use mail_server::shell::{CommandFailure, ShellCommand, console_command, has_succeeded};
 pub use node::environment::NodeEnvironment;

@@ -3,13 +3,11 @@
 use ecconfigd_client::Remote;
 use ecconfigd_worktree::WorkingCopy;
 
-use super::assignment::checked_out;
 use super::heads::newest_heads;
 use super::probe::{monitor, status};
 use super::report::{is_watch_running, send_report};
 use super::state::AgentState;
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
-use crate::mail_server::check::check_own_commit;
 use crate::mail_server::traffic::MailCounters;
 use crate::node::identity::NodeIdentity;
 use crate::{AgentEvent, Context, Error, Login};
@@ -25,12 +23,6 @@ pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
     let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
     let login = if mode.is_automatic { Login::Service } else { Login::Reader };
     let mut working_copy = working_copy_to_update(context)?;
-    if mode.retries_rejected {
-        let state = AgentState::load(&working_copy.paths.state);
-        if state.rejection_of_commit(checked_out(&working_copy)?).is_some() {
-            check_own_commit(context, &working_copy)?;
-        }
-    }
     if mode.is_automatic
         && !is_watch_running(context)
         && let Some(counters) = MailCounters::of(context)

@@ -59,16 +59,13 @@ pub fn node_report(
     let part =
         |commit| ReportedSubcluster { commit: Some(commit), ..ReportedSubcluster::default() };
     let has_failed = reloads && memory.reload_pending;
-    // Without rollouts, the user reloads the mail server after a bootstrap or a commit on this node.
-    let rejection = record.rejection_of_commit(current);
-    let is_loaded =
-        [memory.installed, memory.last_stable].contains(&Some(current)) && rejection.is_none();
+    let is_loaded = memory.installed == Some(current);
     let edits = local_edits(working_copy, &record).unwrap_or_else(|error| {
         tracing::debug!("cannot scan for local changes: {error}");
         None
     });
     let cause = agent.failed.and_then(|failed| record.cause(failed.release));
-    let cause = cause.or(rejection).map(failure_of);
+    let cause = cause.map(failure_of);
     let (error, failure) = match &record.failure {
         Some(error) => (Some(error.clone()), record.failure_details.clone()),
         None => (cause.as_ref().map(one_line), cause.map(Box::new)),

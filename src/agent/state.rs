@@ -33,9 +33,6 @@ pub struct AgentState {
     pub memory: AgentMemory,
     /// Why the releases in [`AgentMemory::failures`] failed.
     pub causes: Vec<(ReleaseId, TreeRejection)>,
-    /// A release that was committed on this node and fails its check. Without rollouts, no update checks such files.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) rejected_commit: Option<(ReleaseId, TreeRejection)>,
     /// The release that the node last reverted because its rollout had stopped.
     pub reverted: Option<ReleaseId>,
     /// Whether the last assignment came from a rollout or a hold.
@@ -133,7 +130,6 @@ impl AgentState {
         let has_moved_scan =
             after.clean_scan != before.clean_scan && self.clean_scan == before.clean_scan;
         *self = Self {
-            rejected_commit: self.rejected_commit.take(),
             restart: self.restart.take(),
             saved_edits: self.saved_edits.take(),
             running_differences: self.running_differences.take(),
@@ -149,12 +145,6 @@ impl AgentState {
     /// Why a release failed on this node.
     pub(crate) fn cause(&self, release: ReleaseId) -> Option<&TreeRejection> {
         self.causes.iter().find(|(failed, _)| *failed == release).map(|(_, cause)| cause)
-    }
-
-    /// Why the checked-out release fails the check, if it was committed on this node and has not passed since.
-    pub(crate) fn rejection_of_commit(&self, current: ReleaseId) -> Option<&TreeRejection> {
-        let (release, cause) = self.rejected_commit.as_ref()?;
-        (*release == current && self.memory.installed != Some(current)).then_some(cause)
     }
 
     /// Updates the record durably, skipping the write if nothing changed. `change` must not access the record's file.

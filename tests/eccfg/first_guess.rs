@@ -170,7 +170,13 @@ fn commit_explains_how_the_change_takes_effect_on_this_node() {
     let site = Site::new();
     site.one.write("a.conf", "changed\n");
     let (_, screen) = site.one.interact("commit -m Why", &[]);
-    assert!(screen.contains("To reload it, run `echo reload"), "{screen}");
+    assert!(screen.contains("will reload its mail server on its next pull"), "{screen}");
+
+    let boot = std::fs::read_to_string(site.one.etc("cluster.boot")).unwrap();
+    site.one.write_etc("cluster.boot", &format!("{boot}reload_config_on_update=false\n"));
+    site.one.write("a.conf", "changed again\n");
+    let printed = site.one.ok("commit -m Why");
+    assert!(printed.contains("To reload it, run `echo reload"), "{printed}");
 }
 
 #[test]

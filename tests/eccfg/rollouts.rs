@@ -402,6 +402,17 @@ fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried_by_
 }
 
 #[test]
+fn without_waves_the_committing_node_tries_its_commit_and_counts_toward_the_stop() {
+    let site = Site::with_settings("");
+    site.nodes[0].write("a.conf", "bad\n");
+    site.nodes[0].ok("commit -m Bad");
+    assert!(!site.pull(0).status.success());
+    assert_eq!(site.files(), ["first"; 3]);
+    site.pull(1);
+    eventually("the rollout stops", || site.status().contains("stopped"));
+}
+
+#[test]
 fn change_to_the_settings_causes_no_reload() {
     let site = Site::with_settings("");
     let reloads = site.nodes[0].conf.with_file_name("reloads");

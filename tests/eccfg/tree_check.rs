@@ -171,18 +171,18 @@ fn files_are_checked_before_the_reload_that_follows_a_resolved_conflict() {
 }
 
 #[test]
-fn node_is_failed_while_its_check_rejects_its_own_commit() {
-    let (_server, _clone, machine) = site();
+fn node_reverts_its_own_commit_if_the_check_rejects_it() {
+    let (server, _clone, machine) = site();
+    let _peer = HealthyPeer::of(&server);
     check_with(&machine, "", "");
     machine.write("x.conf", "broken\n");
     machine.warns("commit -m broken");
+    assert!(machine.fails(9, "pull").contains("x.conf:1:broken"));
     assert!(machine.fails(1, "nodes default").contains("  failed\n"));
-    machine.ok("pull");
-    assert!(machine.node_details().contains("x.conf:1:broken"), "{}", machine.node_details());
-    assert_eq!((machine.read("x.conf"), machine.reloads()), ("broken\n".into(), 0));
+    assert_eq!(machine.read("x.conf"), "1\n");
     check_with(&machine, "exit 0;", "");
     machine.ok("pull --retry");
-    machine.ok("nodes default");
+    assert_eq!(machine.read("x.conf"), "broken\n");
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn rejected_local_commit_is_neither_recommended_nor_reloaded_after_a_failed_upda
     clone.push_file("x.conf", "fatal\n");
     let reload = format!("! grep -r --include=x.conf fatal '{}'", machine.conf.display());
     let errors = text(&machine.eccfg(&["pull"]).env("ECCFG_RELOAD", reload).output().unwrap());
-    assert!(errors.contains("x.conf:fatal") && errors.contains("x.conf:1:broken"), "{errors}");
+    assert!(errors.contains("x.conf:fatal"), "{errors}");
     assert_eq!(machine.read("x.conf"), "1\n");
 }
 
@@ -378,6 +378,7 @@ fn bootstrap_keeps_files_that_fail_the_check() {
     let arguments = format!("bootstrap --fingerprint {} {}", machine.fingerprint, machine.server);
     let warning = machine.warns(&arguments);
     assert!(warning.contains("failed validation") && warning.contains(":1:broken"), "{warning}");
+    assert!(machine.fails(9, "pull").contains("x.conf:1:broken"));
     assert_eq!(machine.read("x.conf"), "broken\n");
-    machine.ok("pull");
+    assert_eq!(machine.reloads(), 0);
 }

@@ -9,10 +9,8 @@ use ecconfigd_base::tunable::Tunable;
 use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
 use super::shell::{ShellCommand, has_printed, has_program};
-use crate::assignment::checked_out;
-use crate::rejection::{failure_of, reject};
+use crate::rejection::reject;
 use crate::report::is_node_working_copy;
-use crate::state::AgentState;
 use crate::{Context, Error};
 
 /// Overrides the check command. Set in the process environment or the `environment` file.
@@ -82,21 +80,4 @@ impl TreeValidator for TreeCheck<'_> {
         let Err(failure) = command.run(|output| self.has_accepted(output)) else { return Ok(()) };
         Err(reject(*failure.at_stage(FailureStage::Check)))
     }
-}
-
-/// Checks the files of a commit that was made on this node, and keeps the result for the node's reports. Files that
-/// fail stay in place, so that the user can fix them.
-///
-/// # Errors
-/// If the working copy or the node's settings cannot be read.
-pub fn check_own_commit(
-    context: Context<'_>,
-    working_copy: &WorkingCopy,
-) -> Result<Option<TreeRejection>, Error> {
-    let (paths, current) = (&working_copy.paths, checked_out(working_copy)?);
-    let check = TreeCheck::of(context, working_copy)?;
-    let cause = check.and_then(|check| check.validate(&paths.tree).err());
-    let stored = cause.as_ref().map(|cause| (current, reject(failure_of(cause).truncated())));
-    AgentState::update_if_possible(&paths.state, |state| state.rejected_commit = stored);
-    Ok(cause)
 }

@@ -117,8 +117,7 @@ pub fn may_load_node_files(context: Context<'_>) -> Result<bool, Error> {
         return Ok(true);
     }
     let check = TreeCheck::of(context, &working_copy)?;
-    let is_own_commit = !state.has_rollouts && !state.memory.has_unproven_files;
-    Ok((state.memory.last_stable == current || is_own_commit)
+    Ok(state.memory.last_stable == current
         && check.is_none_or(|check| check.validate(&paths.tree).is_ok()))
 }
 

@@ -39,6 +39,7 @@ impl<'a> Execution<'a> {
         action: AgentAction,
         before: &AgentMemory,
     ) -> Result<Option<ActionResult>, Error> {
+        let checked_out = self.current;
         let result = match action {
             AgentAction::CheckHealth => return Ok(Some(self.check_health())),
             AgentAction::Done(_) => return Ok(None),
@@ -57,6 +58,7 @@ impl<'a> Execution<'a> {
         };
         let baseline = self.events.baseline.take();
         if matches!(result, Some(ActionResult::Installed { .. })) {
+            self.note_committed_files(before.installed, checked_out);
             probe::start_guard(self, baseline);
             self.update.context.warn_if_hidden(check::VARIABLE);
         }
@@ -164,7 +166,7 @@ impl<'a> Execution<'a> {
             return Ok(ActionResult::Rejected);
         }
         // The mail server does not read the settings, so a change to them alone needs no reload.
-        let is_loaded = before.installed == Some(self.current) || !self.state.has_rollouts;
+        let is_loaded = before.installed == Some(self.current);
         let is_settings_only = is_loaded
             && !before.reload_pending
             && !self.working_copy.is_moving()
@@ -217,20 +219,18 @@ impl<'a> Execution<'a> {
         {
             return Ok(ActionResult::Installed { needs_reload: false });
         }
-        // The files were already there, as local edits or a local commit, so no validator has run. Without rollouts,
-        // reloading those is up to the user.
-        match self.state.has_rollouts || before.reload_pending {
-            true => self.adopt((is_trial, may_restart), before),
-            false => Ok(match self.run_check() {
-                Ok(()) => ActionResult::Installed { needs_reload: false },
-                Err(cause) => self.note_rejection(release, &cause),
-            }),
-        }
+        // The files were already there, as local edits or a local commit, so no validator has run.
+        self.adopt((is_trial, may_restart), before)
     }
 
     fn adopt(&mut self, trial: (bool, bool), before: &AgentMemory) -> Result<ActionResult, Error> {
         if let Err(cause) = self.run_check() {
             return Ok(self.note_rejection(self.current, &cause));
+        }
+        let loaded = before.installed.filter(|_| !before.reload_pending);
+        let files = CheckedOutFiles(self.working_copy, self.current);
+        if loaded.is_some_and(|loaded| files.has_same_files(loaded, self.current)) {
+            return Ok(ActionResult::Installed { needs_reload: false });
         }
         let change = self.change_to(self.current, before)?;
         let prepared = self.prepare_trial(self.current, trial, &change)?;
@@ -397,6 +397,18 @@ impl<'a> Execution<'a> {
         ))
     }
 
+    /// Adds the files of the node's own commits to the hook's input, because no update has written them.
+    fn note_committed_files(&mut self, installed: Option<ReleaseId>, committed: ReleaseId) {
+        let Some(installed) = installed.filter(|_| self.commands.hook.is_some()) else { return };
+        let files = CheckedOutFiles(self.working_copy, self.current);
+        for path in files.changed_paths(installed, committed).unwrap_or_default() {
+            let path = String::from_utf8_lossy(&path).into_owned();
+            if !self.state.hook_paths.contains(&path) {
+                self.state.hook_paths.push(path);
+            }
+        }
+    }
+
     fn block_on(&mut self, release: ReleaseId, conflicts: &[MergeConflict]) -> ActionResult {
         self.update.context.emit(AgentEvent::Conflicts(conflicts));
         self.events.obstacle = Some(Error::refused(
@@ -442,10 +454,7 @@ impl<'a> Execution<'a> {
         // A failed trial of the checked-out files has left them in the mail server.
         let has_failed = memory.failures.iter().any(|failed| failed.release == self.current)
             && memory.reload_pending;
-        let loaded = memory
-            .installed
-            .or(memory.last_stable)
-            .filter(|_| self.state.has_rollouts && !has_failed);
+        let loaded = memory.installed.or(memory.last_stable).filter(|_| !has_failed);
         let before = commits_of(self.working_copy, loaded.unwrap_or(self.current));
         let after = commits_of(self.working_copy, release);
         let is_new = |name: &String| {

@@ -168,6 +168,10 @@ pub fn execute(
 
 impl Execution<'_> {
     fn start(&mut self, is_trusted: bool) -> Result<AgentRun, Error> {
+        // The mail server does not read another working copy, so a commit in it leaves nothing to load.
+        if !self.is_node && !self.state.memory.reload_pending {
+            self.state.memory.installed = Some(self.current);
+        }
         let (files, memory) =
             (CheckedOutFiles(self.working_copy, self.current), &mut self.state.memory);
         let subcluster = &self.working_copy.checkouts[0].subcluster;
@@ -519,10 +523,7 @@ impl Execution<'_> {
         let memory = &self.state.memory;
         !self.state.hook_paths.is_empty()
             && (!memory.reload_pending || self.commands.mail_server.is_none())
-            && (memory.installed == Some(self.current)
-                || !self.state.has_rollouts
-                    && !memory.has_unproven_files
-                    && self.working_copy.ensure_no_conflicts().is_ok())
+            && memory.installed == Some(self.current)
     }
 
     /// Records whether the last change of the files needs a restart. Delayed, so that it does not delay the reload.

@@ -25,9 +25,6 @@ pub struct AgentMemory {
     pub installed: Option<ReleaseId>,
     /// The last release that was installed while it was stable.
     pub last_stable: Option<ReleaseId>,
-    /// Whether the checked-out files are left over from a rollout, and were neither stable nor installed. They may be
-    /// a stopped release that was fetched for editing.
-    pub has_unproven_files: bool,
     /// Whether a stopped release has been checked out for editing since the last installation.
     pub has_stopped_files: bool,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
@@ -155,17 +152,7 @@ impl AgentMemory {
         let current = files.current();
         let stable = assignment.stable.id();
 
-        // Without waves, a node takes every release for stable until now, even its own commit, which had no trial.
-        let may_be_stopped =
-            assignment.kind == AssignmentKind::Newest || files.is_newer(current, stable);
-        let is_untried = may_be_stopped
-            && self.last_stable == Some(current)
-            && current != stable
-            && self.installed.is_some_and(|installed| files.is_newer(current, installed));
-        if is_untried {
-            self.last_stable = self.installed;
-            self.has_unproven_files = true;
-        }
+        // Without waves, a node takes every release for stable until now.
         self.last_stable.take_if(|release| files.is_newer(*release, stable));
 
         let allowed = [Some(assignment.release.id()), Some(stable), self.last_stable];
@@ -173,11 +160,7 @@ impl AgentMemory {
         let unloads =
             self.installed.filter(must_leave).is_some_and(|installed| installed != current);
         self.reload_pending |= unloads && has_mail_server;
-        // If the stop is already over, a retreat would only skip the trial of the newest release.
-        let awaits_trial = is_untried
-            && assignment.kind == AssignmentKind::Newest
-            && self.health != NodeHealth::Unhealthy;
-        self.withdrawn = Some(current).filter(|current| must_leave(current) && !awaits_trial);
+        self.withdrawn = Some(current).filter(must_leave);
 
         let is_left = |restarted: &mut ReleaseId| {
             files.is_newer(*restarted, stable)

@@ -219,7 +219,6 @@ impl AgentRun {
             AgentAction::CheckOut(release) => {
                 // After an interrupted revert, these files would pass for the ones to reload.
                 memory.installed.take_if(|installed| *installed == release);
-                memory.has_unproven_files = true;
                 memory.has_stopped_files = true;
             }
             AgentAction::Done(outcome) => self.conclude(memory, current, outcome),
@@ -320,7 +319,7 @@ impl AgentRun {
         let must_adopt = !is_installed
             && is_usable
             && !keeps_stopped_files
-            && (must_reload || self.must_load(memory, files, outcome));
+            && (must_reload || self.must_load(files, outcome));
         let is_changing = (target != current || must_adopt) && self.blocked != Some(target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
@@ -371,6 +370,9 @@ impl AgentRun {
         target: ReleaseId,
         outcome: AgentOutcome,
     ) -> bool {
+        if self.is_untested(memory, target) {
+            return false;
+        }
         // A trial of the installed release could rule out the node's only fallback.
         let returns_to_installed = memory.installed == Some(target);
         let leaves_unchecked =
@@ -399,7 +401,9 @@ impl AgentRun {
             return (fallback().unwrap_or(current), AgentOutcome::Deferred(wanted));
         }
         // A trial starts from a usable release, so that its baseline means something and its failure has a way back.
-        if self.is_unproven(wanted) && !self.is_usable(memory, current) {
+        let needs_baseline = self.is_unproven(wanted)
+            || self.is_untested(memory, wanted) && self.is_healthy == Some(false);
+        if needs_baseline && !self.is_usable(memory, current) {
             return (fallback().unwrap_or(wanted), AgentOutcome::Current);
         }
         (wanted, AgentOutcome::Current)
@@ -425,22 +429,24 @@ impl AgentRun {
         current: ReleaseId,
         wanted: ReleaseId,
     ) -> Option<ReleaseId> {
-        let has_rollouts = self.assignment.kind != AssignmentKind::Newest;
-        // Without rollouts, files that were never loaded are the node's own commit, unless a rollout has left them.
-        let is_own_commit = !has_rollouts && !memory.has_unproven_files;
-        let may_stay = !self.would_reload_unchecked(memory, current) || is_own_commit;
+        let may_stay = !self.would_reload_unchecked(memory, current);
         let fallbacks = [
             self.is_unproven(wanted).then_some(self.assignment.stable.id()),
             may_stay.then_some(current),
             memory.last_stable,
-            // Without rollouts, a local commit becomes `last_stable` even if the check rejects it.
-            memory.installed.filter(|_| !has_rollouts),
         ];
         fallbacks.into_iter().flatten().find(|release| self.is_usable(memory, *release))
     }
 
     fn is_unproven(&self, release: ReleaseId) -> bool {
         release != self.assignment.stable.id() && self.assignment.kind != AssignmentKind::Held
+    }
+
+    /// Whether `release` is called stable only because the site has no waves, so that it needs a trial in any case.
+    fn is_untested(&self, memory: &AgentMemory, release: ReleaseId) -> bool {
+        self.assignment.kind == AssignmentKind::Newest
+            && release == self.assignment.release.id()
+            && ![memory.installed, memory.last_stable].contains(&Some(release))
     }
 
     fn must_reload(&self, memory: &AgentMemory) -> bool {
@@ -452,21 +458,13 @@ impl AgentRun {
         self.request.has_mail_server && memory.reload_pending && memory.installed != Some(current)
     }
 
-    /// Whether the mail server has to load files that were committed on this node or fetched for editing. Without
-    /// waves it does not load a commit, as in the original: the user has usually reloaded it already to test the change.
-    fn must_load(
-        &self,
-        memory: &AgentMemory,
-        files: &impl NodeFiles,
-        outcome: AgentOutcome,
-    ) -> bool {
+    /// Whether the mail server has to load files that were committed on this node.
+    fn must_load(&self, files: &impl NodeFiles, outcome: AgentOutcome) -> bool {
         let is_in_wave = self.assignment.kind == AssignmentKind::Wave;
         // A local commit moves only the repository that it changes, so the files may hold half of a joint commit.
         let is_torn = || files.is_newer(self.assignment.release.id(), files.current());
         match outcome {
-            AgentOutcome::Current => {
-                self.assignment.kind != AssignmentKind::Newest || memory.has_unproven_files
-            }
+            AgentOutcome::Current => true,
             // A node that is ahead only by a change to the settings counts. Any other change waits for its own rollout.
             AgentOutcome::Ahead => {
                 is_in_wave
@@ -535,20 +533,12 @@ impl AgentRun {
         };
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
-        memory.has_unproven_files = (memory.has_unproven_files || kind != AssignmentKind::Newest)
-            && ![Some(stable.id()), memory.installed].contains(&Some(current));
-        // Without waves, the release may yet stop, and a failed reload is all that the node knows about it.
-        let is_loaded = if kind == AssignmentKind::Newest {
-            !self.has_reload_failed
-        } else {
-            memory.installed == Some(current)
-        };
+        // Without waves, the release may yet stop, and its health is all that the node knows about it.
+        let is_suspect = kind == AssignmentKind::Newest && self.is_healthy == Some(false);
+        let is_loaded = memory.installed == Some(current) && !is_suspect;
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
-            if memory.may_have_restarted
-                && !memory.reload_pending
-                && memory.installed == Some(current)
-            {
+            if memory.may_have_restarted && !memory.reload_pending {
                 memory.may_have_restarted = false;
                 memory.restarted_with = (kind == AssignmentKind::Newest).then_some(current);
             }
@@ -681,7 +671,7 @@ mod tests {
     #[test]
     fn node_without_a_fallback_loads_its_previous_files_after_a_failed_trial() {
         let stable = release(2);
-        let mut memory = AgentMemory { has_unproven_files: true, ..AgentMemory::default() };
+        let mut memory = AgentMemory::default();
         let trial =
             AgentAction::Install { release: stable.id(), is_trial: true, may_restart: false };
         let steps = [HEALTHY, (trial, ActionResult::Failed)];

@@ -159,7 +159,7 @@ fn answer(
             Answer::Awaited(deadline)
         });
     }
-    // A node that has acted without confirming has a local conflict, or leaves the reload of its own commit to the user.
+    // A node that has acted without confirming has a local conflict, or is ahead with a commit of its own.
     let has_acted = handled.is_some_and(|handled| {
         handled.generation >= rollout.generation && is_candidate(handled.release)
     });

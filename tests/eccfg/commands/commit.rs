@@ -7,13 +7,12 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use crate::fixture::{Server, succeeds};
 use crate::machine::Machine;
 
-/// Removes the last line, which contains this machine's reload command.
+/// Removes the last line, which says when this node loads the commit.
 #[track_caller]
 fn without_reload_hint(printed: &str) -> String {
-    let (rest, command) = printed
-        .split_once("The mail server on this node was not reloaded. To reload it, run `")
-        .unwrap();
-    assert!(command.starts_with("echo reload") && command.lines().count() == 1, "{printed}");
+    let rest = printed
+        .strip_suffix("This node will reload its mail server on its next pull.\n")
+        .expect(printed);
     rest.to_owned()
 }
 

@@ -45,7 +45,8 @@ fn lists_changed_files_and_reloads_once() {
     two.ok("pull");
     assert_eq!(two.reloads(), 1, "the second pull changed nothing");
     one.ok("pull");
-    assert_eq!(one.reloads(), 0, "the committing node already had these files");
+    one.ok("pull");
+    assert_eq!(one.reloads(), 1, "the committing node loads its commit once");
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn mine_keeps_the_local_side() {
     assert!(!two.has("left.conf"));
     let status = two.ok("status");
     assert!(!status.contains("C  ") && status.contains("M    both.conf"), "{status}");
-    assert_eq!(two.reloads(), 0, "nothing on disk has changed");
+    assert_eq!(two.reloads(), 1, "the mail server has not loaded the merged files before");
 }
 
 #[test]

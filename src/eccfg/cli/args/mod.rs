@@ -227,7 +227,7 @@ pub enum EccfgCommand {
     Rollout(RolloutOptions),
     /// Commit local changes and deploy them to the other nodes.
     ///
-    /// The changes are validated first. The mail server on this node is not reloaded.
+    /// The changes are validated first. This node loads them like any other node.
     #[command(after_help = examples(&[
         "eccfg commit -m 'Listen on the new address'",
         "eccfg commit --add-all -m 'Add a relay' default",

@@ -1,13 +1,13 @@
 //! `eccfg commit`: commits the local changes.
 
 use ecconfigd_agent::{
-    AgentState, UpdateMode, check_own_commit, checked_out, is_node_working_copy, is_reload_enabled,
-    pull, reload_command, report_status, secrets,
+    TreeCheck, UpdateMode, is_node_working_copy, is_reload_enabled, pull, reload_command,
+    report_status, secrets,
 };
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_worktree::{
-    Checkout, FileEdits, FileStatus, FileVersion, LocalChange, SecretCache, TreeFiles, WorkingCopy,
-    WorkingCopyLock, blocking_file, with_edits,
+    Checkout, FileEdits, FileStatus, FileVersion, LocalChange, SecretCache, TreeFiles,
+    TreeValidator, WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
@@ -114,7 +114,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         && is_reload_enabled(session.agent())?
         && reload_command(session.agent())?.is_some()
     {
-        load_commit(session)?;
+        pull(session.agent(), UpdateMode::default())?;
     } else if has_committed && let Err(error) = print_reload_hint(session, &current, is_in_rollout)
     {
         // The commit has succeeded, so this must not change the exit code.
@@ -125,21 +125,6 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         report_status(session.agent(), &session.working_copy()?)?;
     }
     finish(session, &options.submit.wait, &revisions)
-}
-
-/// Checks the commit and has this node's mail server load it. Without rollouts, a pull leaves that to the user, and
-/// reports the node as running the commit, which is not good enough for `--wait`.
-fn load_commit(session: &Session) -> Result<(), Error> {
-    pull(session.agent(), UpdateMode::default())?;
-    let (lock, working_copy) = session.lock_working_copy()?;
-    let (directory, current) = (&working_copy.paths.state, checked_out(&working_copy)?);
-    let state = AgentState::load(directory);
-    if state.has_rollouts || state.memory.installed == Some(current) {
-        return Ok(());
-    }
-    AgentState::update(directory, |state| state.memory.reload_pending = true)?;
-    drop(lock);
-    Ok(pull(session.agent(), UpdateMode::default())?)
 }
 
 /// Validates the changes and prints the diagnostics.
@@ -171,8 +156,8 @@ fn ensure_not_updated(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Resu
     }
 }
 
-/// As in the original, the committing node does not reload its mail server: the user has usually done that already to
-/// test the change. With rollouts, the agent checks and loads the commit once it is assigned to this node.
+/// As in the original, committing does not reload the mail server. The agent checks and loads the commit once it is
+/// assigned to this node.
 fn print_reload_hint(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -181,19 +166,19 @@ fn print_reload_hint(
     if !is_node_working_copy(session.agent(), working_copy)? {
         return Ok(());
     }
-    let command = reload_command(session.agent())?;
-    if is_in_rollout && command.is_none() {
-        return Ok(());
-    }
-    if is_in_rollout && is_reload_enabled(session.agent())? {
-        session.output.info("This node will reload its mail server when the rollout reaches it.");
-    } else if let Some(reason) = check_own_commit(session.agent(), working_copy)? {
+    let check = TreeCheck::of(session.agent(), working_copy)?;
+    if let Some(reason) = check.and_then(|check| check.validate(&working_copy.paths.tree).err()) {
         session.output.warn(format_args!(
             "the files on this node fail its configuration check: {reason}\n\
-             hint: fix them and commit again before you reload the mail server"
+             note: this node will reject the change, so do not reload its mail server"
         ));
-        report_status(session.agent(), working_copy)?;
-    } else if let Some(command) = command {
+        return Ok(());
+    }
+    let Some(command) = reload_command(session.agent())? else { return Ok(()) };
+    if is_reload_enabled(session.agent())? {
+        let moment = if is_in_rollout { "when the rollout reaches it" } else { "on its next pull" };
+        session.output.info(format_args!("This node will reload its mail server {moment}."));
+    } else {
         session.output.info(format_args!(
             "The mail server on this node was not reloaded. To reload it, run `{command}`."
         ));

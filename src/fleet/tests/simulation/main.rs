@@ -289,6 +289,11 @@ fn crash_at_the_start_of_a_trial_does_not_blame_the_previous_release() {
 }
 
 #[test]
+fn untried_local_commit_is_no_fallback() {
+    repeat_full(5_470_486_187);
+}
+
+#[test]
 fn lower_max_failed_applies_before_the_next_wave_starts() {
     repeat_full(80_772_890_130);
     repeat_full(80_772_929_987);

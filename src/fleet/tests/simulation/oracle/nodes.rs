@@ -72,8 +72,6 @@ pub(super) struct NodeFacts {
     pub(super) committed: Vec<ReleaseId>,
     /// Whether the mail server has read its files by itself since the last reload.
     has_booted: bool,
-    /// The releases in `committed` that the agent has had the mail server load.
-    loaded_commits: Vec<ReleaseId>,
     /// The changes that the agent has restarted the mail server with.
     restarted_with: ChangeSet,
     /// The release that has passed its trial, as long as the mail server runs it.
@@ -112,7 +110,6 @@ impl NodeFacts {
             granted: Vec::new(),
             committed: Vec::new(),
             has_booted: false,
-            loaded_commits: Vec::new(),
             restarted_with: 0,
             tried: None,
             failed: Vec::new(),
@@ -274,14 +271,9 @@ impl Oracle {
             assignment.kind == AssignmentKind::Wave && assignment.release.id() == release;
         // A failed or interrupted trial returns to what worked. `check_outcome` requires the stable release after that.
         let has_worked = record.healthy_with.contains(&release);
-        // Without waves, the node's own commit becomes its fallback without a trial. The first load is not excused.
-        let is_own_commit = record.loaded_commits.contains(&release);
-        if !is_own_commit && record.committed.contains(&release) {
-            record.loaded_commits.push(release);
-        }
         let is_way_back = !load.is_trial
             && record.followed.contains(&release)
-            && (has_worked || is_own_commit || record.has_booted)
+            && (has_worked || record.has_booted)
             && !history.is_newer(release, assignment.stable.id());
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
         record.tried.take_if(|tried| load.is_trial || *tried != release);
