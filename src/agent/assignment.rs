@@ -50,7 +50,7 @@ impl ServerAssignment {
     /// Finds a release among those that the server has named.
     pub fn find(&self, id: ReleaseId) -> Option<Release> {
         let Assignment { release, stable, newest, .. } = self.assignment;
-        let named = [Some(release), newest.map(|newest| newest.release)];
+        let named = [Some(release), newest];
         let stable = Some(stable).filter(|_| !self.is_derived);
         named.into_iter().chain([stable]).flatten().find(|release| release.id() == id)
     }

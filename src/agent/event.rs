@@ -30,8 +30,6 @@ pub enum AgentEvent<'a> {
     RevertingStoppedRollout { subcluster: &'a str },
     /// A stop holds back revisions that are newer than the node's.
     HeldBack { subcluster: &'a str },
-    /// The files of a stopped release are checked out for editing, and are not loaded.
-    EditingStoppedChange { subcluster: &'a str },
     /// The files of a release have been checked out.
     FilesUpdated { updated: &'a UpdatedFiles, is_new_release: bool },
     /// The working copy is at these revisions.

@@ -86,9 +86,9 @@ pub struct Assignment {
     /// While a rollout with gates is in progress: how often the node should report its traffic series, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic_interval: Option<u32>,
-    /// The newest release. Only present if the node requested it for `eccfg pull --now`.
+    /// The newest release. Only present if the node requested it for `eccfg pull --now`, and no stop holds it back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub newest: Option<NewestRelease>,
+    pub newest: Option<Release>,
     /// The `nodes` stanza that is in effect, which may be newer than the file in `release`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<AssignedSettings>,
@@ -110,16 +110,6 @@ pub enum AssignmentKind {
     /// No rollout has reached the node. Also stands for kinds from a later version.
     #[serde(other)]
     Stable,
-}
-
-/// The heads of a subcluster and of `global`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct NewestRelease {
-    /// The newest revisions.
-    pub release: Release,
-    /// Whether the release contains a stopped change, in which case no mail server may load it.
-    pub is_stopped: bool,
 }
 
 /// The settings that a node receives with its assignment. Times are in seconds.

@@ -41,7 +41,7 @@ pub use accounts::{
 pub use accounts::{PasswordResetRequest, REVOKE_NODES, ReadableSecrets, RevocationImpact};
 pub use assignment::{
     AgentReport, AssignedSettings, Assignment, AssignmentKind, FailedRelease, HandledAssignment,
-    NewestRelease, NodeHealth, NumberedCommit, Obstacle, Release, ReleaseId, UpdateMethod,
+    NodeHealth, NumberedCommit, Obstacle, Release, ReleaseId, UpdateMethod,
 };
 pub use effective_diff::{
     AffectedNames, ComparedValue, DiffNote, EffectiveDiff, StanzaChange, ValueChange,

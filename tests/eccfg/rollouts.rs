@@ -1,10 +1,10 @@
 //! Rollouts from the command line to the nodes. The simulation in `ecconfigd_fleet` covers the decisions themselves.
 
-use std::process::{Output, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use ecconfigd_base::time::{format_utc, unix_now};
 
-use crate::fixture::{Clone, Server, checked_json, eventually, succeeds, text};
+use crate::fixture::{Clone, Server, checked_json, eventually, scratch_dir, succeeds, text};
 use crate::machine::Machine;
 use crate::update_stages::without_timeout;
 
@@ -75,30 +75,33 @@ impl Site {
     /// Runs a command on mta2, while the nodes pull as their timers would.
     fn run_while_pulling(&self, line: &str) -> Output {
         let arguments = shlex::split(line).unwrap();
-        let mut command =
-            self.nodes[1].eccfg(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+        let mut command = self.nodes[1].eccfg(&[]);
+        command.args(arguments);
+        self.output_while_pulling(command)
+    }
+
+    fn output_while_pulling(&self, mut command: Command) -> Output {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        eventually(line, || {
+        eventually(&format!("{command:?}"), || {
             self.pull_all();
             child.try_wait().unwrap().is_some()
         });
         child.wait_with_output().unwrap()
     }
 
-    /// Runs the runbook's commands that follow `start`, on a node that has never had the stopped revision.
-    fn follow_runbook(&self, start: &str) -> String {
+    /// The runbook's commands that follow `start`.
+    fn runbook(&self, start: &str) -> String {
         let (_, runbook) = include_str!("../../docs/rollouts.md").split_once("## Runbook").unwrap();
         let block = runbook.split_once(start).unwrap().1.split("```").nth(1).unwrap();
-        let mut printed = String::new();
         let stopped = self.server.bare("default", &["rev-parse", "boot"]);
-        let block = block.replace(" 14", " 3").replace("3f2a91c", &stopped[..7]);
-        for line in block.strip_prefix("sh\n").unwrap().lines() {
-            let Some(command) = line.strip_prefix("eccfg ") else {
-                assert!(line.starts_with("$EDITOR "), "{line}");
-                assert_eq!(self.files()[1], "bad", "the stopped files are there to edit");
-                self.nodes[1].write("a.conf", "fixed\n");
-                continue;
-            };
+        block.strip_prefix("sh\n").unwrap().replace(" 14", " 3").replace("3f2a91c", &stopped[..7])
+    }
+
+    /// Runs those commands on a node that has never had the stopped revision.
+    fn follow_runbook(&self, start: &str) -> String {
+        let mut printed = String::new();
+        for line in self.runbook(start).lines() {
+            let command = line.strip_prefix("eccfg ").unwrap();
             if command.starts_with("revert-revision") {
                 let (code, shown) =
                     self.nodes[1].interact(command, &[("Undo these changes? (y/n) ", "y")]);
@@ -310,7 +313,31 @@ fn changes_lists_what_waits_in_the_subclusters_that_the_caller_may_read() {
 fn stopped_change_can_be_fixed() {
     let site = Site::new("bake = 0");
     site.stop();
-    site.follow_runbook("**Fix**");
+    let node = &site.nodes[1];
+    assert!(node.fails(1, "pull --now").contains("run `eccfg checkout default`"));
+    assert_eq!(site.files(), ["first"; 3]);
+
+    let home = scratch_dir();
+    let server = format!("--fingerprint {} {}", node.fingerprint, node.server);
+    let mut directory = home.path().to_owned();
+    for line in site.runbook("**Fix**").replace("cfg1.example.com", &server).lines() {
+        let words = shlex::split(line).unwrap();
+        match words[0].as_str() {
+            "cd" => directory.push(&words[1]),
+            "$EDITOR" => {
+                assert_eq!(std::fs::read(directory.join("a.conf")).unwrap(), b"bad\n");
+                std::fs::write(directory.join("a.conf"), "fixed\n").unwrap();
+            }
+            _ => {
+                let mut command = node.eccfg(&[]);
+                command
+                    .args(&words[1..])
+                    .current_dir(&directory)
+                    .env("XDG_CONFIG_HOME", home.path());
+                succeeds(site.output_while_pulling(command));
+            }
+        }
+    }
     assert_eq!(site.files(), ["fixed"; 3]);
     site.nodes[1].ok("rollout wait 3");
 }

@@ -98,7 +98,8 @@ fn push_tells_its_author_how_the_change_reaches_the_nodes() {
     assert_eq!(aborted["state"], "stopped");
     let printed = push(&clone, "b.conf", "b\n", &["-o", "now"]);
     expect(printed, &["is held back", "aborted by admin", "eccfg rollout retry"]);
-    assert_eq!(assignment(&server, "mta1")["newest"]["is_stopped"], true);
+    assert_eq!(assignment(&server, "mta1")["is_stopped"], true);
+    assert!(assignment(&server, "mta1")["newest"].is_null());
     let retry = format!("retry={}", aborted["stop"]["change"].as_str().unwrap());
     let printed = push(&clone, "a.conf", "c\n", &["-o", &retry]);
     expect(printed, &["in waves", "this also rolls out revision 4"]);

@@ -105,7 +105,7 @@ fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Re
 }
 
 /// Whether the mail server may load the node's own working copy at a time when its assignment is unknown. The files
-/// must have passed the check, and must not be a stopped release that was fetched for editing.
+/// must have passed the check, and must not be a local commit that waits for its wave.
 ///
 /// # Errors
 /// If the working copy or the node's settings cannot be read.

@@ -44,7 +44,6 @@ impl<'a> Execution<'a> {
             AgentAction::CheckHealth => return Ok(Some(self.check_health())),
             AgentAction::Done(_) => return Ok(None),
             AgentAction::Reload { may_restart } => self.reload(may_restart)?,
-            AgentAction::CheckOut(release) => Some(self.check_out(release)?),
             AgentAction::Install { release, is_trial, may_restart } => {
                 Some(self.install(release, (is_trial, may_restart), before)?)
             }
@@ -129,23 +128,6 @@ impl<'a> Execution<'a> {
             self.swap(self.current, Validators::default())?;
         }
         Ok(())
-    }
-
-    fn check_out(&mut self, release: ReleaseId) -> Result<ActionResult, Error> {
-        if !self.prepare(release)? {
-            return Ok(ActionResult::Blocked);
-        }
-        // After a crash, the next run must know that these files are not to be loaded.
-        self.store()?;
-        match self.swap(release, Validators::default())? {
-            UpdateOutcome::Updated(updated) => {
-                self.note_files(release, &updated)?;
-                self.events.is_checked = false;
-                Ok(ActionResult::Succeeded)
-            }
-            UpdateOutcome::Conflicted(conflicts) => Ok(self.block_on(release, &conflicts)),
-            UpdateOutcome::Rejected { cause, .. } => Ok(self.note_rejection(release, &cause)),
-        }
     }
 
     fn install(

@@ -124,6 +124,9 @@ pub fn execute(
     if lock.is_none() && (!is_settled || state.memory.trial.is_some()) {
         return Ok(RunEnd::Overtaken);
     }
+    if update.mode.skips_waves && response.assignment.is_stopped {
+        return Err(stopped_error(&working_copy.checkouts[0].subcluster));
+    }
     let assigned = response.assignment.release.id();
     let mut failures = state.memory.failures.iter().chain(&state.memory.past_failures);
     let can_retry = failures.any(|failed| failed.release == assigned);
@@ -486,7 +489,7 @@ impl Execution<'_> {
     fn report_outcome(&mut self, outcome: AgentOutcome) {
         let context = self.update.context;
         // An automatic update stays silent, because the timer would print this every minute.
-        if matches!(outcome, AgentOutcome::Current | AgentOutcome::Ahead | AgentOutcome::Editing)
+        if matches!(outcome, AgentOutcome::Current | AgentOutcome::Ahead)
             && !self.update.mode.is_automatic
             && !self.events.has_reported_revisions
         {
@@ -495,9 +498,7 @@ impl Execution<'_> {
         let subcluster = &self.working_copy.checkouts[0].subcluster;
         // A node that has just reverted has already said why.
         let is_idle = !self.events.has_acted && !self.update.mode.is_automatic;
-        if outcome == AgentOutcome::Editing {
-            context.emit(AgentEvent::EditingStoppedChange { subcluster });
-        } else if is_idle && self.response.assignment.is_stopped {
+        if is_idle && self.response.assignment.is_stopped {
             context.emit(AgentEvent::HeldBack { subcluster });
         }
         if self.commands.mail_server.is_some() {
@@ -518,7 +519,7 @@ impl Execution<'_> {
         }
     }
 
-    /// The hook follows the reload, and must not see files that were only fetched for editing.
+    /// The hook follows the reload, and must not see a local commit that waits for its wave.
     fn is_hook_due(&self) -> bool {
         let memory = &self.state.memory;
         !self.state.hook_paths.is_empty()
@@ -540,6 +541,20 @@ fn older_error(remote: Option<&Remote>, subcluster: &str) -> Error {
         server: remote.address().clone(),
         subcluster: subcluster.to_owned(),
     })
+}
+
+/// The error for `pull --now` during a stop.
+fn stopped_error(subcluster: &str) -> Error {
+    Error::refused(
+        format!(
+            "cannot pull the latest revision, because the rollout of {subcluster} has stopped\n\
+             note: the mail server would load the stopped files at its next reload or restart"
+        ),
+        [
+            &format!("to edit them in another directory, run `eccfg checkout {subcluster}`"),
+            &format!("to see why it stopped, run `eccfg rollout status --subcluster {subcluster}`"),
+        ],
+    )
 }
 
 fn needs_server() -> Error {

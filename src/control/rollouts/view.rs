@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    AssignedSettings, Assignment, NewestRelease, NumberedCommit, Release, RolloutRecord,
-    RolloutStatus, RolloutStop,
+    AssignedSettings, Assignment, NumberedCommit, Release, RolloutRecord, RolloutStatus,
+    RolloutStop,
 };
 use ecconfigd_base::time::time_zone;
 use ecconfigd_changes::SnapshotOverrides;
@@ -78,11 +78,10 @@ impl SubclusterRollout {
     /// The release that a node of this subcluster should run.
     pub fn assignment(&self, node: &str, wants_newest: bool) -> Assignment {
         let is_stopped = self.stop().is_some();
-        let newest = || NewestRelease { release: self.newest, is_stopped };
         Assignment {
             is_stopped,
             epoch: self.epoch,
-            newest: wants_newest.then(newest),
+            newest: (wants_newest && !is_stopped).then_some(self.newest),
             settings: Some(self.settings.clone()),
             ..self.bare_assignment(node)
         }

@@ -32,11 +32,6 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
             "newer revisions are held back, because the rollout of {subcluster} has stopped\n\
              hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
         )),
-        AgentEvent::EditingStoppedChange { subcluster } => output.warn(format_args!(
-            "these files contain a stopped change, so the mail server was not reloaded\n\
-             note: they are checked out so that you can fix them and commit the fix\n\
-             hint: to see why it was stopped, run `eccfg rollout status --subcluster {subcluster}`"
-        )),
         AgentEvent::FilesUpdated { updated, is_new_release } => {
             changes::print_files(output, updated);
             json::changed(is_new_release);
@@ -79,7 +74,7 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
             layout.environment().display()
         )),
         AgentEvent::ReloadWithheld => output.warn(
-            "the mail server was not reloaded, because the node's own files are stopped or fail \
+            "the mail server was not reloaded, because the node's own files are untested or fail \
              its check",
         ),
         AgentEvent::Restarting => output.info("Restarting the mail server."),

@@ -21,12 +21,10 @@ pub struct AgentMemory {
     /// A release that the node has been told to leave.
     pub withdrawn: Option<ReleaseId>,
     /// The release that last passed this node's check and was handed to the mail server. It differs from the
-    /// checked-out release after a local commit, and after a stopped release was fetched for editing.
+    /// checked-out release after a local commit.
     pub installed: Option<ReleaseId>,
     /// The last release that was installed while it was stable.
     pub last_stable: Option<ReleaseId>,
-    /// Whether a stopped release has been checked out for editing since the last installation.
-    pub has_stopped_files: bool,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
     pub reload_pending: bool,
     /// The result of the last health check.
@@ -187,8 +185,7 @@ impl AgentMemory {
         files: &impl NodeFiles,
         assignment: &Assignment,
     ) {
-        let (current, newest) =
-            (files.current(), assignment.newest.map(|newest| newest.release.id()));
+        let (current, newest) = (files.current(), assignment.newest.map(|newest| newest.id()));
         // A fallback resolves nothing, although after a restore it can be newer than the release that failed.
         if current != assignment.release.id() && Some(current) != newest {
             return;

@@ -65,8 +65,6 @@ pub enum AgentAction {
         /// Whether the trial may restart the mail server if the change requires that.
         may_restart: bool,
     },
-    /// Check out a release for editing, without a check or a reload. The result is `Succeeded` or `Blocked`.
-    CheckOut(ReleaseId),
     /// Run the node's check on the checked-out files, which have not been checked yet. The result is `Installed`,
     /// `Rejected` or `Blocked`, and the files stay in place.
     Adopt {
@@ -109,8 +107,6 @@ pub enum AgentOutcome {
     Current,
     /// The node stays on a release that is newer than its assignment.
     Ahead,
-    /// The node has checked out a stopped release, which its mail server has not loaded.
-    Editing,
     /// This release has failed on the node, in this run or earlier.
     Failed(ReleaseId),
     /// This release was interrupted, and is not retried until the mail server is healthy.
@@ -132,8 +128,6 @@ pub struct AgentRun {
     blocked: Option<ReleaseId>,
     /// The checked-out release before the next action.
     checked_out: ReleaseId,
-    /// Whether a stopped release has been checked out for editing, which is the last action.
-    is_editing: bool,
 }
 
 impl AgentRun {
@@ -189,7 +183,6 @@ impl AgentRun {
             has_reload_failed: false,
             blocked: None,
             checked_out: current,
-            is_editing: false,
         };
         if let Some(release) = memory.trial.take() {
             memory.reload_pending = true;
@@ -216,11 +209,6 @@ impl AgentRun {
             }
             // A crash after the swap must not leave the mail server on the previous files.
             AgentAction::Install { .. } => memory.reload_pending |= self.request.has_mail_server,
-            AgentAction::CheckOut(release) => {
-                // After an interrupted revert, these files would pass for the ones to reload.
-                memory.installed.take_if(|installed| *installed == release);
-                memory.has_stopped_files = true;
-            }
             AgentAction::Done(outcome) => self.conclude(memory, current, outcome),
             _ => {}
         }
@@ -245,11 +233,6 @@ impl AgentRun {
                 memory.health = if succeeded { NodeHealth::Unknown } else { NodeHealth::Unhealthy };
                 return;
             }
-            AgentAction::CheckOut(release) => {
-                (self.is_editing, self.blocked) = (succeeded, (!succeeded).then_some(release));
-                memory.has_stopped_files = succeeded || before.has_stopped_files;
-                return;
-            }
             AgentAction::Done(_) => return,
             AgentAction::Install { release, is_trial, .. } => (release, is_trial),
             AgentAction::Adopt { is_trial, .. } => (current, is_trial),
@@ -264,7 +247,6 @@ impl AgentRun {
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
                 (memory.installed, memory.withdrawn) = (Some(release), None);
-                memory.has_stopped_files = false;
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
                 memory.reload_pending =
@@ -297,9 +279,6 @@ impl AgentRun {
     }
 
     fn decide(&self, memory: &AgentMemory, files: &impl NodeFiles) -> AgentAction {
-        if self.is_editing {
-            return AgentAction::Done(AgentOutcome::Editing);
-        }
         let current = files.current();
         let is_installed = memory.installed == Some(current);
         let is_usable = self.is_usable(memory, current);
@@ -309,17 +288,8 @@ impl AgentRun {
         }
 
         let (target, outcome) = self.target(memory, files);
-        // Without a fallback the checked-out files stay, even if they are a stopped release.
-        let keeps_stopped_files = match outcome {
-            AgentOutcome::Failed(wanted) | AgentOutcome::Deferred(wanted) => {
-                memory.has_stopped_files && self.fallback(memory, current, wanted).is_none()
-            }
-            _ => false,
-        };
-        let must_adopt = !is_installed
-            && is_usable
-            && !keeps_stopped_files
-            && (must_reload || self.must_load(files, outcome));
+        let must_adopt =
+            !is_installed && is_usable && (must_reload || self.must_load(files, outcome));
         let is_changing = (target != current || must_adopt) && self.blocked != Some(target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
@@ -334,15 +304,7 @@ impl AgentRun {
             return self.change(memory, current, target, is_trial);
         }
 
-        if let Some(release) = self.blocked {
-            return AgentAction::Done(AgentOutcome::Blocked(release));
-        }
-        let stopped = self.assignment.newest.filter(|newest| newest.is_stopped);
-        match stopped.map(|newest| newest.release.id()) {
-            Some(release) if release != current => AgentAction::CheckOut(release),
-            Some(_) if !is_installed => AgentAction::Done(AgentOutcome::Editing),
-            _ => AgentAction::Done(outcome),
-        }
+        AgentAction::Done(self.blocked.map_or(outcome, AgentOutcome::Blocked))
     }
 
     /// The action that hands `target` to the mail server.
@@ -385,8 +347,8 @@ impl AgentRun {
     /// The release that should be checked out next, and the outcome if it already is.
     fn target(&self, memory: &AgentMemory, files: &impl NodeFiles) -> (ReleaseId, AgentOutcome) {
         let current = files.current();
-        let early = self.assignment.newest.filter(|newest| !newest.is_stopped);
-        let wanted = early.map_or(self.assignment.release, |newest| newest.release).id();
+        let early = self.assignment.newest;
+        let wanted = early.unwrap_or(self.assignment.release).id();
         if early.is_none() && self.stays_ahead(memory, files) {
             return (current, AgentOutcome::Ahead);
         }
@@ -527,7 +489,7 @@ impl AgentRun {
         let Assignment { epoch, generation, release, stable, kind, .. } = self.assignment;
         let obstacle = match outcome {
             AgentOutcome::Blocked(blocked) if blocked == release.id() => Some(Obstacle::Blocked),
-            AgentOutcome::Ahead | AgentOutcome::Editing => Some(Obstacle::Ahead),
+            AgentOutcome::Ahead => Some(Obstacle::Ahead),
             AgentOutcome::Current if current != release.id() => Some(Obstacle::Ahead),
             _ => None,
         };
@@ -548,7 +510,7 @@ impl AgentRun {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_api::{NewestRelease, NumberedCommit, Release};
+    use ecconfigd_api::{NumberedCommit, Release};
     use ecconfigd_git::protocol::Id;
 
     use super::*;
@@ -646,26 +608,6 @@ mod tests {
         assert!(was_blocked);
         assert_eq!(memory.installed, Some(assigned.id()));
         assert_eq!(run.next(&mut memory, &files), AgentAction::Done(AgentOutcome::Current));
-    }
-
-    #[test]
-    fn node_without_a_fallback_does_not_load_stopped_files() {
-        let stable = release(1);
-        let stopped = release(2);
-        let mut memory = AgentMemory::bootstrapped(stable.id(), None);
-        memory.installed = Some(stable.id());
-        let newest = Some(NewestRelease { release: stopped, is_stopped: true });
-        let pull_now = Assignment { newest, ..assignment_of(stable) };
-        let action = update(&mut memory, stable, pull_now, &[HEALTHY]);
-        assert_eq!(action, AgentAction::CheckOut(stopped.id()));
-
-        // A repaired secret needs a reload, and a local edit is valid only with the stopped files.
-        memory.reload_pending = true;
-        let revert =
-            AgentAction::Install { release: stable.id(), is_trial: false, may_restart: false };
-        let steps = [(revert, ActionResult::Rejected), HEALTHY];
-        let action = update(&mut memory, stopped, assignment_of(stable), &steps);
-        assert_eq!(action, AgentAction::Done(AgentOutcome::Failed(stable.id())));
     }
 
     #[test]

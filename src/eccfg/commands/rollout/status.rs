@@ -284,7 +284,7 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
         RolloutPhase::Stopped => {
             let revert = stop::revert_command(status, context.local);
             let revert = revert.map(|command| format!("To revert it, {command}."));
-            let fix = format!("To fix it, {}.", stop::fix_commands(status, context.local));
+            let fix = format!("To fix it, {}.", stop::fix_commands(status));
             revert
                 .into_iter()
                 .chain([fix, format!("To retry it, {}.", stop::retry_command(status))])

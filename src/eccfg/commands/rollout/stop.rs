@@ -93,10 +93,10 @@ pub fn offer_retry(session: &Session, subcluster: &str) -> Result<bool, Error> {
 }
 
 /// How to commit a fix, starting with "run".
-pub fn fix_commands(status: &RolloutStatus, local: Option<&str>) -> String {
+pub fn fix_commands(status: &RolloutStatus) -> String {
     let id = status.stop.as_ref().map(|stop| format!("{:.7}", stop.change)).unwrap_or_default();
-    let location = location(status, local);
-    format!("run `eccfg pull --now`{location}, edit, and run `eccfg commit --retry {id}`")
+    let name = clean(status.stop.as_ref().map_or(&status.subcluster, |stop| &stop.subcluster));
+    format!("run `eccfg checkout {name}`, edit there, and run `eccfg commit --retry {id}`")
 }
 
 /// How to start the newest release from the first wave, starting with "run".
@@ -105,13 +105,4 @@ pub fn retry_command(status: &RolloutStatus) -> String {
     let stop = status.stop.as_ref().filter(|_| status.subcluster == GLOBAL);
     let name = clean(stop.map_or(&status.subcluster, |stop| &stop.subcluster));
     format!("run `eccfg rollout retry --subcluster {name}`")
-}
-
-/// Says where to run a command, if this node's working copy lacks the stopped files.
-fn location(status: &RolloutStatus, local: Option<&str>) -> String {
-    let stop = status
-        .stop
-        .as_ref()
-        .filter(|stop| stop.own_range().is_some() && Some(&*stop.subcluster) != local);
-    stop.map(|stop| format!(" on a node of {}", clean(&stop.subcluster))).unwrap_or_default()
 }

@@ -225,11 +225,6 @@ impl Node {
                 around.oracle.on_health_check(history, self, is_healthy);
                 return Ok(verdict(is_healthy));
             }
-            AgentAction::CheckOut(_) if has_conflict => return Ok(ActionResult::Blocked),
-            AgentAction::CheckOut(release) => {
-                self.current = release;
-                return Ok(ActionResult::Succeeded);
-            }
             AgentAction::Reload { may_restart } => {
                 let kills_host = self.reload(around, false, may_restart);
                 if kills_host || self.crashes() {
@@ -323,7 +318,6 @@ fn describe(history: &CommitGraph, action: AgentAction) -> String {
             format!("tries {}", history.numbered(release))
         }
         AgentAction::Install { release, .. } => format!("installs {}", history.numbered(release)),
-        AgentAction::CheckOut(release) => format!("checks out {}", history.numbered(release)),
         action => format!("{action:?}"),
     }
 }

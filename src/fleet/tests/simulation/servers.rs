@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::rc::Rc;
 
-use ecconfigd_api::{Assignment, NewestRelease, RolloutStatus, Timestamp};
+use ecconfigd_api::{Assignment, RolloutStatus, Timestamp};
 use ecconfigd_fleet::rollout::{
     ChangeLog, CommittedChange, NodeObservation, NodeTable, Planner, PlannerInput, RepositoryHead,
     RolloutState, RolloutStates, TimeZones, replicated_status,
@@ -102,12 +102,12 @@ pub fn settings(history: &CommitGraph, heads: &Heads) -> Rc<Settings> {
 impl View {
     pub fn assignment(&self, history: &CommitGraph, subcluster: usize, node: &str) -> Assignment {
         let newest = history.newest(&self.heads, subcluster);
-        Assignment { epoch: self.epoch, ..self.state(subcluster).assignment(node, newest) }
-    }
-
-    pub fn newest(&self, history: &CommitGraph, subcluster: usize) -> NewestRelease {
         let is_stopped = self.state(subcluster).stop(self.state(GLOBAL)).is_some();
-        NewestRelease { release: history.newest(&self.heads, subcluster), is_stopped }
+        Assignment {
+            epoch: self.epoch,
+            is_stopped,
+            ..self.state(subcluster).assignment(node, newest)
+        }
     }
 
     pub fn status(&self, history: &CommitGraph, repository: usize) -> RolloutStatus {

@@ -202,7 +202,8 @@ impl World {
             if !is_confirmed {
                 *polled = Some(assignment.clone());
             }
-            assignment.newest = (pull == Pull::Now).then(|| view.newest(&self.history, subcluster));
+            assignment.newest = (pull == Pull::Now && !assignment.is_stopped)
+                .then(|| self.history.newest(&view.heads, subcluster));
             let request =
                 AgentRequest { has_mail_server, is_confirmed, retries: pull == Pull::Retry };
             if node.start(&self.history, assignment.clone(), request).is_ok() {

@@ -234,8 +234,8 @@ impl Oracle {
         if is_retried || retries {
             record.allow_retries();
         }
-        if let Some(newest) = assignment.newest.filter(|newest| !newest.is_stopped) {
-            record.grant(newest.release.id(), view.index);
+        if let Some(newest) = assignment.newest {
+            record.grant(newest.id(), view.index);
         }
         // Without waves, a commit restarts nothing, even if it removes what the node was restarted with.
         if let Some((before, since)) = &record.assigned
