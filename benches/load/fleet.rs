@@ -73,6 +73,10 @@ impl NodeFiles for Files {
     fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
         release == other
     }
+
+    fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
+        release == after && before != after
+    }
 }
 
 impl Node {

@@ -131,6 +131,12 @@ impl NodeFiles for CheckedOutFiles<'_> {
     fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
         self.changed_paths(release, other).is_ok_and(|paths| paths.is_empty())
     }
+
+    fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
+        let Ok(changed) = self.changed_paths(before, after) else { return false };
+        let changed_since = self.changed_paths(after, release);
+        !changed.is_empty() && changed_since.is_ok_and(|paths| paths.is_disjoint(&changed))
+    }
 }
 
 impl CheckedOutFiles<'_> {

@@ -84,7 +84,7 @@ fn revision_that_fails_to_load_is_reverted_and_not_retried() {
     site.machine.write("default/mine", "mine\n");
     for (path, other) in [("default/a.conf", "1"), ("default/b.conf", "2")] {
         site.clone.write(path, other);
-        site.clone.push_file("default/a.conf", "refused\n");
+        site.clone.push_file("default/a.conf", format!("refused {other}\n"));
         let output = site.pull("");
         let printed = text(&output);
         assert_eq!(output.status.code(), Some(9), "{printed}");

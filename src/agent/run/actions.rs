@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ecconfigd_api::{AssignmentKind, ReleaseId};
+use ecconfigd_api::{AssignmentKind, NodeFailure, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::Remote;
 use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
@@ -20,7 +20,7 @@ use crate::mail_server::confirm::MailServerTrial;
 use crate::mail_server::reload::may_load_node_files;
 use crate::mail_server::restart::{Moment, PendingRestart};
 use crate::mail_server::{check, restart};
-use crate::rejection::IncomingRevisions;
+use crate::rejection::{IncomingRevisions, failure_of, reject};
 use crate::report::node_name;
 use crate::state::ids;
 use crate::{AgentEvent, Error};
@@ -139,14 +139,10 @@ impl<'a> Execution<'a> {
         if !self.prepare(release)? {
             return Ok(ActionResult::Blocked);
         }
-        let files = CheckedOutFiles(self.working_copy, self.current);
-        if let Some(failed) =
-            before.failure_with_same_files(&self.response.assignment, &files, release)
-            && let Some(cause) = self.state.cause(failed).cloned()
-        {
-            self.note_failure(release, &cause);
-            return Ok(ActionResult::Rejected);
+        if let Some(cause) = self.repeated_failure(release) {
+            return Ok(self.note_rejection(release, &cause));
         }
+        let files = CheckedOutFiles(self.working_copy, self.current);
         // The mail server does not read the settings, so a change to them alone needs no reload.
         let is_loaded = before.installed == Some(self.current);
         let is_settings_only = is_loaded
@@ -206,7 +202,8 @@ impl<'a> Execution<'a> {
     }
 
     fn adopt(&mut self, trial: (bool, bool), before: &AgentMemory) -> Result<ActionResult, Error> {
-        if let Err(cause) = self.run_check() {
+        if let Some(cause) = self.repeated_failure(self.current).or_else(|| self.run_check().err())
+        {
             return Ok(self.note_rejection(self.current, &cause));
         }
         let loaded = before.installed.filter(|_| !before.reload_pending);
@@ -228,6 +225,19 @@ impl<'a> Execution<'a> {
         }
         self.events.reload_failure = None;
         Ok(ActionResult::Installed { needs_reload: verdict.is_none() && self.update.reloads() })
+    }
+
+    /// Why `release` is skipped, if it has a change that the mail server has failed with.
+    fn repeated_failure(&self, release: ReleaseId) -> Option<TreeRejection> {
+        let files = CheckedOutFiles(self.working_copy, self.current);
+        let failed =
+            self.state.memory.repeated_failure(&self.response.assignment, &files, release)?;
+        let earlier = self.state.cause(failed).map(failure_of).unwrap_or_default();
+        let mut output =
+            vec![format!("skipped, because it has the change with which {}", earlier.summary())];
+        output.extend(earlier.details());
+        let cause = reject(NodeFailure { output, ..NodeFailure::default() });
+        Some(TreeRejection { by: RejectedBy::Check, ..cause })
     }
 
     /// Runs the check on the checked-out files.

@@ -203,7 +203,6 @@ impl Execution<'_> {
         self.state.traffic = TrafficDemand::of(&self.response.assignment);
         probe::update_guard(self);
         if let Some(release) = self.stored.memory.trial
-            && self.stored.memory.interrupted.contains(&release)
             && self.state.memory.failures.last().is_some_and(|failed| failed.release == release)
         {
             let reason =
@@ -281,7 +280,10 @@ impl Execution<'_> {
     fn store(&mut self) -> Result<bool, Error> {
         let AgentState { memory, causes, .. } = &mut self.state;
         let failures = || memory.failures.iter().chain(&memory.past_failures);
-        causes.retain(|(release, _)| failures().any(|failed| failed.release == *release));
+        causes.retain(|(release, _)| {
+            failures().any(|failed| failed.release == *release)
+                || memory.failed_changes.iter().any(|change| change.after == *release)
+        });
         if self.state == self.stored {
             return Ok(true);
         }

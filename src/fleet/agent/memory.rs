@@ -44,6 +44,19 @@ pub struct AgentMemory {
     pub failures: Vec<FailedRelease>,
     /// Earlier failures. They are no longer reported, but a stop may assign such a release again.
     pub past_failures: Vec<FailedRelease>,
+    /// The changes that the mail server has failed with, newest last. A later release that still has one is skipped.
+    pub failed_changes: Vec<FailedChange>,
+}
+
+/// The difference between two releases, with which the mail server has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedChange {
+    /// The release that worked.
+    pub before: ReleaseId,
+    /// The release that failed.
+    pub after: ReleaseId,
+    /// [`Assignment::attempt`] at the time of the failure.
+    pub attempt: u32,
 }
 
 /// The position of an assignment in the order of assignments.
@@ -85,18 +98,39 @@ impl AgentMemory {
             && files.is_newer(release, assignment.stable.id())
     }
 
-    /// The previous assignment, if it has failed and `release` differs from it only in the settings. Installing
-    /// `release` would repeat that failure, so the result of the action is [`super::ActionResult::Rejected`]. The node
-    /// must have fetched `release`.
-    pub fn failure_with_same_files(
+    /// The release whose failure `release` would repeat, because it has the same change. The result of installing or
+    /// adopting `release` is then [`super::ActionResult::Rejected`]. The node must have fetched it.
+    pub fn repeated_failure(
         &self,
         assignment: &Assignment,
         files: &impl NodeFiles,
         release: ReleaseId,
     ) -> Option<ReleaseId> {
-        let previous = self.handled?.release;
-        let has_failed = self.unretried_failures(assignment).any(|failed| failed == previous);
-        (has_failed && files.has_same_files(release, previous)).then_some(previous)
+        let unretried =
+            self.failed_changes.iter().filter(|change| change.attempt >= assignment.attempt);
+        let repeated = unretried
+            .rev()
+            .find(|change| files.keeps_change(release, change.before, change.after))?;
+        (!self.has_worked(files, release)).then_some(repeated.after)
+    }
+
+    /// Whether `release` has files that this node has accepted and that have not failed since. If its check rejects them
+    /// now, the cause is local, so a revert to them is [`super::ActionResult::Blocked`].
+    pub fn has_worked(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        [self.installed, self.last_stable].into_iter().flatten().any(|accepted| {
+            let has_failed = self.failures.iter().any(|failed| failed.release == accepted);
+            !has_failed && files.has_same_files(accepted, release)
+        })
+    }
+
+    /// Whether the trial of `release`, or of another release with the same change, has been interrupted before.
+    pub(super) fn was_interrupted(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        self.interrupted.iter().any(|&interrupted| {
+            interrupted == release
+                || self
+                    .installed
+                    .is_some_and(|before| files.keeps_change(release, before, interrupted))
+        })
     }
 
     pub(super) fn unretried_failures(
@@ -177,6 +211,7 @@ impl AgentMemory {
         self.interrupted.retain(|interrupted| *interrupted != release);
         self.failures.retain(|failed| failed.release != release);
         self.past_failures.retain(|failed| failed.release != release);
+        self.failed_changes.retain(|change| change.after != release);
     }
 
     /// Stops reporting the failures of releases that the current one has replaced.

@@ -12,7 +12,7 @@ use ecconfigd_api::{
     Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth, Obstacle, ReleaseId,
 };
 
-pub use memory::{AgentMemory, SeenAssignment};
+pub use memory::{AgentMemory, FailedChange, SeenAssignment};
 
 /// Maximum number of failed releases that a node remembers. Every commit on top of a bad change adds one.
 const MAX_FAILURES: usize = 100;
@@ -31,6 +31,10 @@ pub trait NodeFiles {
     /// Whether two releases have the same files, apart from the settings in `global`. False for commits that the node
     /// does not have.
     fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool;
+
+    /// Whether files differ between `before` and `after`, and all of them are in `release` as they are in `after`. False
+    /// for commits that the node does not have.
+    fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool;
 }
 
 /// How an update was requested.
@@ -165,6 +169,9 @@ impl AgentRun {
                 };
                 (failed.attempt, failed.generation) = (attempt, 0);
             }
+            for change in &mut memory.failed_changes {
+                change.attempt = assignment.attempt;
+            }
             (memory.reverted_at, memory.handled) = (0, None);
         }
         memory.seen = Some(SeenAssignment { subcluster: subcluster.to_owned(), epoch, generation });
@@ -175,6 +182,7 @@ impl AgentRun {
         }
         if request.retries {
             (memory.failures, memory.past_failures, memory.interrupted) = Default::default();
+            memory.failed_changes.clear();
         }
         let run = Self {
             assignment,
@@ -186,8 +194,8 @@ impl AgentRun {
         };
         if let Some(release) = memory.trial.take() {
             memory.reload_pending = true;
-            if memory.interrupted.contains(&release) {
-                run.record_failure(memory, release);
+            if memory.was_interrupted(files, release) {
+                run.record_mail_server_failure(memory, release);
             } else {
                 memory.interrupted.push(release);
                 memory.interrupted.drain(..memory.interrupted.len().saturating_sub(MAX_FAILURES));
@@ -260,7 +268,7 @@ impl AgentRun {
                 memory.health = if is_trial { NodeHealth::Healthy } else { NodeHealth::Unknown };
             }
             ActionResult::Failed => {
-                self.record_failure(memory, release);
+                self.record_mail_server_failure(memory, release);
                 (memory.reload_pending, memory.health) = (true, NodeHealth::Unknown);
                 (self.is_healthy, self.has_reload_failed) = (None, false);
             }
@@ -460,6 +468,18 @@ impl AgentRun {
         memory.failures.drain(..memory.failures.len().saturating_sub(MAX_FAILURES));
     }
 
+    /// Unlike the check, which is harmless to repeat, the mail server must not see the same change again.
+    fn record_mail_server_failure(&self, memory: &mut AgentMemory, release: ReleaseId) {
+        self.record_failure(memory, release);
+        let worked =
+            memory.installed.filter(|installed| *installed != release).or(memory.last_stable);
+        if let Some(before) = worked {
+            let changes = &mut memory.failed_changes;
+            changes.push(FailedChange { before, after: release, attempt: self.assignment.attempt });
+            changes.drain(..changes.len().saturating_sub(MAX_FAILURES));
+        }
+    }
+
     /// A mail server that was healthy on an unproven release and no longer is has failed that release.
     fn record_health(
         &mut self,
@@ -474,7 +494,7 @@ impl AgentRun {
             Some(installed)
                 if !is_healthy && memory.health == NodeHealth::Healthy && !memory.was_unhealthy =>
             {
-                self.record_failure(memory, installed);
+                self.record_mail_server_failure(memory, installed);
             }
             _ if is_healthy && is_loaded && self.is_usable(memory, files.current()) => {
                 memory.clear_failures_before(files, &self.assignment);
@@ -532,6 +552,10 @@ mod tests {
 
         fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
             release == other
+        }
+
+        fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
+            release == after && before != after
         }
     }
 

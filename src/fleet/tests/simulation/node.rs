@@ -25,6 +25,8 @@ pub struct Node {
     pub traffic: MailTraffic,
     /// As it is on disk. A crash can only happen after it was stored.
     pub memory: AgentMemory,
+    /// The last one that the agent has accepted.
+    assignment: Assignment,
     /// The files to restore if the agent is interrupted.
     previous: Option<ReleaseId>,
     update: Option<Update>,
@@ -87,6 +89,11 @@ impl NodeFiles for Files<'_> {
     fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
         self.1.files(release) == self.1.files(other)
     }
+
+    fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
+        let changed = self.1.files(after) & !self.1.files(before);
+        changed != 0 && self.1.files(release) & changed == changed
+    }
 }
 
 impl Node {
@@ -104,6 +111,7 @@ impl Node {
                 current,
                 Some((REPOSITORIES[spec.subcluster], assignment)),
             ),
+            assignment: assignment.clone(),
             previous: None,
             update: None,
             is_up: false,
@@ -154,9 +162,10 @@ impl Node {
         assignment: Assignment,
         request: AgentRequest,
     ) -> Result<(), StaleAssignment> {
-        let assigned = (REPOSITORIES[self.spec.subcluster], assignment);
+        let assigned = (REPOSITORIES[self.spec.subcluster], assignment.clone());
         let run =
             AgentRun::start(&mut self.memory, &Files(self.current, history), assigned, request)?;
+        self.assignment = assignment;
         self.update = Some(Update { run, actions: 0, trial: None });
         Ok(())
     }
@@ -244,7 +253,12 @@ impl Node {
         let is_adopted = release == self.current;
         let result = if has_conflict && !is_adopted {
             ActionResult::Blocked
-        } else if history.has(release, self.index, Impact::Rejected) {
+        } else if history.has(release, self.index, Impact::Rejected)
+            || self
+                .memory
+                .repeated_failure(&self.assignment, &Files(self.current, history), release)
+                .is_some()
+        {
             ActionResult::Rejected
         } else if is_trial {
             self.previous = Some(std::mem::replace(&mut self.current, release));
