@@ -74,6 +74,10 @@ impl NodeFiles for Files {
         release == other
     }
 
+    fn may_need_restart(&self, _: ReleaseId, _: ReleaseId) -> bool {
+        false
+    }
+
     fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
         release == after && before != after
     }

@@ -12,6 +12,7 @@ use git2::Oid;
 
 use super::heads::head_release;
 use crate::Error;
+use crate::node::changed_options::may_need_restart;
 
 /// A server's response to a poll.
 pub struct ServerAssignment {
@@ -130,6 +131,11 @@ impl NodeFiles for CheckedOutFiles<'_> {
 
     fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
         self.changed_paths(release, other).is_ok_and(|paths| paths.is_empty())
+    }
+
+    fn may_need_restart(&self, before: ReleaseId, after: ReleaseId) -> bool {
+        may_need_restart(self.0, &commits_of(self.0, before), &commits_of(self.0, after))
+            .unwrap_or(false)
     }
 
     fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {

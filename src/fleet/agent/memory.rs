@@ -34,8 +34,8 @@ pub struct AgentMemory {
     /// Whether the mail server may have been restarted with a release that is not stable. Leaving that release may
     /// then need another restart.
     pub may_have_restarted: bool,
-    /// The release at which `may_have_restarted` was cleared, if the node could not tell whether it was stable.
-    pub restarted_with: Option<ReleaseId>,
+    /// Whether a stop or an undo has reached the node, and the node has not finished acting on it.
+    pub is_undoing: bool,
     /// The release on trial. If it is set at the start of a run, the trial was interrupted.
     pub trial: Option<ReleaseId>,
     /// The releases whose trials have been interrupted once, newest last.
@@ -194,12 +194,7 @@ impl AgentMemory {
         self.reload_pending |= unloads && has_mail_server;
         self.withdrawn = Some(current).filter(must_leave);
 
-        let is_left = |restarted: &mut ReleaseId| {
-            files.is_newer(*restarted, stable)
-                || files.has_same_files(*restarted, current)
-                    && !files.has_same_files(current, stable)
-        };
-        self.may_have_restarted |= self.restarted_with.take_if(is_left).is_some();
+        self.is_undoing = true;
     }
 
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {

@@ -32,6 +32,9 @@ pub trait NodeFiles {
     /// does not have.
     fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool;
 
+    /// Whether an option that a reload does not apply may differ between two releases.
+    fn may_need_restart(&self, before: ReleaseId, after: ReleaseId) -> bool;
+
     /// Whether files differ between `before` and `after`, and all of them are in `release` as they are in `after`. False
     /// for commits that the node does not have.
     fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool;
@@ -254,6 +257,10 @@ impl AgentRun {
                 }
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
+                memory.may_have_restarted |= memory.is_undoing
+                    && before
+                        .installed
+                        .is_some_and(|undone| files.may_need_restart(undone, release));
                 (memory.installed, memory.withdrawn) = (Some(release), None);
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
@@ -292,7 +299,9 @@ impl AgentRun {
         let is_usable = self.is_usable(memory, current);
         let must_reload = self.must_reload(memory);
         if must_reload && is_installed && is_usable {
-            return AgentAction::Reload { may_restart: memory.may_have_restarted };
+            return AgentAction::Reload {
+                may_restart: memory.may_have_restarted && !self.is_held(),
+            };
         }
 
         let (target, outcome) = self.target(memory, files);
@@ -325,7 +334,9 @@ impl AgentRun {
     ) -> AgentAction {
         let is_in_wave =
             self.assignment.kind == AssignmentKind::Wave && target == self.assignment.release.id();
-        let may_restart = is_trial && (is_in_wave || memory.may_have_restarted);
+        let may_restart = is_trial
+            && !self.is_held()
+            && (is_in_wave || memory.may_have_restarted || memory.is_undoing);
         match target == current {
             true => AgentAction::Adopt { is_trial, may_restart },
             false => AgentAction::Install { release: target, is_trial, may_restart },
@@ -409,7 +420,11 @@ impl AgentRun {
     }
 
     fn is_unproven(&self, release: ReleaseId) -> bool {
-        release != self.assignment.stable.id() && self.assignment.kind != AssignmentKind::Held
+        release != self.assignment.stable.id() && !self.is_held()
+    }
+
+    fn is_held(&self) -> bool {
+        self.assignment.kind == AssignmentKind::Held
     }
 
     /// Whether `release` is called stable only because the site has no waves, so that it needs a trial in any case.
@@ -515,15 +530,13 @@ impl AgentRun {
         };
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
+        memory.is_undoing &= matches!(outcome, AgentOutcome::Blocked(_));
         // Without waves, the release may yet stop, and its health is all that the node knows about it.
         let is_suspect = kind == AssignmentKind::Newest && self.is_healthy == Some(false);
         let is_loaded = memory.installed == Some(current) && !is_suspect;
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
-            if memory.may_have_restarted && !memory.reload_pending {
-                memory.may_have_restarted = false;
-                memory.restarted_with = (kind == AssignmentKind::Newest).then_some(current);
-            }
+            memory.may_have_restarted &= memory.reload_pending;
         }
     }
 }
@@ -552,6 +565,10 @@ mod tests {
 
         fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
             release == other
+        }
+
+        fn may_need_restart(&self, _: ReleaseId, _: ReleaseId) -> bool {
+            false
         }
 
         fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {

@@ -90,6 +90,11 @@ impl NodeFiles for Files<'_> {
         self.1.files(release) == self.1.files(other)
     }
 
+    fn may_need_restart(&self, before: ReleaseId, after: ReleaseId) -> bool {
+        let options = |release| self.1.select(release, 0, Impact::needs_restart);
+        options(before) != options(after)
+    }
+
     fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
         let changed = self.1.files(after) & !self.1.files(before);
         changed != 0 && self.1.files(release) & changed == changed
@@ -314,9 +319,7 @@ impl Node {
     }
 
     fn restart_changes(&self, history: &CommitGraph) -> ChangeSet {
-        let needs_restart =
-            |effect| matches!(effect, Impact::NeedsRestart | Impact::FailsAfterRestart);
-        history.select(self.mail_server.loaded, self.index, needs_restart)
+        history.select(self.mail_server.loaded, self.index, Impact::needs_restart)
     }
 
     fn crashes(&mut self) -> bool {

@@ -99,6 +99,12 @@ pub enum Pace {
     Hasty,
 }
 
+impl Impact {
+    pub fn needs_restart(self) -> bool {
+        matches!(self, Self::NeedsRestart | Self::FailsAfterRestart)
+    }
+}
+
 impl Pace {
     /// The waves and the bake time, if the commit has its own.
     pub fn plan(self) -> Option<(&'static [&'static str], u32)> {

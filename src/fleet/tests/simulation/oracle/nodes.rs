@@ -477,7 +477,8 @@ impl Oracle {
         let is_ahead = history.is_newer(node.current, assigned) || assignment.newest.is_some();
         let is_delivered =
             node.current == assigned || is_ahead || !is_free || record.has_struggled_with(assigned);
-        let is_restart_undone = record.restarted_with & !history.files(loaded) == 0
+        let is_restart_undone = assignment.kind == AssignmentKind::Held
+            || record.restarted_with & !history.files(loaded) == 0
             || self.proven[node.spec.subcluster]
                 .iter()
                 .any(|proven| record.restarted_with & !history.files(*proven) == 0);
