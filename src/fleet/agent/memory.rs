@@ -29,7 +29,7 @@ pub struct AgentMemory {
     pub reload_pending: bool,
     /// The result of the last health check.
     pub health: NodeHealth,
-    /// Whether the mail server was unhealthy before `installed` was installed.
+    /// Whether the mail server was unhealthy before `installed` was installed, and has been ever since.
     pub was_unhealthy: bool,
     /// Whether the mail server may have been restarted with a release that is not stable. Leaving that release may
     /// then need another restart.

@@ -518,6 +518,7 @@ impl AgentRun {
         }
         memory.health = if is_healthy { NodeHealth::Healthy } else { NodeHealth::Unhealthy };
         self.is_healthy = Some(is_healthy);
+        memory.was_unhealthy &= !(is_healthy && is_loaded);
     }
 
     fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
