@@ -223,7 +223,8 @@ impl ValidationSettings {
 stanza! {
     /// `nodes ["SUBCLUSTER"] { ... }` controls how [nodes](nodes.md) apply a revision.
     "nodes" => NodeSettings {
-        /// Seconds to wait for the mail server to become healthy with a new revision before the node reverts it.
+        /// Seconds to wait for the mail server to reload a new revision, and again for it to become healthy, before the
+        /// node reverts it.
         "confirm" => confirm: u32 = Integer { from: 1, to: 600, default: 60 },
         /// How a node handles uncommitted changes. `report` shows them in `eccfg nodes`. `restore` also restores the
         /// committed files at the next automatic update, saves each changed file as `FILE.mine` and reloads the mail

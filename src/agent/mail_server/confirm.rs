@@ -51,15 +51,18 @@ impl<'a> MailServer<'a> {
     }
 
     /// Has the mail server load the checked-out files, with a restart if `restarts` is set and it has such a command.
-    pub fn load(&self, restarts: bool) -> Result<(), Box<NodeFailure>> {
-        let (purpose, line) = match self.restart.as_ref().filter(|_| restarts) {
+    /// A reload is killed after `time_limit`.
+    pub fn load(&self, restarts: bool, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+        let command = match self.restart.as_ref().filter(|_| restarts) {
             Some(restart) => {
                 self.context.emit(AgentEvent::Restarting);
-                ("restart", restart)
+                ShellCommand::new(self.context, "restart", restart)
             }
-            None => ("reload", &self.reload),
+            None => ShellCommand {
+                time_limit,
+                ..ShellCommand::new(self.context, "reload", &self.reload)
+            },
         };
-        let command = ShellCommand::new(self.context, purpose, line);
         let result = around_reload(self.context, || command.run(has_succeeded).map(drop));
         result.map_err(|failure| failure.at_stage(FailureStage::Reload))
     }
@@ -78,7 +81,7 @@ impl<'a> MailServer<'a> {
         baseline: Option<&ProbeBaseline>,
     ) -> Result<(), Box<NodeFailure>> {
         let probe = || baseline.map_or(Ok(()), |baseline| verify(self.context, baseline));
-        let loaded = self.load(restarts);
+        let loaded = self.load(restarts, time_limit);
         if loaded.is_ok() && !restarts {
             probe()?;
         }

@@ -1,5 +1,7 @@
 //! Reloads the mail server and then runs `ECCFG_HOOK`. Both stay pending in the [`AgentState`] until they succeed.
 
+use std::time::Duration;
+
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_worktree::{TreeValidator, WorkingCopy, WorkingCopyPaths};
@@ -9,6 +11,7 @@ use super::confirm::MailServer;
 use super::restart;
 use super::shell::{ShellCommand, mail_server_command};
 use crate::assignment::checked_out;
+use crate::node::settings::node_settings;
 use crate::rejection::quote_details;
 use crate::state::AgentState;
 use crate::{AgentEvent, Context, Error};
@@ -91,7 +94,8 @@ fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Re
         && may_load_node_files(context)?
     {
         let restarts = state.memory.may_have_restarted && restart::is_pending(paths);
-        match mail_server.load(restarts) {
+        let time_limit = Duration::from_secs(node_settings(working_copy).confirm.into());
+        match mail_server.load(restarts, time_limit) {
             Ok(()) if restarts && mail_server.can_restart() => restart::clear(paths)?,
             Ok(()) => {}
             Err(failure) => {

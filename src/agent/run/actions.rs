@@ -104,7 +104,7 @@ impl<'a> Execution<'a> {
             self.record_restart(false);
         }
         let result = match may_restart && restart::is_pending(&self.working_copy.paths) {
-            false => mail_server.load(false),
+            false => mail_server.load(false, self.time_limit()),
             true => {
                 let result = mail_server.load_and_wait(true, self.time_limit(), None);
                 if result.is_ok() {
