@@ -6,7 +6,7 @@ use std::time::Duration;
 use ecconfigd_api::NodeFailure;
 use ecconfigd_client::SubclusterHead;
 use ecconfigd_momentum::Address;
-use ecconfigd_worktree::{MergeConflict, UpdatedFiles, WorkingCopy};
+use ecconfigd_worktree::{MergeConflict, SavedEdits, UpdatedFiles, WorkingCopy};
 
 use super::Error;
 
@@ -40,6 +40,8 @@ pub enum AgentEvent<'a> {
     Conflicts(&'a [MergeConflict]),
     /// Edits that were made during an update could not be merged, and were saved at these paths.
     EditsSetAside(&'a [Vec<u8>]),
+    /// A revert takes local edits out of the tree, because it is blocked or the mail server is still unhealthy.
+    UntestedEditsSetAside(&'a SavedEdits),
     /// These files did not match their secrets, and were rewritten.
     PlaintextsRepaired(&'a [Vec<u8>]),
     /// An uncommitted change was reverted, as the settings require.

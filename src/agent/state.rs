@@ -6,18 +6,20 @@
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::time::SystemTime;
 
 use ecconfigd_api::{NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_base::files;
 use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_fleet::traffic::TrafficDemand;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_worktree::{TreeRejection, WorkingCopy, WorkingCopyPaths};
+use ecconfigd_worktree::{EditSnapshot, TreeRejection, WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
 use super::probe::ProbeGuard;
 use crate::Error;
+use crate::assignment::checked_out;
 use crate::mail_server::restart::PendingRestart;
 
 const FILE: &str = "state.json";
@@ -33,6 +35,11 @@ pub struct AgentState {
     pub memory: AgentMemory,
     /// Why the releases in [`AgentMemory::failures`] failed.
     pub causes: Vec<(ReleaseId, TreeRejection)>,
+    /// The release that the mail server has loaded and the local edits at that time, until that release is stable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) loaded_edits: Option<(ReleaseId, EditSnapshot)>,
+    /// The local edits with which [`AgentMemory::last_stable`] has worked.
+    pub(crate) stable_edits: EditSnapshot,
     /// The release that the node last reverted because its rollout had stopped.
     pub reverted: Option<ReleaseId>,
     /// Whether the last assignment came from a rollout or a hold.
@@ -123,6 +130,18 @@ impl AgentState {
     /// The record of a new working copy.
     pub fn with(memory: AgentMemory) -> Self {
         Self { memory, ..Self::new() }
+    }
+
+    /// The record of a working copy whose files the mail server already runs, with their local edits.
+    ///
+    /// # Errors
+    /// If the working copy cannot be read.
+    pub fn already_loaded(working_copy: &WorkingCopy) -> Result<Self, Error> {
+        let current = checked_out(working_copy)?;
+        let memory =
+            AgentMemory { installed: Some(current), ..AgentMemory::bootstrapped(current, None) };
+        let stable_edits = working_copy.snapshot_edits(SystemTime::now())?.unwrap_or_default();
+        Ok(Self { stable_edits, ..Self::with(memory) })
     }
 
     /// Takes over the result of an update that began with `before`, and keeps what other commands have stored since.

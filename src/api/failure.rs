@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 // Size limits for a stored or reported failure. Text is measured in bytes.
 const MAX_REVISIONS: usize = 2;
+const MAX_NOTES: usize = 2;
+const MAX_NOTE: usize = 200;
 const MAX_NAME: usize = 64;
 const MAX_COMMAND: usize = 200;
 const MAX_OUTPUT: usize = 600;
@@ -83,6 +85,9 @@ pub struct NodeFailure {
     pub timeout: Option<u64>,
     /// Standard output followed by standard error, split into lines.
     pub output: Vec<String>,
+    /// What else the node knows, such as uncommitted edits that may be the cause.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 impl NodeFailure {
@@ -126,7 +131,7 @@ impl NodeFailure {
         let is_explained = self.exit_status.is_some() && !self.output.is_empty();
         let outcome = (!is_explained && !self.command.is_empty())
             .then(|| format!("`{}` {}", self.command, self.outcome()));
-        self.output.iter().cloned().chain(outcome).collect()
+        self.output.iter().cloned().chain(outcome).chain(self.notes.iter().cloned()).collect()
     }
 
     /// The details on one line.
@@ -160,10 +165,13 @@ impl NodeFailure {
                 subcluster: shorten_to_bytes(&clean(&rejected.subcluster), MAX_NAME),
                 revision: rejected.revision,
             });
+        let notes =
+            self.notes.iter().take(MAX_NOTES).map(|note| shorten_to_bytes(&clean(note), MAX_NOTE));
         Self {
             revisions: revisions.collect(),
             command: shorten_to_bytes(&mask(&clean(&self.command)), MAX_COMMAND),
             output,
+            notes: notes.collect(),
             ..*self
         }
     }

@@ -185,7 +185,11 @@ impl Error {
             Self::File { .. } | Self::Worktree(File { .. } | Git(_) | PrivateHistory(_)) => 6,
             Self::Agent(agent::Error::Reload(_)) => 7,
             Self::Undecided(_) => 8,
-            Self::Agent(agent::Error::Rejected { .. } | agent::Error::WouldBeRejected(_))
+            Self::Agent(
+                agent::Error::Rejected { .. }
+                | agent::Error::WouldBeRejected(_)
+                | agent::Error::RevertRejected(_),
+            )
             | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
             Self::Proposed { .. } => 11,

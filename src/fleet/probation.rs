@@ -11,10 +11,8 @@ pub struct Probation<F> {
     last_failure: Option<F>,
 }
 
-/// The result of the reload or of a health check.
+/// The result of a health check.
 pub enum MailServerSignal<F> {
-    /// The reload or the restart failed.
-    ReloadFailed(F),
     /// A health check failed.
     Unhealthy(F),
     /// A health check passed.
@@ -53,7 +51,6 @@ impl<F> Probation<F> {
     ) -> ProbationVerdict<F> {
         let reason = match signal {
             MailServerSignal::Healthy => return ProbationVerdict::Keep,
-            MailServerSignal::ReloadFailed(reason) => return ProbationVerdict::Revert { reason },
             MailServerSignal::Unhealthy(reason) => reason,
         };
         let pause = self.backoff.next_delay();
@@ -69,17 +66,11 @@ impl<F> Probation<F> {
 
 #[cfg(test)]
 mod tests {
-    use super::MailServerSignal::{Healthy, ReloadFailed, Unhealthy};
+    use super::MailServerSignal::{Healthy, Unhealthy};
     use super::ProbationVerdict::{Keep, Revert, Wait};
     use super::*;
 
     const LIMIT: Duration = Duration::from_secs(10);
-
-    #[test]
-    fn failed_reload_reverts_immediately() {
-        let verdict = Probation::new(LIMIT).observe(ReloadFailed("line 1"), Duration::ZERO);
-        assert_eq!(verdict, Revert { reason: "line 1" });
-    }
 
     #[test]
     fn a_mail_server_that_becomes_healthy_keeps_the_revision() {

@@ -10,6 +10,7 @@
 //! | `plain_index` | edits the index quickly when one file changes |
 //! | `edit`, `reversal` | change individual files and the index on behalf of commands |
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
+//! | `snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
 //! | `takeover` | converts a Subversion working copy |
 //!
@@ -30,6 +31,7 @@ mod recover;
 mod reversal;
 mod scan;
 mod secrets;
+mod snapshot;
 mod swap;
 mod takeover;
 #[cfg(test)]
@@ -48,6 +50,7 @@ pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};
+pub use self::snapshot::{EditSnapshot, SavedEdits};
 pub use self::swap::plan::UpdatePlan;
 pub use self::swap::{
     RejectedBy, TreeRejection, TreeValidator, UpdateOutcome, UpdatedFiles, Updater, Validators,

@@ -137,6 +137,11 @@ impl WorkingCopyPaths {
         self.state.join("remains")
     }
 
+    /// The directory that holds the local edits that reverts have taken out of the tree.
+    pub(crate) fn set_aside(&self) -> PathBuf {
+        self.state.join("set-aside")
+    }
+
     /// The intent record of the update in progress.
     pub(crate) fn intent(&self) -> PathBuf {
         self.state.join("pending")

@@ -1,9 +1,10 @@
 //! The mail server's commands, and the trial of a new configuration: the mail server must load it and then pass its
 //! health check.
 
+use std::cell::Cell;
 use std::path::Path;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_fleet::probation::{MailServerSignal, Probation, ProbationVerdict};
@@ -32,6 +33,7 @@ pub struct MailServer<'a> {
     reload: String,
     health: Option<String>,
     restart: Option<String>,
+    loaded_at: Cell<Option<SystemTime>>,
 }
 
 impl<'a> MailServer<'a> {
@@ -43,7 +45,7 @@ impl<'a> MailServer<'a> {
         let Some(reload) = reload_command(context)? else { return Ok(None) };
         let health = mail_server_command(context, HEALTH_VARIABLE, REQUEST)?;
         let restart = context.variable(RESTART_VARIABLE)?.filter(|line| !line.trim().is_empty());
-        Ok(Some(Self { context, reload, health, restart }))
+        Ok(Some(Self { context, reload, health, restart, loaded_at: Cell::default() }))
     }
 
     pub fn can_restart(&self) -> bool {
@@ -63,8 +65,14 @@ impl<'a> MailServer<'a> {
                 ..ShellCommand::new(self.context, "reload", &self.reload)
             },
         };
+        self.loaded_at.set(Some(SystemTime::now()));
         let result = around_reload(self.context, || command.run(has_succeeded).map(drop));
         result.map_err(|failure| failure.at_stage(FailureStage::Reload))
+    }
+
+    /// When [`Self::load`] last started.
+    pub fn loaded_at(&self) -> Option<SystemTime> {
+        self.loaded_at.get()
     }
 
     /// Runs the health check once.
@@ -81,34 +89,39 @@ impl<'a> MailServer<'a> {
         baseline: Option<&ProbeBaseline>,
     ) -> Result<(), Box<NodeFailure>> {
         let probe = || baseline.map_or(Ok(()), |baseline| verify(self.context, baseline));
-        let loaded = self.load(restarts, time_limit);
-        if loaded.is_ok() && !restarts {
-            probe()?;
-        }
-        let (mut probation, start) = (Probation::new(time_limit), Instant::now());
-        let mut is_announced = false;
+        let probe_unless_starting = || if restarts { Ok(()) } else { probe() };
+        self.load(restarts, time_limit)?;
+        probe_unless_starting()?;
+        let has_waited = self.wait_for_health(time_limit, probe_unless_starting)?;
+        if restarts || has_waited { probe() } else { Ok(()) }
+    }
+
+    /// Checks the health until [`Probation`] reaches a verdict, and runs `probe` between the checks. Returns whether it
+    /// had to wait.
+    pub fn wait_for_health(
+        &self,
+        time_limit: Duration,
+        probe: impl Fn() -> Result<(), Box<NodeFailure>>,
+    ) -> Result<bool, Box<NodeFailure>> {
+        let mut probation = Probation::new(time_limit);
+        let start = Instant::now();
+        let mut has_waited = false;
         loop {
-            let signal = match &loaded {
-                Err(failure) => MailServerSignal::ReloadFailed(failure.clone()),
-                Ok(()) => {
-                    match self.check_health_within(time_limit.saturating_sub(start.elapsed())) {
-                        Ok(()) => MailServerSignal::Healthy,
-                        Err(failure) => MailServerSignal::Unhealthy(failure),
-                    }
-                }
+            let signal = match self.check_health_within(time_limit.saturating_sub(start.elapsed()))
+            {
+                Ok(()) => MailServerSignal::Healthy,
+                Err(failure) => MailServerSignal::Unhealthy(failure),
             };
             match probation.observe(signal, start.elapsed()) {
-                ProbationVerdict::Keep if restarts || is_announced => return probe(),
-                ProbationVerdict::Keep => return Ok(()),
+                ProbationVerdict::Keep => return Ok(has_waited),
                 ProbationVerdict::Revert { reason } => return Err(reason),
                 ProbationVerdict::Wait { pause } => {
-                    if !std::mem::replace(&mut is_announced, true) {
+                    if !has_waited {
                         self.context.emit(AgentEvent::WaitingForHealth { time_limit });
                     }
+                    has_waited = true;
                     sleep(pause);
-                    if !restarts {
-                        probe()?;
-                    }
+                    probe()?;
                 }
             }
         }

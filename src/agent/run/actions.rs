@@ -44,6 +44,8 @@ impl<'a> Execution<'a> {
             AgentAction::CheckHealth => return Ok(Some(self.check_health())),
             AgentAction::Done(_) => return Ok(None),
             AgentAction::Reload { may_restart } => self.reload(may_restart)?,
+            AgentAction::Restart => Some(self.restart_if_dead()?),
+            AgentAction::Restore(release) => Some(self.restore(release)?),
             AgentAction::Install { release, is_trial, may_restart } => {
                 Some(self.install(release, (is_trial, may_restart), before)?)
             }
@@ -143,6 +145,7 @@ impl<'a> Execution<'a> {
             return Ok(self.note_rejection(release, &cause));
         }
         let files = CheckedOutFiles(self.working_copy, self.current);
+        let is_way_back = !is_trial && before.has_worked(&files, release);
         // The mail server does not read the settings, so a change to them alone needs no reload.
         let is_loaded = before.installed == Some(self.current);
         let is_settings_only = is_loaded
@@ -153,10 +156,9 @@ impl<'a> Execution<'a> {
         self.record_restart(true);
         let (previous, mut change) = (self.current, self.change_to(release, before)?);
         let prepared = self.prepare_trial(release, (is_trial, may_restart), &change)?;
-        let check = self.commands.check.as_ref();
-        let staged = check.filter(|check| !check.is_live).map(|check| check as &dyn TreeValidator);
-        let live_check =
-            check.filter(|check| check.is_live).map(|check| check as &dyn TreeValidator);
+        // These very files have passed the check, which may now lack the network, disk space or a mail server.
+        let has_passed = is_way_back && before.is_recovering && self.untested_edits().is_empty();
+        let (staged, live_check) = if has_passed { (None, None) } else { self.commands.checks() };
         let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
         let live: Vec<&dyn TreeValidator> = live_check.into_iter().chain(trial).collect();
         let outcome = self.swap(release, Validators { staged, live: &live });
@@ -175,6 +177,10 @@ impl<'a> Execution<'a> {
                 self.update.context.emit(AgentEvent::EditsSetAside(&set_aside));
                 // Reverting a switch to another subcluster reopens the working copy, which forgets the switch.
                 self.update.follow_cluster_boot(self.working_copy)?;
+                if is_way_back && cause.by == RejectedBy::Check {
+                    self.events.obstacle = Some(Error::RevertRejected(self.with_suspects(&cause)));
+                    return Ok(ActionResult::Blocked);
+                }
                 // Nothing must keep the mail server from returning to the files that it had accepted.
                 self.events.is_checked = before.installed == Some(previous);
                 return Ok(self.note_rejection(release, &cause));
@@ -248,16 +254,11 @@ impl<'a> Execution<'a> {
         result
     }
 
-    /// Fetches a release with its secrets, and announces it if it is a step back. Returns false if it is blocked.
+    /// Fetches a release, if local changes allow an update. Returns false if it is blocked.
     fn prepare(&mut self, release: ReleaseId) -> Result<bool, Error> {
-        let (context, is_named) = (self.update.context, self.response.find(release).is_some());
+        let context = self.update.context;
         if let Err(error) = self.working_copy.ensure_no_conflicts() {
             self.events.obstacle = Some(error.into());
-            return Ok(false);
-        }
-        if self.working_copy.is_moving() && !is_named {
-            let message = "cannot revert while switching to another subcluster";
-            self.events.obstacle = Some(Error::refused(message, []));
             return Ok(false);
         }
         if self.update.mode.is_automatic
@@ -270,6 +271,18 @@ impl<'a> Execution<'a> {
             context.emit(AgentEvent::Postponed(&obstacle));
             self.events.obstacle = Some(obstacle);
             self.events.is_postponed = true;
+            return Ok(false);
+        }
+        self.fetch_release(release)
+    }
+
+    /// Fetches a release with its secrets, and announces it if it is a step back. Returns false if it is blocked.
+    pub(super) fn fetch_release(&mut self, release: ReleaseId) -> Result<bool, Error> {
+        let context = self.update.context;
+        let is_named = self.response.find(release).is_some();
+        if self.working_copy.is_moving() && !is_named {
+            let message = "cannot revert while switching to another subcluster";
+            self.events.obstacle = Some(Error::refused(message, []));
             return Ok(false);
         }
         let is_withdrawn = self.state.memory.withdrawn == Some(self.current) && !self.is_restored;
@@ -351,7 +364,11 @@ impl<'a> Execution<'a> {
     ///
     /// # Errors
     /// [`Error::Refused`] if they contain conflict markers.
-    fn note_files(&mut self, release: ReleaseId, updated: &UpdatedFiles) -> Result<(), Error> {
+    pub(super) fn note_files(
+        &mut self,
+        release: ReleaseId,
+        updated: &UpdatedFiles,
+    ) -> Result<(), Error> {
         let context = self.update.context;
         let previous = std::mem::replace(&mut self.current, release);
         let changed = updated.files.iter().filter(|_| self.commands.hook.is_some());
@@ -438,7 +455,7 @@ impl<'a> Execution<'a> {
     }
 
     /// The change from the release that the mail server has loaded.
-    fn change_to(
+    pub(super) fn change_to(
         &self,
         release: ReleaseId,
         memory: &AgentMemory,
@@ -520,7 +537,7 @@ impl<'a> Execution<'a> {
         is_kept == Some(true)
     }
 
-    fn time_limit(&self) -> Duration {
+    pub(super) fn time_limit(&self) -> Duration {
         let settings = self.response.assignment.settings.as_ref();
         Duration::from_secs(settings.map_or(0, |settings| settings.confirm).into())
     }

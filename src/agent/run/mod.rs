@@ -2,6 +2,7 @@
 
 mod actions;
 mod probe;
+mod recovery;
 mod secrets;
 
 use std::env;
@@ -14,7 +15,9 @@ use ecconfigd_fleet::agent::{
 };
 use ecconfigd_fleet::probe::ProbeBaseline;
 use ecconfigd_fleet::traffic::TrafficDemand;
-use ecconfigd_worktree::{GLOBAL, RejectedBy, TreeRejection, WorkingCopy, WorkingCopyLock};
+use ecconfigd_worktree::{
+    GLOBAL, RejectedBy, TreeRejection, TreeValidator, WorkingCopy, WorkingCopyLock,
+};
 
 use super::assignment::{CheckedOutFiles, ServerAssignment, checked_out, commits_of};
 use super::probe::EndpointOverride;
@@ -55,6 +58,15 @@ impl<'a> NodeCommands<'a> {
             hook: update.context.variable(reload::HOOK)?,
             probe: EndpointOverride::of(update.context)?,
         })
+    }
+
+    /// The check, as the validator of either the staged tree or the live one.
+    fn checks(&self) -> (Option<&dyn TreeValidator>, Option<&dyn TreeValidator>) {
+        match &self.check {
+            Some(check) if check.is_live => (None, Some(check)),
+            Some(check) => (Some(check), None),
+            None => (None, None),
+        }
     }
 }
 
@@ -202,6 +214,7 @@ impl Execution<'_> {
         self.state.has_rollouts = self.response.assignment.kind != AssignmentKind::Newest;
         self.state.traffic = TrafficDemand::of(&self.response.assignment);
         probe::update_guard(self);
+        self.record_working_edits();
         if let Some(release) = self.stored.memory.trial
             && self.state.memory.failures.last().is_some_and(|failed| failed.release == release)
         {
@@ -238,6 +251,13 @@ impl Execution<'_> {
             let result = match self.perform(action, &before) {
                 Ok(Some(result)) => result,
                 Ok(None) => continue,
+                // There may be another way back.
+                Err(error)
+                    if before.is_recovering && self.is_intact_after(action, previous, &error) =>
+                {
+                    self.events.obstacle.get_or_insert(error);
+                    ActionResult::Blocked
+                }
                 Err(error) => return self.fail(run, (action, before, previous), error),
             };
             let files = CheckedOutFiles(self.working_copy, self.current);
@@ -259,6 +279,14 @@ impl Execution<'_> {
                 self.report_failure();
             }
         }
+    }
+
+    /// Whether a change of the files without a trial has failed before it had any effect.
+    fn is_intact_after(&self, action: AgentAction, previous: ReleaseId, error: &Error) -> bool {
+        matches!(action, AgentAction::Install { is_trial: false, .. } | AgentAction::Restore(_))
+            && !matches!(error, Error::Older { .. })
+            && !self.working_copy.paths.is_updating()
+            && checked_out(self.working_copy).is_ok_and(|current| current == previous)
     }
 
     /// Takes the lock, unless it is held. Returns the end of the run if that cannot continue.
@@ -359,6 +387,7 @@ impl Execution<'_> {
         if let Some(earlier) = self.events.failed.filter(|earlier| *earlier != release) {
             self.update.context.emit(AgentEvent::FailedEarlier(&self.rejection(earlier, false)));
         }
+        let cause = &self.with_suspects(cause);
         let failure = UpdateRejection::new(cause, self.incoming(release)).failure;
         self.events.failed = Some(release);
         self.events.cause = Some(cause.clone());
@@ -394,6 +423,7 @@ impl Execution<'_> {
     }
 
     fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
+        self.record_working_edits();
         let (context, files) =
             (self.update.context, CheckedOutFiles(self.working_copy, self.current));
         let memory = &self.state.memory;

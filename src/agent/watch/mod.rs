@@ -267,9 +267,12 @@ impl Watch<'_> {
                 Ok(Some(QUICK_RETRY))
             }
             // The user has to act, or the mail server has to recover. Either can happen at any time.
-            Err(error @ (Error::Refused { .. } | Error::Worktree(_) | Error::Reload(_)))
-                if is_transient(&error) =>
-            {
+            Err(
+                error @ (Error::Refused { .. }
+                | Error::Worktree(_)
+                | Error::Reload(_)
+                | Error::RevertRejected(_)),
+            ) if is_transient(&error) => {
                 context.emit(AgentEvent::Failed(&error));
                 Ok(next_check.or(Some(UPDATE_RETRY)))
             }

@@ -53,13 +53,14 @@ impl RedactedReport {
             let NodeFailure {
                 command,
                 output,
+                notes,
                 stage: _,
                 revisions: _,
                 exit_status: _,
                 signal: _,
                 timeout: _,
             } = failure;
-            for text in output.iter_mut().chain([command]) {
+            for text in output.iter_mut().chain(notes).chain([command]) {
                 *text = String::from_utf8_lossy(&redactor.redact_secrets(text.as_bytes())).into();
             }
         }

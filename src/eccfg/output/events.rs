@@ -42,6 +42,15 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
         }
         AgentEvent::Conflicts(conflicts) => changes::print_conflicts(output, conflicts),
         AgentEvent::EditsSetAside(paths) => changes::print_set_aside(output, paths),
+        AgentEvent::UntestedEditsSetAside(saved) => warn_and_log(
+            output,
+            &format!(
+                "setting aside uncommitted edits to {}, to restore the files that worked\n\
+                 note: your versions are in {}",
+                printable_truncated_list(&saved.paths, MAX_LISTED),
+                saved.directory.display()
+            ),
+        ),
         AgentEvent::PlaintextsRepaired(paths) => output.warn(format_args!(
             "updated plaintexts that did not match their secrets: {}\n\
              hint: to change a secret, run `eccfg secret edit PATH`",

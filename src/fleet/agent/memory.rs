@@ -36,6 +36,9 @@ pub struct AgentMemory {
     pub may_have_restarted: bool,
     /// Whether a stop or an undo has reached the node, and the node has not finished acting on it.
     pub is_undoing: bool,
+    /// Whether the node is leaving files that may have harmed its mail server. If restoring the release is not enough,
+    /// it then sets local edits aside, and finally restarts the mail server.
+    pub is_recovering: bool,
     /// The release on trial. If it is set at the start of a run, the trial was interrupted.
     pub trial: Option<ReleaseId>,
     /// The releases whose trials have been interrupted once, newest last.
@@ -195,6 +198,10 @@ impl AgentMemory {
         self.withdrawn = Some(current).filter(must_leave);
 
         self.is_undoing = true;
+        let leaves_files =
+            self.withdrawn.is_some() || !files.has_same_files(current, assignment.release.id());
+        // A mail server that was down all along has been stopped for other reasons.
+        self.is_recovering |= leaves_files && !self.was_unhealthy;
     }
 
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {

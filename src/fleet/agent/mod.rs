@@ -85,6 +85,12 @@ pub enum AgentAction {
         /// Whether to restart it instead, if it was started with options that have changed since.
         may_restart: bool,
     },
+    /// Like `Install` without a trial, but set aside the local edits that are not known to work. The release may be the
+    /// checked-out one. The result is `Blocked` if there are no such edits.
+    Restore(ReleaseId),
+    /// Restart a mail server that has died. The result is `Succeeded`, `Failed`, or `Blocked` if it turns out to be
+    /// running or the node has no restart command.
+    Restart,
     /// The run is over. Store the memory and send a report.
     Done(AgentOutcome),
 }
@@ -131,8 +137,10 @@ pub struct AgentRun {
     is_healthy: Option<bool>,
     /// Whether a reload of the current files has failed in this run.
     has_reload_failed: bool,
-    /// The release that could not be applied in this run.
-    blocked: Option<ReleaseId>,
+    /// The releases that could not be applied in this run.
+    blocked: Vec<ReleaseId>,
+    /// Whether [`AgentAction::Restore`] has been attempted in this run.
+    has_restored: bool,
     /// The checked-out release before the next action.
     checked_out: ReleaseId,
 }
@@ -183,6 +191,11 @@ impl AgentRun {
         if is_restored || must_revert && assignment.kind != AssignmentKind::Held {
             memory.withdraw_unproven(files, &assignment, request.has_mail_server);
         }
+        // The next candidate can arrive with the news that the previous one is stable.
+        if memory.installed == Some(assignment.stable.id()) && memory.health == NodeHealth::Healthy
+        {
+            memory.last_stable = memory.installed;
+        }
         if request.retries {
             (memory.failures, memory.past_failures, memory.interrupted) = Default::default();
             memory.failed_changes.clear();
@@ -192,11 +205,13 @@ impl AgentRun {
             request,
             is_healthy: None,
             has_reload_failed: false,
-            blocked: None,
+            blocked: Vec::new(),
+            has_restored: false,
             checked_out: current,
         };
         if let Some(release) = memory.trial.take() {
             memory.reload_pending = true;
+            memory.is_recovering = true;
             if memory.was_interrupted(files, release) {
                 run.record_mail_server_failure(memory, release);
             } else {
@@ -219,7 +234,9 @@ impl AgentRun {
                 memory.begin_trial(current, may_restart)
             }
             // A crash after the swap must not leave the mail server on the previous files.
-            AgentAction::Install { .. } => memory.reload_pending |= self.request.has_mail_server,
+            AgentAction::Install { .. } | AgentAction::Restore(_) => {
+                memory.reload_pending |= self.request.has_mail_server
+            }
             AgentAction::Done(outcome) => self.conclude(memory, current, outcome),
             _ => {}
         }
@@ -244,6 +261,16 @@ impl AgentRun {
                 memory.health = if succeeded { NodeHealth::Unknown } else { NodeHealth::Unhealthy };
                 return;
             }
+            AgentAction::Restart => return self.record_restart(memory, result),
+            AgentAction::Restore(release) => {
+                self.has_restored = true;
+                if result == ActionResult::Blocked {
+                    memory.reload_pending = before.reload_pending;
+                    return;
+                }
+                self.blocked.clear();
+                (release, false)
+            }
             AgentAction::Done(_) => return,
             AgentAction::Install { release, is_trial, .. } => (release, is_trial),
             AgentAction::Adopt { is_trial, .. } => (current, is_trial),
@@ -253,7 +280,7 @@ impl AgentRun {
             ActionResult::Installed { needs_reload } => {
                 // A fallback that was blocked on the way here is no longer needed.
                 if release == self.assignment.release.id() {
-                    self.blocked = None;
+                    self.blocked.clear();
                 }
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
@@ -276,11 +303,15 @@ impl AgentRun {
             }
             ActionResult::Failed => {
                 self.record_mail_server_failure(memory, release);
-                (memory.reload_pending, memory.health) = (true, NodeHealth::Unknown);
+                memory.health = NodeHealth::Unknown;
                 (self.is_healthy, self.has_reload_failed) = (None, false);
             }
-            ActionResult::Rejected => self.record_failure(memory, release),
-            ActionResult::Blocked | ActionResult::Succeeded => self.blocked = Some(release),
+            ActionResult::Rejected => {
+                self.record_failure(memory, release);
+                // Leaving a local commit takes a reload, which would load any draft too.
+                memory.is_recovering |= is_trial && release == current;
+            }
+            ActionResult::Blocked | ActionResult::Succeeded => self.blocked.push(release),
         }
     }
 
@@ -305,9 +336,10 @@ impl AgentRun {
         }
 
         let (target, outcome) = self.target(memory, files);
+        let target = self.detour(memory, current, target).unwrap_or(target);
         let must_adopt =
             !is_installed && is_usable && (must_reload || self.must_load(files, outcome));
-        let is_changing = (target != current || must_adopt) && self.blocked != Some(target);
+        let is_changing = (target != current || must_adopt) && !self.blocked.contains(&target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
             return self.change(memory, current, target, false);
@@ -316,12 +348,61 @@ impl AgentRun {
         if has_mail_server && self.is_healthy.is_none() {
             return AgentAction::CheckHealth;
         }
+        // The stable release may be the cure, but a candidate needs a mail server that works.
+        if (!is_changing || self.is_unproven(target))
+            && let Some(action) = self.recovery(memory, current, target)
+        {
+            return action;
+        }
         if is_changing {
             let is_trial = has_mail_server && self.is_healthy == Some(true);
             return self.change(memory, current, target, is_trial);
         }
 
-        AgentAction::Done(self.blocked.map_or(outcome, AgentOutcome::Blocked))
+        let assigned = self.assignment.release.id();
+        let blocked =
+            self.blocked.iter().find(|release| **release == assigned).or(self.blocked.first());
+        AgentAction::Done(blocked.copied().map_or(outcome, AgentOutcome::Blocked))
+    }
+
+    /// The release to return to if the node has to leave its files and cannot apply `target`. It needs neither a server
+    /// nor disk space.
+    fn detour(
+        &self,
+        memory: &AgentMemory,
+        current: ReleaseId,
+        target: ReleaseId,
+    ) -> Option<ReleaseId> {
+        let must_leave =
+            !self.is_usable(memory, current) || self.would_reload_unchecked(memory, current);
+        let is_needed = must_leave && memory.is_recovering && self.blocked.contains(&target);
+        memory.last_stable.filter(|release| is_needed && self.is_usable(memory, *release))
+    }
+
+    /// The next stronger measure, if a revert is blocked or has not made the mail server healthy. Local edits stay until
+    /// then, because the user may have loaded them by hand, and mail may depend on them.
+    fn recovery(
+        &self,
+        memory: &AgentMemory,
+        current: ReleaseId,
+        target: ReleaseId,
+    ) -> Option<AgentAction> {
+        if !memory.is_recovering || !self.request.has_mail_server || self.is_held() {
+            return None;
+        }
+        let is_unhealthy = self.is_healthy == Some(false);
+        let is_back = memory.installed == Some(current) && self.is_usable(memory, current);
+        let is_way_back = !self.is_unproven(target) || memory.last_stable == Some(target);
+        let runs_stopped_files = !is_back && memory.installed != Some(target);
+        let is_stuck = is_way_back
+            && self.blocked.contains(&target)
+            && (is_unhealthy || self.must_reload(memory) || runs_stopped_files);
+        if is_stuck && !self.has_restored {
+            return Some(AgentAction::Restore(target));
+        }
+        let action =
+            if self.has_restored { AgentAction::Restart } else { AgentAction::Restore(current) };
+        (is_back && is_unhealthy).then_some(action)
     }
 
     /// The action that hands `target` to the mail server.
@@ -486,6 +567,8 @@ impl AgentRun {
     /// Unlike the check, which is harmless to repeat, the mail server must not see the same change again.
     fn record_mail_server_failure(&self, memory: &mut AgentMemory, release: ReleaseId) {
         self.record_failure(memory, release);
+        memory.reload_pending = true;
+        memory.is_recovering = true;
         let worked =
             memory.installed.filter(|installed| *installed != release).or(memory.last_stable);
         if let Some(before) = worked {
@@ -521,6 +604,17 @@ impl AgentRun {
         memory.was_unhealthy &= !(is_healthy && is_loaded);
     }
 
+    fn record_restart(&mut self, memory: &mut AgentMemory, result: ActionResult) {
+        memory.is_recovering = false;
+        if result == ActionResult::Succeeded {
+            memory.reload_pending = false;
+            self.has_reload_failed = false;
+        }
+        if !self.has_reload_failed {
+            self.is_healthy = None;
+        }
+    }
+
     fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
         let Assignment { epoch, generation, release, stable, kind, .. } = self.assignment;
         let obstacle = match outcome {
@@ -531,7 +625,9 @@ impl AgentRun {
         };
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
-        memory.is_undoing &= matches!(outcome, AgentOutcome::Blocked(_));
+        let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
+        memory.is_undoing &= is_blocked;
+        memory.is_recovering &= is_blocked;
         // Without waves, the release may yet stop, and its health is all that the node knows about it.
         let is_suspect = kind == AssignmentKind::Newest && self.is_healthy == Some(false);
         let is_loaded = memory.installed == Some(current) && !is_suspect;

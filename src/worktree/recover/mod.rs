@@ -3,7 +3,7 @@
 pub mod concurrent_edits;
 pub mod intent;
 pub mod remove_tree;
-mod set_aside;
+pub mod set_aside;
 
 use ecconfigd_base::time::timed;
 

@@ -38,7 +38,15 @@ impl Updater<'_> {
         strategy: MergeStrategy,
         validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
-        match self.update_if_accepted(targets, strategy, validators) {
+        let outcome = self.update_if_accepted(targets, strategy, validators);
+        self.undo_if_rejected(outcome)
+    }
+
+    pub(crate) fn undo_if_rejected(
+        &mut self,
+        outcome: Result<UpdateOutcome, Error>,
+    ) -> Result<UpdateOutcome, Error> {
+        match outcome {
             Err(Error::Rejected(cause)) => {
                 let set_aside = self.recover()?.set_aside;
                 Ok(UpdateOutcome::Rejected { cause, set_aside })

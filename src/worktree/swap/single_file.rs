@@ -325,7 +325,7 @@ fn single_change(
 }
 
 /// Creates a directory and its parents, accessible only to their owner.
-fn create_private_directory(directory: &Path) -> Result<(), Error> {
+pub fn create_private_directory(directory: &Path) -> Result<(), Error> {
     let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
     created.map_err(Error::file(directory))
 }

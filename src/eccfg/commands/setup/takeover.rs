@@ -1,6 +1,6 @@
 //! `eccfg takeover`: converts a Subversion working copy in place.
 
-use ecconfigd_agent::fetch_newest;
+use ecconfigd_agent::{AgentState, fetch_newest};
 use ecconfigd_base::json;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_truncated_list;
@@ -131,6 +131,7 @@ fn convert(
         update_cluster_boot(session, options, server)?;
     }
     let modes = take_over(&mut working_copy, &lock, &bases)?;
+    AgentState::already_loaded(&working_copy)?.store(&working_copy.paths.state)?;
     json::changed(true);
     if !modes.changed.is_empty() {
         session.output.warn(format_args!(

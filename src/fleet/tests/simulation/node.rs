@@ -239,6 +239,7 @@ impl Node {
                 around.oracle.on_health_check(history, self, is_healthy);
                 return Ok(verdict(is_healthy));
             }
+            AgentAction::Restore(_) | AgentAction::Restart => return Ok(ActionResult::Blocked),
             AgentAction::Reload { may_restart } => {
                 let kills_host = self.reload(around, false, may_restart);
                 if kills_host || self.crashes() {
