@@ -87,6 +87,7 @@ fn derive(release: Release, memory: &AgentMemory) -> Assignment {
         reverted_at: memory.reverted_at,
         is_stopped: false,
         attempt: 0,
+        bake: 0,
         traffic_interval: None,
         newest: None,
         settings: None,

@@ -7,6 +7,7 @@
 //! | `pull`, `preview`, `watch` | one update, its dry run, and an update for each new revision |
 //! | `heads`, `assignment`, `secrets` | poll the server, and fetch a release |
 //! | `update`, `run`, `lock` | carry out an update |
+//! | `monitor` | check the mail server between updates, and revert without a server |
 //! | `mail_server`, `probe` | check the files, have them loaded, and test the result |
 //! | `report`, `drift`, `rejection`, `redaction` | what the node reports, without its secrets |
 //! | `node`, `state` | what the agent knows about the node, and what it stores there |
@@ -24,6 +25,7 @@ mod event;
 mod heads;
 pub mod lock;
 mod mail_server;
+mod monitor;
 mod node;
 mod preview;
 mod probe;

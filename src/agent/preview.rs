@@ -12,7 +12,7 @@ use super::secrets;
 use super::update::follow_cluster_boot;
 use crate::mail_server::check::TreeCheck;
 use crate::mail_server::restart;
-use crate::mail_server::restart::Moment;
+use crate::node::moment::Moment;
 use crate::{AgentEvent, Context, Error, Login, lock};
 
 /// Reports the files that a pull would change, the result of the configuration check, and any changes that would need

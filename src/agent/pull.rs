@@ -1,10 +1,13 @@
 //! Tries the node's servers in order until one can serve the pull.
 
+use std::time::Duration;
+
 use ecconfigd_client::Remote;
 use ecconfigd_worktree::WorkingCopy;
 
 use super::heads::newest_heads;
-use super::probe::{monitor, status};
+use super::monitor;
+use super::probe::status;
 use super::report::{is_watch_running, send_report};
 use super::state::AgentState;
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
@@ -21,6 +24,31 @@ use crate::{AgentEvent, Context, Error, Login};
 /// this node, or failed earlier and the pull is manual; [`Error::Reload`] if the mail server does not reload.
 pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
     let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
+    let result = pull_from_any_server(&update);
+    // A bad release must not stay live because it has cut the node off, or has made the update fail.
+    if let Err(error) = &result
+        && mode.is_automatic
+        && matches!(
+            error,
+            Error::Remote(_)
+                | Error::Older { .. }
+                | Error::Host(_)
+                | Error::File { .. }
+                | Error::Worktree(_)
+        )
+        && let Some(finding) =
+            monitor::check_health(context, Duration::ZERO).or_else(|| monitor::probe(context))
+        && let Err(rejection) = finding.act(context)
+        && rejection.to_string() != error.to_string()
+    {
+        context.emit(AgentEvent::Failed(error));
+        return Err(rejection);
+    }
+    result
+}
+
+fn pull_from_any_server(update: &Update<'_>) -> Result<(), Error> {
+    let Update { context, mode, .. } = *update;
     let login = if mode.is_automatic { Login::Service } else { Login::Reader };
     let mut working_copy = working_copy_to_update(context)?;
     if mode.is_automatic
@@ -32,7 +60,7 @@ pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
     let servers = context.host.servers(&working_copy)?;
     let mut pull_with_failover = |older| {
         let pull_from =
-            &mut |remote: &mut Remote| pull_from(&update, remote, &mut working_copy, older);
+            &mut |remote: &mut Remote| pull_from(update, remote, &mut working_copy, older);
         context.host.with_failover(&servers, login, pull_from).map(drop)
     };
     let older = match mode {
@@ -45,17 +73,9 @@ pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
         }),
         result => result,
     };
-    match &result {
-        Err(error) if error.is_server_specific() => {
-            // An unproven release must not stay live because no server is reachable.
-            if let Some(alarm) = mode.is_automatic.then(|| monitor::check(context)).flatten() {
-                context.emit(AgentEvent::Failed(error));
-                return alarm.revert(context);
-            }
-        }
-        // `eccfg watch` does this in the background.
-        _ if is_watch_running(context) => {}
-        _ => _ = status::refresh(context),
+    // `eccfg watch` does this in the background.
+    if !result.as_ref().is_err_and(Error::is_server_specific) && !is_watch_running(context) {
+        status::refresh(context);
     }
     match result {
         // Already reported. Otherwise the timer would repeat the error every minute.

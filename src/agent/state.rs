@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
-use ecconfigd_api::{NodeFailure, ProbeRules, ReleaseId};
+use ecconfigd_api::{Assignment, NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_base::files;
 use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_fleet::traffic::TrafficDemand;
@@ -21,6 +21,7 @@ use super::probe::ProbeGuard;
 use crate::Error;
 use crate::assignment::checked_out;
 use crate::mail_server::restart::PendingRestart;
+use crate::node::moment::Moment;
 
 const FILE: &str = "state.json";
 /// The format of this file, and of everything else that eccfg stores for a node's working copy.
@@ -42,6 +43,12 @@ pub struct AgentState {
     pub(crate) stable_edits: EditSnapshot,
     /// The release that the node last reverted because its rollout had stopped.
     pub reverted: Option<ReleaseId>,
+    /// The last assignment, for a revert without a server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) assignment: Option<Box<Assignment>>,
+    /// While the installed release is unproven: until when the node may take that for granted without a server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) watched_until: Option<Moment>,
     /// Whether the last assignment came from a rollout or a hold.
     pub has_rollouts: bool,
     /// What the last assignment requested about the mail traffic.

@@ -61,16 +61,16 @@ pub struct Update<'a> {
     boot: Option<ClusterBoot>,
     /// Whether the last run ended on an unproven release or with a revert, so that a health check is due soon.
     pub is_watched: Cell<bool>,
-    /// A failure of the SMTP probe that has just been found, and stands in for the next health check.
-    pub probe_failure: Cell<Option<Box<NodeFailure>>>,
+    /// A failure that the monitor has just found. It stands in for the next health check.
+    pub known_failure: Cell<Option<Box<NodeFailure>>>,
 }
 
 impl<'a> Update<'a> {
     /// Reads cluster.boot. Returns `None` if this is an automatic update and cluster.boot forbids those.
     pub fn prepare(context: Context<'a>, mode: UpdateMode) -> Result<Option<Self>, Error> {
-        let (is_watched, probe_failure) = Default::default();
+        let (is_watched, known_failure) = Default::default();
         let update =
-            Self { context, mode, boot: context.cluster_boot()?, is_watched, probe_failure };
+            Self { context, mode, boot: context.cluster_boot()?, is_watched, known_failure };
         if update.mode.is_automatic && update.autoupdate() == AutoUpdate::Never {
             context.emit(AgentEvent::AutomaticUpdatesOff);
             return Ok(None);

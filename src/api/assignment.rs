@@ -83,6 +83,10 @@ pub struct Assignment {
     /// Incremented by `eccfg rollout retry`. A node retries a release that failed in an earlier attempt.
     #[serde(default, skip_serializing_if = "is_default")]
     pub attempt: u32,
+    /// While a rollout is in progress: its bake time in seconds. For that long, a node that loses the servers reverts an
+    /// unproven release by itself.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub bake: u32,
     /// While a rollout with gates is in progress: how often the node should report its traffic series, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic_interval: Option<u32>,

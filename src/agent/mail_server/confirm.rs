@@ -2,6 +2,8 @@
 //! health check.
 
 use std::cell::Cell;
+use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
@@ -10,6 +12,7 @@ use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_fleet::probation::{MailServerSignal, Probation, ProbationVerdict};
 use ecconfigd_fleet::probe::ProbeBaseline;
 use ecconfigd_worktree::{TreeRejection, TreeValidator};
+use nix::libc::O_NOFOLLOW;
 
 use super::reload::reload_command;
 use super::shell::{ShellCommand, has_succeeded, mail_server_command};
@@ -24,8 +27,22 @@ const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
 const RESTART_VARIABLE: &str = "ECCFG_RESTART";
 /// The default health check: a console command that succeeds whenever the mail server is running.
 const REQUEST: &str = "version";
+/// An empty file whose modification time is that of the last health check. Setting it needs no disk space and no sync.
+const HEALTH_STAMP: &str = "health-checked";
 /// The timeout of a health check that does not follow a reload.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time since the last health check.
+pub fn health_age(context: Context<'_>) -> Option<Duration> {
+    let file = context.host.working_copy_paths().ok()?.state.join(HEALTH_STAMP);
+    file.metadata().ok()?.modified().ok()?.elapsed().ok()
+}
+
+fn stamp_health_check(context: Context<'_>) -> Result<(), Error> {
+    let file = context.host.working_copy_paths()?.state.join(HEALTH_STAMP);
+    let opened = File::options().create(true).append(true).custom_flags(O_NOFOLLOW).open(&file);
+    opened.and_then(|opened| opened.set_modified(SystemTime::now())).map_err(Error::file(&file))
+}
 
 /// The commands that control this node's mail server.
 pub struct MailServer<'a> {
@@ -128,6 +145,9 @@ impl<'a> MailServer<'a> {
     }
 
     fn check_health_within(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+        if let Err(error) = stamp_health_check(self.context) {
+            tracing::debug!("{error}");
+        }
         let Some(line) = &self.health else { return Ok(()) };
         let command =
             ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) };

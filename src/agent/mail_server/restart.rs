@@ -1,21 +1,17 @@
 //! Some changes take effect only after a restart of the mail server. An update warns about them, and the node reports
 //! them until the restart. In a rollout, a node with `ECCFG_RESTART` restarts the mail server itself.
 
-use std::fs;
-use std::path::Path;
-use std::time::Duration;
-
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::timed;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_validation::{RestartNeeded, counted};
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
-use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::reload::reload_command;
 use crate::node::changed_options::may_need_restart;
+use crate::node::moment::{Moment, was_started_after};
 use crate::node::profile::own_profile;
 use crate::node::site::CommittedFiles;
 use crate::state::{AgentState, ids};
@@ -201,52 +197,4 @@ impl PendingRestart {
         let more = (more > 0).then(|| counted(more, "more option"));
         directory.chain(options).chain(more).collect()
     }
-}
-
-/// The mail server's process name.
-const NAME: &str = "ecelerity";
-
-/// The kernel reports process start times in hundredths of a second since boot.
-const TICKS_PER_SECOND: u64 = 100;
-
-/// A point in time on this machine that does not depend on the wall clock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment {
-    /// The kernel's boot ID.
-    boot: String,
-    /// The ticks since boot.
-    ticks: u64,
-}
-
-impl Moment {
-    pub fn now() -> Self {
-        let time = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has this clock");
-        let time = Duration::from(time);
-        let part = u64::from(time.subsec_millis()) * TICKS_PER_SECOND / 1000;
-        Self { boot: boot(), ticks: time.as_secs() * TICKS_PER_SECOND + part }
-    }
-}
-
-/// Whether the running mail server started at or after `moment`. Uses its oldest process, because it can fork at any
-/// time.
-pub fn was_started_after(moment: &Moment) -> bool {
-    let Ok(processes) = fs::read_dir("/proc") else { return false };
-    let oldest = processes.flatten().filter_map(|process| start(&process.path())).min();
-    oldest.is_some_and(|start| moment.boot != boot() || start >= moment.ticks)
-}
-
-/// The start time of a mail server process. `None` for any other program.
-fn start(process: &Path) -> Option<u64> {
-    if fs::read_to_string(process.join("comm")).ok()?.trim_end() != NAME {
-        return None;
-    }
-    let status = fs::read_to_string(process.join("stat")).ok()?;
-    // The second field is the name, in parentheses. The start time is the 22nd.
-    let (_, from_third) = status.rsplit_once(") ")?;
-    from_third.split(' ').nth(22 - 3)?.parse().ok()
-}
-
-fn boot() -> String {
-    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id");
-    id.unwrap_or_default().trim_end().to_owned()
 }

@@ -38,7 +38,7 @@ const DEMAND_INTERVAL: Duration = Duration::from_secs(2);
 const FIRST_REPORT: Duration = Duration::from_secs(12);
 
 /// Identifies this boot of the machine. The clock of the history starts over with each one.
-pub static BOOT: LazyLock<String> =
+static BOOT: LazyLock<String> =
     LazyLock::new(|| fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default());
 
 #[derive(Serialize, Deserialize)]

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `identity` | its key and its registered name |
 //! | `environment` | the variables that configure it |
+//! | `moment` | its time since boot |
 //! | `profile` | its search path and main file |
 //! | `settings` | the cluster's settings, from the history of its working copy |
 //! | `site`, `changed_options` | its committed configuration: the listeners, and the changes that need a restart |
@@ -11,6 +12,7 @@
 pub mod changed_options;
 pub mod environment;
 pub mod identity;
+pub mod moment;
 pub mod profile;
 pub mod settings;
 pub mod site;

@@ -5,18 +5,16 @@
 //! | `mod` | the baseline before a change, and its verification in the trial and in each health check |
 //! | `endpoints` | where to connect |
 //! | `smtp` | the client |
-//! | `monitor` | verifies the baseline between updates, and reverts without a server |
 //! | `status` | finds the failing checks for the node's report, with or without a `probe` stanza |
 
 mod endpoints;
-pub mod monitor;
 mod smtp;
 pub mod status;
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::{Assignment, FailureStage, NodeFailure, ProbeRules, ReleaseId};
+use ecconfigd_api::{FailureStage, NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_fleet::probe::{
     MAX_REPLY_TIMEOUT, ProbeBaseline, ProbeRound, ProbeStrikes, ProbeTarget, ProbeVerdict,
     ROUND_INTERVAL, targets,
@@ -34,15 +32,11 @@ use crate::{Context, Error};
 /// The pause before a single round with failures is repeated.
 const RETRY: Duration = Duration::from_millis(300);
 
-/// What the node needs to probe an unproven release, and to revert it without a server.
+/// What the node needs to probe an unproven release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeGuard {
     pub release: ReleaseId,
     pub baseline: ProbeBaseline,
-    /// The node's last assignment.
-    pub assignment: Assignment,
-    /// The boot in which that arrived. While the machine was down, the release may have become stable.
-    pub boot: String,
 }
 
 /// Probes the mail server before it changes from the release `before` to `after`.

@@ -18,8 +18,9 @@ use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
 use crate::mail_server::confirm::MailServerTrial;
 use crate::mail_server::reload::may_load_node_files;
-use crate::mail_server::restart::{Moment, PendingRestart};
+use crate::mail_server::restart::PendingRestart;
 use crate::mail_server::{check, restart};
+use crate::node::moment::Moment;
 use crate::rejection::{IncomingRevisions, failure_of, reject};
 use crate::report::node_name;
 use crate::state::ids;
@@ -71,7 +72,7 @@ impl<'a> Execution<'a> {
         // The health says nothing about another working copy, which therefore never gets a trial.
         let mail_server = self.commands.mail_server.as_ref().filter(|_| self.is_node);
         let Some(mail_server) = mail_server else { return ActionResult::Failed };
-        self.events.health_failure = match self.update.probe_failure.take() {
+        self.events.health_failure = match self.update.known_failure.take() {
             None => mail_server.check_health().and_then(|()| probe::verify_guard(self)).err(),
             found => found,
         };

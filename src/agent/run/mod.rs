@@ -8,7 +8,7 @@ mod secrets;
 use std::env;
 use std::path::PathBuf;
 
-use ecconfigd_api::{AssignmentKind, NodeFailure, NodeHealth, ReleaseId};
+use ecconfigd_api::{Assignment, AssignmentKind, NodeFailure, NodeHealth, ReleaseId};
 use ecconfigd_client::{Remote, combine_small_packs};
 use ecconfigd_fleet::agent::{
     ActionResult, AgentAction, AgentMemory, AgentOutcome, AgentRequest, AgentRun, NodeFiles,
@@ -30,6 +30,7 @@ use crate::mail_server::confirm::MailServer;
 use crate::mail_server::reload::ReloadError;
 use crate::mail_server::traffic::MailCounters;
 use crate::mail_server::{reload, restart};
+use crate::node::moment::Moment;
 use crate::report::report_status;
 use crate::{AgentEvent, Error};
 
@@ -193,7 +194,8 @@ impl Execution<'_> {
         let mut start = |is_confirmed| {
             let has_mail_server = self.commands.mail_server.is_some();
             let retries = self.update.mode.retries_rejected;
-            let request = AgentRequest { has_mail_server, is_confirmed, retries };
+            let is_offline = self.remote.is_none();
+            let request = AgentRequest { has_mail_server, is_confirmed, retries, is_offline };
             AgentRun::start(memory, &files, (subcluster, self.response.assignment.clone()), request)
         };
         let mut started = start(false);
@@ -212,6 +214,8 @@ impl Execution<'_> {
             memory.reverted_at = self.stored.memory.reverted_at;
         }
         self.state.has_rollouts = self.response.assignment.kind != AssignmentKind::Newest;
+        let assignment = Assignment { newest: None, ..self.response.assignment.clone() };
+        self.state.assignment = (!self.response.is_derived).then(|| Box::new(assignment));
         self.state.traffic = TrafficDemand::of(&self.response.assignment);
         probe::update_guard(self);
         self.record_working_edits();
@@ -430,10 +434,18 @@ impl Execution<'_> {
         let is_watched = |release| memory.is_watched(&self.response.assignment, &files, release);
         // After a revert, the mail server may need some time to recover.
         let may_recover = self.events.failed.is_some() && memory.health == NodeHealth::Unhealthy;
-        self.update.is_watched.set(may_recover || memory.installed.is_some_and(is_watched));
+        let is_watched = memory.installed.is_some_and(is_watched);
+        self.update.is_watched.set(may_recover || is_watched);
+        if self.remote.is_some() || !is_watched {
+            self.state.watched_until =
+                is_watched.then(|| Moment::in_seconds(self.response.assignment.bake));
+        }
+        // A health check alone neither retries nor resolves what the last update has left.
+        let is_update =
+            self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;
         let mut result = self.result_of(outcome);
         self.report_outcome(outcome);
-        if self.is_hook_due() {
+        if is_update && self.is_hook_due() {
             self.store()?;
             let hook = self.commands.hook.as_deref();
             match hook
@@ -445,7 +457,9 @@ impl Execution<'_> {
             }
             self.events.has_acted = true;
         }
-        record_failure(&mut self.state, result.as_ref().err());
+        if is_update {
+            record_failure(&mut self.state, result.as_ref().err());
+        }
         match self.store() {
             Ok(true) => {}
             Ok(false) => return Ok(RunEnd::Overtaken),

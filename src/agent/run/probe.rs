@@ -1,12 +1,11 @@
 //! The steps of a run that take, verify and store the baseline of the SMTP probe.
 
-use ecconfigd_api::{Assignment, NodeFailure, ReleaseId};
+use ecconfigd_api::{NodeFailure, ReleaseId};
 use ecconfigd_fleet::probe::ProbeBaseline;
 
 use super::Execution;
 use crate::Error;
 use crate::assignment::CheckedOutFiles;
-use crate::mail_server::traffic::BOOT;
 use crate::probe::{ProbeGuard, take_baseline, verify};
 
 /// The baseline for a trial of `release`. `None` without a `probe` stanza.
@@ -24,10 +23,8 @@ pub(super) fn baseline(
 
 /// Keeps the baseline of the release that has just been installed, if it has a bake ahead of it.
 pub(super) fn start_guard(run: &mut Execution<'_>, baseline: Option<ProbeBaseline>) {
-    run.state.probe_guard = baseline.map(|baseline| {
-        let (release, assignment) = (run.current, run.response.assignment.clone());
-        Box::new(ProbeGuard { release, baseline, assignment, boot: BOOT.clone() })
-    });
+    run.state.probe_guard =
+        baseline.map(|baseline| Box::new(ProbeGuard { release: run.current, baseline }));
     update_guard(run);
 }
 
@@ -42,8 +39,6 @@ pub(super) fn update_guard(run: &mut Execution<'_>) {
     });
     run.state.probe_guard = guard.zip(rules).map(|(mut guard, rules)| {
         guard.baseline.restrict(rules, run.commands.probe.endpoints(rules));
-        guard.assignment = Assignment { newest: None, ..assignment.clone() };
-        guard.boot.clone_from(&BOOT);
         guard
     });
 }

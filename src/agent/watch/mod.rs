@@ -24,7 +24,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::jitter::{RetryDelays, at_least_half, up_to};
 use super::drift::expire_scan;
 use super::heads::poll_heads;
-use super::probe::{monitor, status};
+use super::monitor::{self, Finding};
+use super::probe::status;
 use super::pull::pull;
 use super::report::announce_watch;
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
@@ -38,6 +39,10 @@ const MAX_WAIT: Duration = Duration::from_secs(290);
 const MIN_WAIT: Duration = Duration::from_secs(1);
 /// The long-poll timeout while the node runs an unproven release. The health check runs after each poll.
 const WATCHED_WAIT: Duration = Duration::from_secs(20);
+/// The time between health checks.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(20);
+/// The same while the node runs an unproven release.
+const UNPROVEN_HEALTH_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before retrying a postponed or failed update.
 const UPDATE_RETRY: Duration = Duration::from_secs(60);
 /// The delay while the node waits for its mail server to start, or for a repair of its `environment` file.
@@ -70,7 +75,7 @@ pub type NewHost<'a> = &'a dyn Fn() -> Result<Box<dyn AgentHost + Send>, Error>;
 pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) -> Result<(), Error> {
     let mut watch =
         Watch { context, shutdown, current_error: None, update_error: None, announcement: None };
-    start_probe(context, new_host, watch.shutdown.clone())?;
+    start_checks(context, new_host, &watch.shutdown)?;
     periodic::spawn(context, new_host, "traffic", traffic::sample)?;
     let mut retry_delays = RetryDelays::default();
     loop {
@@ -89,22 +94,35 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
     }
 }
 
-/// Starts the SMTP probe's tasks. They are separate, so that a slow check that is only reported never delays a revert.
-fn start_probe(
+/// Starts the checks of the mail server. Each has a thread, so that a slow one never delays a revert.
+fn start_checks(
     context: Context<'_>,
     new_host: NewHost<'_>,
-    shutdown: Shutdown,
+    shutdown: &Shutdown,
 ) -> Result<(), Error> {
-    periodic::spawn(context, new_host, "probe", move |context| {
-        let start = Instant::now();
-        if let Some(alarm) = monitor::check(context) {
-            let _postponed = shutdown.postpone();
-            if let Err(error) = alarm.revert(context) {
-                context.emit(AgentEvent::Failed(&error));
+    let start_monitor = |name, interval: Duration, check: fn(Context<'_>) -> Option<Finding>| {
+        let shutdown = shutdown.clone();
+        let mut last_error = None;
+        periodic::spawn(context, new_host, name, move |context| {
+            let start = Instant::now();
+            if let Some(finding) = check(context) {
+                let _postponed = shutdown.postpone();
+                let error = finding.act(context).err();
+                let text = error.as_ref().map(Error::to_string);
+                if let Some(error) = error
+                    && (text != last_error || matches!(error, Error::Rejected { .. }))
+                {
+                    context.emit(AgentEvent::Failed(&error));
+                }
+                last_error = text;
             }
-        }
-        ROUND_INTERVAL.saturating_sub(start.elapsed())
+            interval.saturating_sub(start.elapsed())
+        })
+    };
+    start_monitor("health", UNPROVEN_HEALTH_INTERVAL, |context| {
+        monitor::check_health(context, HEALTH_INTERVAL)
     })?;
+    start_monitor("probe", ROUND_INTERVAL, monitor::probe)?;
     periodic::spawn(context, new_host, "probe-status", |context| {
         if status::refresh(context) { PROBE_STATUS_INTERVAL } else { UPDATE_RETRY }
     })

@@ -49,6 +49,9 @@ pub struct AgentRequest {
     pub is_confirmed: bool,
     /// `eccfg pull --retry`: whether to try failed releases again.
     pub retries: bool,
+    /// Whether the assignment is the last one that the node has stored. It may be out of date, so the node only checks
+    /// its health and reverts.
+    pub is_offline: bool,
 }
 
 /// The assignment is older than one that the node has seen or than its own commit, or from another epoch. The node
@@ -120,6 +123,8 @@ pub enum AgentOutcome {
     Current,
     /// The node stays on a release that is newer than its assignment.
     Ahead,
+    /// The node has done what it can without a server.
+    Offline,
     /// This release has failed on the node, in this run or earlier.
     Failed(ReleaseId),
     /// This release was interrupted, and is not retried until the mail server is healthy.
@@ -164,8 +169,9 @@ impl AgentRun {
         });
         let (current, release) = (files.current(), assignment.release.id());
         // The node's own commit may not have reached this server, or its planner.
-        let is_behind =
-            assignment.kind == AssignmentKind::Newest && files.is_newer(current, release);
+        let is_behind = !request.is_offline
+            && assignment.kind == AssignmentKind::Newest
+            && files.is_newer(current, release);
         let is_restored = order == Some(Ordering::Less);
         if (is_restored || is_behind) && !request.is_confirmed {
             return Err(StaleAssignment);
@@ -373,9 +379,9 @@ impl AgentRun {
         current: ReleaseId,
         target: ReleaseId,
     ) -> Option<ReleaseId> {
-        let must_leave =
-            !self.is_usable(memory, current) || self.would_reload_unchecked(memory, current);
-        let is_needed = must_leave && memory.is_recovering && self.blocked.contains(&target);
+        let is_needed = self.must_leave(memory, current)
+            && memory.is_recovering
+            && self.blocked.contains(&target);
         memory.last_stable.filter(|release| is_needed && self.is_usable(memory, *release))
     }
 
@@ -432,6 +438,9 @@ impl AgentRun {
         target: ReleaseId,
         outcome: AgentOutcome,
     ) -> bool {
+        if self.request.is_offline {
+            return true;
+        }
         if self.is_untested(memory, target) {
             return false;
         }
@@ -449,6 +458,12 @@ impl AgentRun {
         let current = files.current();
         let early = self.assignment.newest;
         let wanted = early.unwrap_or(self.assignment.release).id();
+        if self.request.is_offline {
+            let must_leave = self.must_leave(memory, current);
+            let last_stable = memory.last_stable.filter(|release| self.is_usable(memory, *release));
+            let way_back = last_stable.or_else(|| self.fallback(memory, current, wanted));
+            return (way_back.filter(|_| must_leave).unwrap_or(current), AgentOutcome::Offline);
+        }
         if early.is_none() && self.stays_ahead(memory, files) {
             return (current, AgentOutcome::Ahead);
         }
@@ -517,6 +532,10 @@ impl AgentRun {
 
     fn must_reload(&self, memory: &AgentMemory) -> bool {
         self.request.has_mail_server && memory.reload_pending && !self.has_reload_failed
+    }
+
+    fn must_leave(&self, memory: &AgentMemory, current: ReleaseId) -> bool {
+        !self.is_usable(memory, current) || self.would_reload_unchecked(memory, current)
     }
 
     /// Whether a pending reload would load checked-out files that the agent has not installed.
@@ -616,6 +635,12 @@ impl AgentRun {
     }
 
     fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
+        let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
+        if self.request.is_offline {
+            let obstacle = memory.handled.and_then(|handled| handled.obstacle);
+            memory.is_recovering &= is_blocked || obstacle == Some(Obstacle::Blocked);
+            return;
+        }
         let Assignment { epoch, generation, release, stable, kind, .. } = self.assignment;
         let obstacle = match outcome {
             AgentOutcome::Blocked(blocked) if blocked == release.id() => Some(Obstacle::Blocked),
@@ -625,7 +650,6 @@ impl AgentRun {
         };
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
-        let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
         memory.is_undoing &= is_blocked;
         memory.is_recovering &= is_blocked;
         // Without waves, the release may yet stop, and its health is all that the node knows about it.
@@ -689,6 +713,7 @@ mod tests {
             reverted_at: 0,
             is_stopped: false,
             attempt: 0,
+            bake: 0,
             traffic_interval: None,
             newest: None,
             settings: None,

@@ -276,6 +276,10 @@ impl RolloutState {
             reverted_at: 2 * self.reverted_at,
             is_stopped: false,
             attempt: self.attempt,
+            bake: self
+                .rollout()
+                .filter(|_| followed.is_none())
+                .map_or(0, |rollout| rollout.plan.bake),
             traffic_interval: self.traffic_interval(),
             newest: None,
             settings: None,

@@ -8,12 +8,13 @@ use crate::fixture::{Server, succeeds, text};
 use crate::machine::Machine;
 
 #[test]
-fn up_to_date_pull_prints_ok_and_touches_nothing() {
+fn up_to_date_pull_prints_ok_and_records_only_the_time_of_its_health_check() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let all = || {
         let mut find = Command::new("find");
-        succeeds(find.arg(&machine.root).args(["-printf", "%p %i %s %T@ %C@\n"]).output().unwrap())
+        find.arg(&machine.root).args(["!", "-name", "health-checked"]);
+        succeeds(find.args(["-printf", "%p %i %s %T@ %C@\n"]).output().unwrap())
     };
     // The first pull scans for local changes and caches the result for five minutes.
     machine.ok("pull");

@@ -204,8 +204,12 @@ impl World {
             }
             assignment.newest = (pull == Pull::Now && !assignment.is_stopped)
                 .then(|| self.history.newest(&view.heads, subcluster));
-            let request =
-                AgentRequest { has_mail_server, is_confirmed, retries: pull == Pull::Retry };
+            let request = AgentRequest {
+                has_mail_server,
+                is_confirmed,
+                retries: pull == Pull::Retry,
+                is_offline: false,
+            };
             if node.start(&self.history, assignment.clone(), request).is_ok() {
                 let release = assignment.release.id();
                 let current = node.current;

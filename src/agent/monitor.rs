@@ -1,0 +1,114 @@
+//! Checks the mail server between updates, and reverts without waiting for a server.
+//!
+//! The checks take no lock. Only if their result differs from the stored one does a run with the last assignment follow.
+
+use std::time::Duration;
+
+use ecconfigd_api::{NodeFailure, NodeHealth};
+use ecconfigd_momentum::AutoUpdate;
+use ecconfigd_worktree::WorkingCopyLock;
+
+use crate::assignment::ServerAssignment;
+use crate::mail_server::confirm::{MailServer, health_age};
+use crate::mail_server::reload;
+use crate::node::moment::Moment;
+use crate::probe::{EndpointOverride, verify};
+use crate::report::report_status;
+use crate::state::AgentState;
+use crate::update::{OlderRevision, Update, UpdateMode};
+use crate::{Context, Error, lock, run};
+
+/// A reason for a run: the health has changed, or a trial or a revert is unfinished.
+pub struct Finding {
+    failure: Option<Box<NodeFailure>>,
+    /// The state before the check started.
+    state: AgentState,
+}
+
+/// Runs the health check if the release is unproven, or if the last check is at least `max_age` old.
+pub fn check_health(context: Context<'_>, max_age: Duration) -> Option<Finding> {
+    let state = monitored_state(context)?;
+    let memory = &state.memory;
+    let is_recent = health_age(context).is_some_and(|age| age < max_age);
+    if is_recent && (state.watched_until.is_none() || memory.is_recovering) {
+        return None;
+    }
+    if memory.trial.is_some() || memory.is_recovering {
+        return Some(Finding { failure: None, state });
+    }
+    // After the bake time, only a server knows whether the release has become stable.
+    if memory.reload_pending || state.watched_until.as_ref().is_some_and(Moment::has_passed) {
+        return None;
+    }
+    let failure = MailServer::of(context).ok()??.check_health().err();
+    let health = if failure.is_some() { NodeHealth::Unhealthy } else { NodeHealth::Healthy };
+    (health != memory.health).then_some(Finding { failure, state })?.unless_outdated(context)
+}
+
+/// Verifies the baseline of the SMTP probe, if the mail server runs an unproven release that has one.
+pub fn probe(context: Context<'_>) -> Option<Finding> {
+    let state = monitored_state(context)?;
+    let memory = &state.memory;
+    let guard =
+        state.probe_guard.as_ref().filter(|guard| memory.installed == Some(guard.release))?;
+    let is_running = !memory.reload_pending && memory.health == NodeHealth::Healthy;
+    if !is_running || state.watched_until.as_ref()?.has_passed() {
+        return None;
+    }
+    // An edit of `ECCFG_PROBE` must not wait for the next update.
+    let rules = state.probe_rules.as_ref()?;
+    let mut baseline = guard.baseline.clone();
+    baseline.restrict(rules, EndpointOverride::of(context).ok()?.endpoints(rules));
+    let failure = verify(context, &baseline).err()?;
+    Finding { failure: Some(failure), state }.unless_outdated(context)
+}
+
+/// `None` unless the node takes automatic updates, and these reload a mail server.
+fn monitored_state(context: Context<'_>) -> Option<AgentState> {
+    let state = AgentState::load(&context.host.working_copy_paths().ok()?.state);
+    let is_manual =
+        context.cluster_boot().ok()?.is_some_and(|boot| boot.autoupdate == AutoUpdate::Never);
+    let is_monitored =
+        state.assignment.is_some() && !is_manual && reload::is_enabled(context).ok()?;
+    is_monitored.then_some(state)
+}
+
+impl Finding {
+    /// An update may have caused the result. It runs the checks itself.
+    fn unless_outdated(self, context: Context<'_>) -> Option<Self> {
+        let state = monitored_state(context)?;
+        (state.memory == self.state.memory && state.probe_guard == self.state.probe_guard)
+            .then_some(self)
+    }
+
+    /// Records the health, reverts if necessary, and reports the result. Does nothing while another eccfg is at work.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`], which describes a revert, or whatever prevents one.
+    pub fn act(self, context: Context<'_>) -> Result<(), Error> {
+        let mode = UpdateMode { is_automatic: true, ..UpdateMode::default() };
+        let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
+        let paths = context.host.working_copy_paths()?;
+        let Some(lock) = WorkingCopyLock::try_acquire(&paths)? else { return Ok(()) };
+        let Some(Self { failure, state }) = self.unless_outdated(context) else { return Ok(()) };
+        let Some(assignment) = state.assignment else { return Ok(()) };
+        let mut working_copy = context.host.open_working_copy()?;
+        lock::recover(context, &lock, &mut working_copy)?;
+
+        update.known_failure.set(failure);
+        let response = ServerAssignment::remembered(*assignment);
+        let state = AgentState::load(&paths.state);
+        let result = run::execute(
+            &update,
+            None,
+            &mut working_copy,
+            &mut Some(lock),
+            (&response, OlderRevision::Rejected),
+            state,
+        );
+        if let Err(error) = report_status(context, &working_copy) {
+            tracing::debug!("cannot report the node's health: {error}");
+        }
+        result.map(drop)
+    }
+}

@@ -1,0 +1,67 @@
+//! Points in time that stay comparable when the clock is set, and the start time of the mail server.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use nix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+
+/// The mail server's process name.
+const NAME: &str = "ecelerity";
+
+/// The kernel reports process start times in hundredths of a second since boot.
+const TICKS_PER_SECOND: u64 = 100;
+
+/// A point in time on this machine that does not depend on the wall clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Moment {
+    /// The kernel's boot ID.
+    boot: String,
+    /// The ticks since boot.
+    ticks: u64,
+}
+
+impl Moment {
+    pub fn now() -> Self {
+        let time = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has this clock");
+        let time = Duration::from(time);
+        let part = u64::from(time.subsec_millis()) * TICKS_PER_SECOND / 1000;
+        Self { boot: boot(), ticks: time.as_secs() * TICKS_PER_SECOND + part }
+    }
+
+    pub fn in_seconds(seconds: u32) -> Self {
+        let now = Self::now();
+        Self { ticks: now.ticks + u64::from(seconds) * TICKS_PER_SECOND, ..now }
+    }
+
+    /// True after a reboot, because the machine may have been down for any time.
+    pub fn has_passed(&self) -> bool {
+        let now = Self::now();
+        now.boot != self.boot || now.ticks >= self.ticks
+    }
+}
+
+/// Whether the running mail server started at or after `moment`. Uses its oldest process, because it can fork at any
+/// time.
+pub fn was_started_after(moment: &Moment) -> bool {
+    let Ok(processes) = fs::read_dir("/proc") else { return false };
+    let oldest = processes.flatten().filter_map(|process| start(&process.path())).min();
+    oldest.is_some_and(|start| moment.boot != boot() || start >= moment.ticks)
+}
+
+/// The start time of a mail server process. `None` for any other program.
+fn start(process: &Path) -> Option<u64> {
+    if fs::read_to_string(process.join("comm")).ok()?.trim_end() != NAME {
+        return None;
+    }
+    let status = fs::read_to_string(process.join("stat")).ok()?;
+    // The second field is the name, in parentheses. The start time is the 22nd.
+    let (_, from_third) = status.rsplit_once(") ")?;
+    from_third.split(' ').nth(22 - 3)?.parse().ok()
+}
+
+fn boot() -> String {
+    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id");
+    id.unwrap_or_default().trim_end().to_owned()
+}
