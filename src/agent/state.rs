@@ -9,11 +9,12 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use ecconfigd_api::{Assignment, NodeFailure, ProbeRules, ReleaseId};
-use ecconfigd_base::files;
 use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_fleet::traffic::TrafficDemand;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_worktree::{EditSnapshot, TreeRejection, WorkingCopy, WorkingCopyPaths};
+use ecconfigd_worktree::{
+    EditSnapshot, ReservedFile, TreeRejection, WorkingCopy, WorkingCopyPaths,
+};
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +94,7 @@ impl AgentState {
     /// If it is damaged or unreadable, the files have to be checked and the mail server has to reload. A rejected
     /// revision is then tested again.
     pub fn load(directory: &Path) -> Self {
+        let _lock = lock(directory);
         Self::read(directory).unwrap_or_else(|_| Self::after_damage())
     }
 
@@ -222,7 +224,7 @@ impl AgentState {
     fn write(&self, directory: &Path) -> Result<(), Error> {
         let file = directory.join(FILE);
         let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
-        text.and_then(|text| files::replace(&file, &(text + "\n"), 0o644, None))
+        text.and_then(|text| ReservedFile::new(&file).replace((text + "\n").as_bytes()))
             .map_err(Error::file(&file))
     }
 }
@@ -246,7 +248,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), GOLDEN).unwrap();
         AgentState::read(dir.path()).unwrap().write(dir.path()).unwrap();
-        assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), GOLDEN);
+        assert_eq!(
+            fs::read_to_string(dir.path().join(FILE)).unwrap().trim_end_matches(' '),
+            GOLDEN
+        );
     }
 
     #[test]
@@ -266,11 +271,11 @@ mod tests {
     fn half_written_temporary_file_is_ignored_and_replaced() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), GOLDEN).unwrap();
-        fs::write(dir.path().join("state.json.new"), "{\"for").unwrap();
+        fs::write(dir.path().join("state.json.spare"), "{\"for").unwrap();
         AgentState::update(dir.path(), |record| record.failure = None).unwrap();
         let expected = AgentState { failure: None, ..serde_json::from_str(GOLDEN).unwrap() };
         assert_eq!(AgentState::load(dir.path()), expected);
-        assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(&dir).unwrap().count(), 2);
     }
 
     #[test]

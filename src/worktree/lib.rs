@@ -11,6 +11,7 @@
 //! | `edit`, `reversal` | change individual files and the index on behalf of commands |
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
 //! | `snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
+//! | `reserved_file` | replaces a record on a full disk |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
 //! | `takeover` | converts a Subversion working copy |
 //!
@@ -28,6 +29,7 @@ mod paths;
 mod plain_index;
 mod proposed;
 mod recover;
+mod reserved_file;
 mod reversal;
 mod scan;
 mod secrets;
@@ -46,6 +48,7 @@ pub use self::error::Error;
 pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
 pub use self::paths::{WorkingCopyLock, WorkingCopyPaths};
 pub use self::proposed::{RestoredProposal, SavedProposal};
+pub use self::reserved_file::ReservedFile;
 pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;

@@ -167,6 +167,7 @@ impl Updater<'_> {
         validators: Validators<'_>,
         on_saved: impl FnOnce(SavedEdits),
     ) -> Result<UpdateOutcome, Error> {
+        self.ensure_recovered()?;
         let working_copy = &*self.working_copy;
         let tree = &working_copy.paths.tree;
         let edits = working_copy.edits_since(snapshot)?;

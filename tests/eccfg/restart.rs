@@ -154,7 +154,9 @@ fn update_succeeds_even_if_the_restart_cannot_be_recorded() {
         "cluster.boot",
         "cluster_name=default\nnode_name=mta1\nreload_config_on_update=false\n",
     );
-    fs::create_dir(machine.etc(".eccfg/conf/state.json.new")).unwrap();
+    let spare = machine.etc(".eccfg/conf/state.json.spare");
+    fs::remove_file(&spare).unwrap();
+    fs::create_dir(spare).unwrap();
     clone.push_file(ROOT, with_spool(&machine, "/new"));
     let printed = machine.warns("pull");
     assert!(

@@ -168,6 +168,16 @@ impl TreeValidator for MailServerTrial<'_> {
     fn validate(&self, _tree: &Path) -> Result<(), TreeRejection> {
         let baseline = self.baseline.as_ref();
         let result = self.mail_server.load_and_wait(self.restarts, self.time_limit, baseline);
-        result.map_err(|failure| reject(*failure))
+        result.map_err(|failure| reject(*failure))?;
+        let paths = self.mail_server.context.host.working_copy_paths();
+        // The node could neither record the release as accepted nor fetch a fix.
+        if let Ok(paths) = paths
+            && paths.is_disk_full()
+        {
+            let output =
+                vec![format!("the disk of {} is full after the reload", paths.tree.display())];
+            return Err(reject(NodeFailure { output, ..NodeFailure::default() }));
+        }
+        Ok(())
     }
 }

@@ -162,7 +162,10 @@ impl<'a> Execution<'a> {
         let (staged, live_check) = if has_passed { (None, None) } else { self.commands.checks() };
         let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
         let live: Vec<&dyn TreeValidator> = live_check.into_iter().chain(trial).collect();
-        let outcome = self.swap(release, Validators { staged, live: &live });
+        let outcome = match self.swap(release, Validators { staged, live: &live }) {
+            Err(error) if is_way_back => self.apply_standby(release).ok_or(error),
+            outcome => outcome,
+        };
         let verdict = match &outcome {
             Ok(UpdateOutcome::Updated(updated)) if was_validated(updated) => Some(true),
             Ok(UpdateOutcome::Rejected { cause, .. }) if cause.by == RejectedBy::MailServer => {
@@ -492,7 +495,16 @@ impl<'a> Execution<'a> {
         if is_trial && self.events.baseline.is_none() {
             self.events.baseline = probe::baseline(self, release)?;
         }
-        self.store()?;
+        // The trial of a local commit has no previous tree to swap back.
+        if is_trial && self.state.memory.installed != Some(self.current) {
+            self.prepare_standby();
+        }
+        match self.store() {
+            Err(error) if !is_trial && self.state.memory.is_recovering => {
+                tracing::debug!("{error}")
+            }
+            stored => _ = stored?,
+        }
         if !is_trial {
             if let Some(failure) =
                 self.events.health_failure.take().filter(|_| self.events.failed.is_none())

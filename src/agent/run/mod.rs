@@ -243,7 +243,9 @@ impl Execution<'_> {
                 run.next(&mut self.state.memory, &CheckedOutFiles(self.working_copy, self.current));
             let needs_lock = match action {
                 AgentAction::CheckHealth => false,
-                AgentAction::Done(_) => !self.state.hook_paths.is_empty(),
+                AgentAction::Done(_) => {
+                    !self.state.hook_paths.is_empty() || self.has_obsolete_standby()
+                }
                 _ => true,
             };
             if needs_lock && let Some(end) = self.ensure_locked()? {
@@ -427,6 +429,7 @@ impl Execution<'_> {
     }
 
     fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
+        self.prepare_standby();
         self.record_working_edits();
         let (context, files) =
             (self.update.context, CheckedOutFiles(self.working_copy, self.current));

@@ -82,6 +82,37 @@ impl Execution<'_> {
         Ok(ActionResult::Succeeded)
     }
 
+    /// Builds the revert to the last stable release while there is disk space for it, or deletes one that is of no use.
+    pub(super) fn prepare_standby(&mut self) {
+        let Some(lock) = self.lock.as_ref() else { return };
+        let way_back = self.state.memory.last_stable.filter(|stable| *stable != self.current);
+        let commits = way_back
+            .filter(|_| self.is_node && self.commands.mail_server.is_some())
+            .map(|release| commits_of(self.working_copy, release));
+        let mut updater = self.working_copy.updater(lock);
+        let prepared = match commits {
+            Some(commits) => updater.prepare_standby(&commits),
+            None => updater.discard_standby(),
+        };
+        if let Err(error) = prepared {
+            tracing::debug!("cannot prepare a revert: {error}");
+        }
+    }
+
+    pub(super) fn has_obsolete_standby(&self) -> bool {
+        self.state.memory.last_stable == Some(self.current)
+            && self.working_copy.paths.standby().exists()
+    }
+
+    /// Reverts without writing any file. `None` if that has not been prepared, or fails too.
+    pub(super) fn apply_standby(&mut self, release: ReleaseId) -> Option<UpdateOutcome> {
+        let commits = commits_of(self.working_copy, release);
+        let applied = self.working_copy.updater(self.lock.as_ref()?).apply_standby(&commits);
+        let applied = applied
+            .inspect_err(|error| tracing::debug!("cannot apply the prepared revert: {error}"));
+        applied.ok()?.map(UpdateOutcome::Updated)
+    }
+
     /// Names the local edits that may be to blame instead of the release.
     pub(super) fn with_suspects(&self, cause: &TreeRejection) -> TreeRejection {
         let paths = self.untested_edits();

@@ -7,11 +7,11 @@ use ecconfigd_base::files;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
-use crate::Error;
 use crate::generation::Generation;
 use crate::paths::{WorkingCopyPaths, remove_file};
 use crate::scan::FileStat;
 use crate::tree_files::FileVersion;
+use crate::{Error, ReservedFile};
 
 /// A swap that is about to happen, or a completed swap whose concurrent edits have not been carried over yet.
 #[derive(Clone, Debug)]
@@ -124,10 +124,25 @@ impl UpdateIntent {
 
     /// Writes the record durably, replacing any earlier one. Must be called before the swap.
     pub fn write(&self, paths: &WorkingCopyPaths) -> Result<(), Error> {
-        let text =
-            serde_json::to_vec(&IntentRecord::of(self)).expect("the record serializes to JSON");
+        let text = self.to_json();
         let file = paths.intent();
-        files::replace(&file, &text, 0o644, None).map_err(Error::file(&file))
+        let reserved = ReservedFile::new(&file);
+        let replace = || files::replace(&file, &text, 0o644, None);
+        // The files on trial may fill the disk.
+        let written = match self {
+            Self::Restore { .. } | Self::SingleTrial { is_restore: true, .. } => {
+                reserved.replace(&text)
+            }
+            Self::Trial { .. } | Self::SingleTrial { .. } => {
+                reserved.reserve(text.len()).and_then(|()| replace())
+            }
+            Self::Trees { .. } | Self::SingleFile(..) => replace(),
+        };
+        written.map_err(Error::file(&file))
+    }
+
+    pub fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(&IntentRecord::of(self)).expect("the record serializes to JSON")
     }
 
     /// Deletes the record once the update is finished.

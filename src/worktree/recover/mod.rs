@@ -57,9 +57,26 @@ impl Updater<'_> {
         Ok(RecoveredUpdate { set_aside, has_reverted })
     }
 
+    /// Carries concurrent edits over to restored files. The mail server has to load those even if that fails, so the next
+    /// command then tries again. Returns the backup files for conflicting edits.
+    pub(crate) fn finish_revert(&mut self) -> Vec<Vec<u8>> {
+        let recovered = self
+            .recover()
+            .inspect_err(|error| tracing::debug!("cannot finish the revert: {error}"));
+        recovered.map(|recovered| recovered.set_aside).unwrap_or_default()
+    }
+
+    /// Another update would discard the edits that [`Self::finish_revert`] could not carry over.
+    pub(crate) fn ensure_recovered(&mut self) -> Result<(), Error> {
+        if self.working_copy.paths.is_updating() {
+            self.recover()?;
+        }
+        Ok(())
+    }
+
     /// Restores the old tree or file if live validation failed or was interrupted. Returns true in that case, and the
     /// caller must then carry over any edits made to the new files.
-    fn undo_trial(&mut self) -> Result<bool, Error> {
+    pub(crate) fn undo_trial(&mut self) -> Result<bool, Error> {
         let Some(current) = self.working_copy.generation else { return Ok(false) };
         let before = current.other();
         // Without the old tree there is nothing to restore.

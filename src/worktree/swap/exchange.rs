@@ -51,7 +51,7 @@ pub fn sync_exchange(paths: &WorkingCopyPaths) -> Result<(), Error> {
     File::open(parent).and_then(|parent| parent.sync_all()).map_err(Error::file(parent))
 }
 
-fn sync_file_system(tree: &Path) -> Result<(), Error> {
+pub fn sync_file_system(tree: &Path) -> Result<(), Error> {
     let directory = File::open(tree).map_err(Error::file(tree))?;
     syncfs(directory).map_err(|errno| Error::file(tree)(errno.into()))
 }

@@ -10,6 +10,7 @@ mod extended_attributes;
 pub mod new_file;
 pub mod plan;
 pub mod single_file;
+mod standby;
 mod tree;
 
 use std::path::Path;
@@ -48,7 +49,8 @@ impl Updater<'_> {
     ) -> Result<UpdateOutcome, Error> {
         match outcome {
             Err(Error::Rejected(cause)) => {
-                let set_aside = self.recover()?.set_aside;
+                self.undo_trial()?;
+                let set_aside = self.finish_revert();
                 Ok(UpdateOutcome::Rejected { cause, set_aside })
             }
             outcome => outcome,
@@ -61,6 +63,7 @@ impl Updater<'_> {
         strategy: MergeStrategy,
         validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
+        self.ensure_recovered()?;
         if !self.working_copy.is_moving
             && let Some(updated) = FileSwap::update(self.working_copy, targets, validators)?
         {

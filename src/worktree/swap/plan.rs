@@ -7,6 +7,7 @@ use ecconfigd_base::time::timed;
 use git2::Oid;
 
 use crate::merge::{MergeConflict, MergeResult, MergeStrategy, merge};
+use crate::recover::intent::ScannedFiles;
 use crate::scan::{FileStat, ScannedFile, ScannedTree};
 use crate::secrets::Plaintexts;
 use crate::tree_files::{
@@ -134,6 +135,11 @@ impl CheckoutPlan {
             }
         }
         Ok(())
+    }
+
+    /// What later edits to the old tree are detected against.
+    pub fn scanned_files(&self) -> ScannedFiles {
+        ScannedFiles { tracked: self.local_tree, untracked: self.untracked_files() }
     }
 
     /// The untracked files that the new tree takes over or replaces with a tracked file.

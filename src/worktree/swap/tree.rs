@@ -55,12 +55,8 @@ impl Updater<'_> {
         validators: Validators<'_>,
     ) -> Result<Vec<Vec<u8>>, Error> {
         ensure_no_mount_points(&self.working_copy.paths.tree)?;
-        let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
-        let seen_in = |plan: &CheckoutPlan| ScannedFiles {
-            tracked: plan.local_tree,
-            untracked: plan.untracked_files(),
-        };
-        let seen: Vec<ScannedFiles> = plans.iter().map(seen_in).collect();
+        let generation = self.next_generation();
+        let seen: Vec<ScannedFiles> = plans.iter().map(CheckoutPlan::scanned_files).collect();
         let intent = UpdateIntent::Trees { generation, seen: seen.clone() };
         self.exclude_plaintexts(plans)?;
         if validators.live.is_empty() {
@@ -126,7 +122,7 @@ impl Updater<'_> {
         plan: &UpdatePlan,
         validator: &dyn TreeValidator,
     ) -> Result<(), Error> {
-        let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
+        let generation = self.next_generation();
         let built = self.build_tree(&plan.checkouts, generation);
         let result =
             built.and_then(|()| Ok(validator.validate(&self.working_copy.paths.other_tree)?));
@@ -134,7 +130,11 @@ impl Updater<'_> {
         result
     }
 
-    fn build_tree(&self, plans: &[CheckoutPlan], generation: Generation) -> Result<(), Error> {
+    pub(super) fn build_tree(
+        &self,
+        plans: &[CheckoutPlan],
+        generation: Generation,
+    ) -> Result<(), Error> {
         let (new_tree, cache) =
             (&self.working_copy.paths.other_tree, self.working_copy.secrets().cache());
         discard_other_tree(&self.working_copy.paths)?;

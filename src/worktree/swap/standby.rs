@@ -1,0 +1,147 @@
+//! An update that is built ahead of time, so that applying it needs no free disk space.
+//!
+//! The standby directory holds the new tree, its git metadata and its intent record. Applying the update only renames
+//! them. Edits that were made in the meantime are carried over like those during any other update.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use git2::Oid;
+
+use super::exchange::{ensure_no_mount_points, exchange_trees, sync_exchange, sync_file_system};
+use super::plan::CheckoutPlan;
+use super::single_file::create_private_directory;
+use crate::generation::Generation;
+use crate::paths::remove_file;
+use crate::recover::intent::UpdateIntent;
+use crate::recover::remove_tree::{discard_other_tree, remove_tree};
+use crate::{Error, FileStatus, MergeStrategy, UpdatedFiles, Updater, difference};
+
+const INTENT: &str = "intent";
+/// Names the commits before and after the update. It exists only while the rest is complete.
+const LABEL: &str = "label";
+
+impl Updater<'_> {
+    /// Builds the update to `targets`, unless that has been done or local edits conflict with it.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if the tree cannot be read or written.
+    pub fn prepare_standby(&mut self, targets: &[Oid]) -> Result<(), Error> {
+        if self.working_copy.is_moving || self.has_standby(targets)? {
+            return Ok(());
+        }
+        self.ensure_recovered()?;
+        self.discard_standby()?;
+        let plan = self.working_copy.plan(targets, MergeStrategy::Abort)?;
+        if !plan.conflicts.is_empty() {
+            return Ok(());
+        }
+        let paths = &self.working_copy.paths;
+        ensure_no_mount_points(&paths.tree)?;
+        let directory = paths.standby();
+        create_private_directory(&directory)?;
+        let generation = self.next_generation();
+        self.build_tree(&plan.checkouts, generation)?;
+        for part in self.standby_parts() {
+            rename(&part.in_use, &part.parked)?;
+        }
+        let seen = plan.checkouts.iter().map(CheckoutPlan::scanned_files).collect();
+        let intent = UpdateIntent::Trees { generation, seen };
+        fs::write(directory.join(INTENT), intent.to_json()).map_err(Error::file(&directory))?;
+        sync_file_system(&directory)?;
+        fs::write(directory.join(LABEL), self.label(targets)?).map_err(Error::file(&directory))
+    }
+
+    /// Applies the prepared update. `None` if there is none from the checked-out commits to `targets`.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if the trees cannot be read or swapped.
+    pub fn apply_standby(&mut self, targets: &[Oid]) -> Result<Option<UpdatedFiles>, Error> {
+        self.ensure_recovered()?;
+        if self.working_copy.is_moving || !self.has_standby(targets)? {
+            return Ok(None);
+        }
+        let files = self.changed_files(targets)?;
+        let paths = &self.working_copy.paths;
+        ensure_no_mount_points(&paths.tree)?;
+        discard_other_tree(paths)?;
+        remove_file(&paths.standby().join(LABEL))?;
+        for part in self.standby_parts() {
+            remove_tree(&part.in_use)?;
+            rename(&part.parked, &part.in_use)?;
+        }
+        rename(&paths.standby().join(INTENT), &paths.intent())?;
+        exchange_trees(paths)?;
+        self.working_copy.generation = Some(self.next_generation());
+        sync_exchange(&self.working_copy.paths)?;
+        let set_aside = self.finish_revert();
+        Ok(Some(UpdatedFiles { files, conflicts: Vec::new(), set_aside, is_new_tree: true }))
+    }
+
+    /// Deletes the prepared update, if there is one.
+    ///
+    /// # Errors
+    /// [`Error::File`] if it cannot be deleted.
+    pub fn discard_standby(&self) -> Result<(), Error> {
+        let directory = self.working_copy.paths.standby();
+        remove_file(&directory.join(LABEL))?;
+        remove_tree(&directory)
+    }
+
+    pub(super) fn next_generation(&self) -> Generation {
+        self.working_copy.generation.map_or(Generation::A, Generation::other)
+    }
+
+    fn has_standby(&self, targets: &[Oid]) -> Result<bool, Error> {
+        let stored = fs::read_to_string(self.working_copy.paths.standby().join(LABEL));
+        Ok(stored.ok() == Some(self.label(targets)?))
+    }
+
+    fn label(&self, targets: &[Oid]) -> Result<String, Error> {
+        let heads = self.working_copy.heads()?;
+        let commits: Vec<String> =
+            heads.iter().flatten().chain(targets).map(Oid::to_string).collect();
+        Ok(format!("{:?} {}\n", self.next_generation(), commits.join(" ")))
+    }
+
+    fn standby_parts(&self) -> Vec<StandbyPart> {
+        let paths = &self.working_copy.paths;
+        let mut parts = vec![StandbyPart {
+            in_use: paths.other_tree.clone(),
+            parked: paths.standby().join("tree"),
+        }];
+        for (number, checkout) in self.working_copy.checkouts.iter().enumerate() {
+            parts.push(StandbyPart {
+                in_use: self.next_generation().directory(checkout.repository.path()),
+                parked: paths.standby().join(format!("git-{number}")),
+            });
+        }
+        parts
+    }
+
+    fn changed_files(&self, targets: &[Oid]) -> Result<Vec<(FileStatus, Vec<u8>)>, Error> {
+        let mut files = Vec::new();
+        for (checkout, &target) in self.working_copy.checkouts.iter().zip(targets) {
+            let trees = [checkout.tree(self.working_copy.head(checkout)?)?, checkout.tree(target)?];
+            for (path, versions) in difference(&checkout.repository, trees)? {
+                let status = match versions {
+                    [None, _] => FileStatus::Added,
+                    [_, None] => FileStatus::Deleted,
+                    _ => FileStatus::Updated,
+                };
+                files.push((status, checkout.tree_path(&path)));
+            }
+        }
+        Ok(files)
+    }
+}
+
+/// A directory of the update. It is parked, because any other update would overwrite it.
+struct StandbyPart {
+    in_use: PathBuf,
+    parked: PathBuf,
+}
+
+fn rename(from: &Path, to: &Path) -> Result<(), Error> {
+    fs::rename(from, to).map_err(Error::file(to))
+}
