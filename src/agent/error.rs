@@ -75,6 +75,23 @@ impl Error {
         }
     }
 
+    /// Whether the disk is full, read-only or failing.
+    pub(crate) fn is_from_disk(&self) -> bool {
+        let is_local = matches!(
+            self,
+            Self::File { .. } | Self::Worktree(_) | Self::Remote(client::Error::Local(_))
+        );
+        let message = self.to_string();
+        let causes = [
+            "No space left on device",
+            "Disk quota exceeded",
+            "Read-only file system",
+            "Input/output error",
+        ];
+        // Compares text: libgit2 keeps errno only as its strerror(3) text.
+        is_local && causes.iter().any(|cause| message.contains(cause))
+    }
+
     /// The message followed by its `hint:` lines.
     pub fn with_hints(&self) -> String {
         self.hints().iter().fold(self.to_string(), |text, hint| format!("{text}\nhint: {hint}"))

@@ -74,8 +74,6 @@ pub enum AgentEvent<'a> {
     UnhealthyBeforeUpdate(&'a NodeFailure),
     /// These checks of the SMTP probe already fail, so they are not part of the trial.
     ProbeFailedBeforeUpdate(&'a [String]),
-    /// A rollout waits for this node's health, which could not be stored.
-    HealthNotReported(&'a Error),
     /// The hook has failed in an update that ends with a more important error.
     HookFailed(&'a Error),
     /// The traffic counters have stopped being readable.

@@ -8,7 +8,7 @@ use ecconfigd_worktree::WorkingCopy;
 use super::heads::newest_heads;
 use super::monitor;
 use super::probe::status;
-use super::report::{is_watch_running, send_report};
+use super::report::{is_watch_running, report_disk_error, send_report};
 use super::state::AgentState;
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::mail_server::traffic::MailCounters;
@@ -24,7 +24,8 @@ use crate::{AgentEvent, Context, Error, Login};
 /// this node, or failed earlier and the pull is manual; [`Error::Reload`] if the mail server does not reload.
 pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
     let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
-    let result = pull_from_any_server(&update);
+    let result =
+        pull_from_any_server(&update).inspect_err(|error| report_disk_error(context, error));
     // A bad release must not stay live because it has cut the node off, or has made the update fail.
     if let Err(error) = &result
         && mode.is_automatic

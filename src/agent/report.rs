@@ -42,7 +42,7 @@ pub fn node_report(
     let paths = &working_copy.paths;
     let (record, current) = (AgentState::load(&paths.state), checked_out(working_copy)?);
     let memory = &record.memory;
-    if paths.is_updating() || memory.trial.is_some() {
+    if (paths.is_updating() || memory.trial.is_some()) && record.write_error.is_none() {
         return Ok(None);
     }
     let boot = context.cluster_boot()?;
@@ -66,7 +66,7 @@ pub fn node_report(
     });
     let cause = agent.failed.and_then(|failed| record.cause(failed.release));
     let cause = cause.map(failure_of);
-    let (error, failure) = match &record.failure {
+    let (error, failure) = match record.failure.as_ref().or(record.write_error.as_ref()) {
         Some(error) => (Some(error.clone()), record.failure_details.clone()),
         None => (cause.as_ref().map(one_line), cause.map(Box::new)),
     };
@@ -110,6 +110,22 @@ pub fn report_status(context: Context<'_>, working_copy: &WorkingCopy) -> Result
         context.host.try_report(working_copy, report);
     }
     Ok(())
+}
+
+/// Reports a disk error that has kept an update or a revert from starting or ending. Other errors are ignored.
+pub fn report_disk_error(context: Context<'_>, error: &Error) {
+    if !error.is_from_disk() {
+        return;
+    }
+    let reported = context.host.open_working_copy().and_then(|working_copy| {
+        AgentState::update_if_possible(&working_copy.paths.state, |record| {
+            record_failure(record, Some(error))
+        });
+        report_status(context, &working_copy)
+    });
+    if let Err(error) = reported {
+        tracing::debug!("cannot report the failure: {error}");
+    }
 }
 
 /// Sends the report to the server of `remote`. Servers ignore a report that is sent with a password for a node that

@@ -4,11 +4,13 @@
 //! not lock the working copy also write to it, so each change locks the directory and rereads the record first.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use ecconfigd_api::{Assignment, NodeFailure, ProbeRules, ReleaseId};
+use ecconfigd_base::files::if_present;
+use ecconfigd_base::message::Message;
 use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_fleet::traffic::TrafficDemand;
 use ecconfigd_git::protocol::Id;
@@ -16,6 +18,7 @@ use ecconfigd_worktree::{
     EditSnapshot, ReservedFile, TreeRejection, WorkingCopy, WorkingCopyPaths,
 };
 use git2::Oid;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::probe::ProbeGuard;
@@ -28,6 +31,16 @@ const FILE: &str = "state.json";
 /// The format of this file, and of everything else that eccfg stores for a node's working copy.
 const FORMAT: u32 = 3;
 
+/// The record that this process could not write. It stands in for the file, so that reports stay current.
+static UNSAVED: Mutex<Option<UnsavedState>> = Mutex::new(None);
+
+struct UnsavedState {
+    directory: PathBuf,
+    /// The content of the file. Once another process has changed that, this record is out of date.
+    stored: Option<Vec<u8>>,
+    record: AgentState,
+}
+
 /// The state of a node. Each commit list has one entry per checkout and applies only while those commits are current.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -35,6 +48,9 @@ pub struct AgentState {
     format: u32,
     /// What the decisions of the next update start from.
     pub memory: AgentMemory,
+    /// Why this record exists only in the memory of this process.
+    #[serde(skip)]
+    pub(crate) write_error: Option<String>,
     /// Why the releases in [`AgentMemory::failures`] failed.
     pub causes: Vec<(ReleaseId, TreeRejection)>,
     /// The release that the mail server has loaded and the local edits at that time, until that release is stable.
@@ -178,7 +194,7 @@ impl AgentState {
     /// Updates the record durably, skipping the write if nothing changed. `change` must not access the record's file.
     ///
     /// # Errors
-    /// [`Error::File`] if it cannot be written. The change is then lost.
+    /// [`Error::File`] if it cannot be written. Only this process then knows the change.
     pub fn update(directory: &Path, change: impl FnOnce(&mut Self)) -> Result<(), Error> {
         let _lock = lock(directory).map_err(Error::file(directory))?;
         let read = Self::read(directory);
@@ -190,7 +206,11 @@ impl AgentState {
         }
         let before = record.clone();
         change(&mut record);
-        if record == before { Ok(()) } else { record.write(directory) }
+        if record == before && before.write_error.is_none() {
+            Ok(())
+        } else {
+            record.write(directory)
+        }
     }
 
     /// Like [`Self::update`], but only logs a failure.
@@ -210,10 +230,14 @@ impl AgentState {
     }
 
     fn read(directory: &Path) -> io::Result<Self> {
-        let text = match fs::read(directory.join(FILE)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::new()),
-            text => text?,
-        };
+        let text = if_present(fs::read(directory.join(FILE)))?;
+        if let Some(unsaved) = &*UNSAVED.lock()
+            && unsaved.directory == directory
+            && unsaved.stored == text
+        {
+            return Ok(unsaved.record.clone());
+        }
+        let Some(text) = text else { return Ok(Self::new()) };
         let record: Self = serde_json::from_slice(&text)?;
         match record.format {
             FORMAT => Ok(record),
@@ -224,8 +248,15 @@ impl AgentState {
     fn write(&self, directory: &Path) -> Result<(), Error> {
         let file = directory.join(FILE);
         let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
-        text.and_then(|text| ReservedFile::new(&file).replace((text + "\n").as_bytes()))
-            .map_err(Error::file(&file))
+        let written = text
+            .and_then(|text| ReservedFile::new(&file).replace((text + "\n").as_bytes()))
+            .map_err(Error::file(&file));
+        *UNSAVED.lock() = written.as_ref().err().map(|error| UnsavedState {
+            directory: directory.to_owned(),
+            stored: fs::read(&file).ok(),
+            record: Self { write_error: Some(Message::new(error).one_line()), ..self.clone() },
+        });
+        written
     }
 }
 

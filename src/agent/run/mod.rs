@@ -248,8 +248,15 @@ impl Execution<'_> {
                 }
                 _ => true,
             };
-            if needs_lock && let Some(end) = self.ensure_locked()? {
-                return Ok(end);
+            if needs_lock {
+                match self.ensure_locked() {
+                    Ok(None) => {}
+                    Ok(Some(end)) => return Ok(end),
+                    Err(error) => {
+                        self.state.memory = before;
+                        return self.abandon(run, error);
+                    }
+                }
             }
             if let AgentAction::Done(outcome) = action {
                 return self.conclude(outcome);
@@ -279,10 +286,11 @@ impl Execution<'_> {
                 self.note_health(failed, before.health);
             }
             if failed.is_some() {
-                if let Some(end) = self.ensure_locked()? {
-                    return Ok(end);
+                match self.ensure_locked() {
+                    Ok(None) => self.report_failure(),
+                    Ok(Some(end)) => return Ok(end),
+                    Err(error) => return self.abandon(run, error),
                 }
-                self.report_failure();
             }
         }
     }
@@ -318,18 +326,19 @@ impl Execution<'_> {
             failures().any(|failed| failed.release == *release)
                 || memory.failed_changes.iter().any(|change| change.after == *release)
         });
-        if self.state == self.stored {
+        if self.state == self.stored && self.stored.write_error.is_none() {
             return Ok(true);
         }
         let (state, stored, mut is_stored) = (&self.state, &self.stored, false);
-        AgentState::update(&self.working_copy.paths.state, |record| {
+        let written = AgentState::update(&self.working_copy.paths.state, |record| {
             is_stored = self.lock.is_some() || is_same_for_updates(record, stored);
             if is_stored {
                 record.adopt_update(state, stored);
             }
-        })?;
+        });
+        self.state.write_error = written.as_ref().err().map(Error::to_string);
         self.stored = self.state.clone();
-        Ok(is_stored)
+        written.map(|()| is_stored)
     }
 
     /// Ends the run after an action has returned an error.
@@ -468,9 +477,6 @@ impl Execution<'_> {
             Ok(false) => return Ok(RunEnd::Overtaken),
             Err(error) if self.events.has_acted && self.commands.mail_server.is_some() => {
                 result = result.and(Err(error))
-            }
-            Err(error) if self.response.assignment.kind == AssignmentKind::Wave => {
-                context.emit(AgentEvent::HealthNotReported(&error))
             }
             Err(error) => tracing::debug!("{error}"),
         }

@@ -27,7 +27,7 @@ use super::heads::poll_heads;
 use super::monitor::{self, Finding};
 use super::probe::status;
 use super::pull::pull;
-use super::report::announce_watch;
+use super::report::{announce_watch, report_disk_error};
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::mail_server::traffic;
 use crate::mail_server::traffic::MailCounters;
@@ -86,7 +86,10 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
         };
         match error {
             Ok(()) => {}
-            Err(error) if is_transient(&error) => watch.report_error_once(&error),
+            Err(error) if is_transient(&error) => {
+                watch.report_error_once(&error);
+                report_disk_error(context, &error);
+            }
             // The service manager restarts eccfg as root, which may fix the cause.
             Err(error) => return Err(error),
         }
@@ -107,7 +110,8 @@ fn start_checks(
             let start = Instant::now();
             if let Some(finding) = check(context) {
                 let _postponed = shutdown.postpone();
-                let error = finding.act(context).err();
+                let error =
+                    finding.act(context).err().inspect(|error| report_disk_error(context, error));
                 let text = error.as_ref().map(Error::to_string);
                 if let Some(error) = error
                     && (text != last_error || matches!(error, Error::Rejected { .. }))
@@ -131,13 +135,14 @@ fn start_checks(
 /// Whether a retry may succeed without intervention.
 fn is_transient(error: &Error) -> bool {
     use client::Error::{Authentication, Local, UnknownNode};
-    !matches!(
-        error,
-        Error::File { .. }
-            | Error::Host(_)
-            | Error::Worktree(worktree::Error::File { .. } | worktree::Error::Git(_))
-            | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
-    )
+    error.is_from_disk()
+        || !matches!(
+            error,
+            Error::File { .. }
+                | Error::Host(_)
+                | Error::Worktree(worktree::Error::File { .. } | worktree::Error::Git(_))
+                | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
+        )
 }
 
 struct Watch<'a> {

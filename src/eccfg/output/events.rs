@@ -114,9 +114,6 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
              note: these checks cannot revert this update",
             quote(&failures.join("\n"))
         )),
-        AgentEvent::HealthNotReported(error) => {
-            output.warn(format_args!("cannot report this node's health to the rollout: {error}"))
-        }
         AgentEvent::HookFailed(error) => output.warn(error),
         AgentEvent::CountersUnreadable { cause } => {
             output.warn(format_args!("cannot read the traffic counters: {cause}"))
