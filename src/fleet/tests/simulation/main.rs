@@ -57,6 +57,8 @@ const SITUATIONS: &[&str] = &[
     "commits on nodes",
     "commits without waves",
     "conflicts",
+    "dead mail servers restarted",
+    "drafts set aside",
     "elections",
     "failed writes",
     "holds",
@@ -71,6 +73,8 @@ const SITUATIONS: &[&str] = &[
     "resume",
     "retries by a commit",
     "retry",
+    "reverts on a full disk",
+    "reverts without a server",
     "rollouts blocked",
     "rollouts superseded",
     "rollouts with invalid settings",
@@ -147,9 +151,9 @@ fn repeat(seed: u64) {
     explore(seed..seed + 1, Scenario::draw_basic);
 }
 
-/// Like [`repeat`], for a seed of [`Scenario::draw`].
+/// Like [`repeat`], for a seed of [`Scenario::draw_without_host_faults`].
 fn repeat_full(seed: u64) {
-    explore(seed..seed + 1, Scenario::draw);
+    explore(seed..seed + 1, Scenario::draw_without_host_faults);
 }
 
 fn sum(counts: impl Iterator<Item = (&'static str, u64)>) -> Coverage {

@@ -26,7 +26,9 @@ pub struct Node {
     /// As it is on disk. A crash can only happen after it was stored.
     pub memory: AgentMemory,
     /// The last one that the agent has accepted.
-    assignment: Assignment,
+    pub assignment: Assignment,
+    /// While it runs an unproven release: until when it may revert without a server.
+    pub watched_until: Option<Millis>,
     /// The files to restore if the agent is interrupted.
     previous: Option<ReleaseId>,
     update: Option<Update>,
@@ -40,6 +42,9 @@ pub struct NodeFaults {
     pub power_off: Millis,
     pub conflict: Millis,
     pub sick: Millis,
+    pub disconnected: Millis,
+    pub full_disk: Millis,
+    pub draft: Millis,
     pub lost_reports: Millis,
     pub late_reports: Millis,
     /// The number of opportunities to skip before the next crash.
@@ -52,6 +57,10 @@ pub struct MailProcess {
     pub started_with: ChangeSet,
     /// The loaded changes that fail late, and when they do.
     fuses: Vec<(usize, Millis)>,
+    /// Until when it runs a draft.
+    pub draft: Millis,
+    /// If it has died: when an operator starts it.
+    dead_until: Option<Millis>,
 }
 
 struct Update {
@@ -110,13 +119,20 @@ impl Node {
             name: spec.name(index),
             spec,
             current,
-            mail_server: MailProcess { loaded: current, started_with: 0, fuses: Vec::new() },
+            mail_server: MailProcess {
+                loaded: current,
+                started_with: 0,
+                fuses: Vec::new(),
+                draft: 0,
+                dead_until: None,
+            },
             traffic: MailTraffic::default(),
             memory: AgentMemory::bootstrapped(
                 current,
                 Some((REPOSITORIES[spec.subcluster], assignment)),
             ),
             assignment: assignment.clone(),
+            watched_until: None,
             previous: None,
             update: None,
             is_up: false,
@@ -129,15 +145,20 @@ impl Node {
     }
 
     pub fn is_healthy(&self, history: &CommitGraph, now: Millis) -> bool {
-        let MailProcess { loaded, started_with, fuses } = &self.mail_server;
+        let MailProcess { loaded, started_with, fuses, draft, .. } = &self.mail_server;
         let is_fatal = |(change, effect): (usize, Impact)| match effect {
             Impact::Rejected | Impact::FailsAtOnce | Impact::KillsHost => true,
             Impact::FailsAfterRestart => started_with & 1 << change != 0,
             _ => false,
         };
-        now >= self.faults.sick
+        now >= self.faults.sick.max(*draft)
+            && !self.is_dead()
             && fuses.iter().all(|(_, time)| now < *time)
             && !history.effects(*loaded, self.index).any(is_fatal)
+    }
+
+    pub fn is_dead(&self) -> bool {
+        self.mail_server.dead_until.is_some()
     }
 
     pub fn needs_restart(&self, history: &CommitGraph) -> bool {
@@ -153,12 +174,24 @@ impl Node {
 
     /// The mail server starts with whatever is on disk, before the agent can restore anything.
     pub fn boot(&mut self, around: &mut Surroundings<'_>) {
-        self.mail_server.fuses.clear();
-        self.read_files(around);
-        self.mail_server.started_with = self.restart_changes(around.history);
+        self.start_mail_server(around);
         around.oracle.on_boot(self);
         self.current = self.previous.take().unwrap_or(self.current);
         self.is_up = true;
+    }
+
+    /// Lets an operator start a dead mail server, if it is time.
+    pub fn attend(&mut self, around: &mut Surroundings<'_>) {
+        if self.is_idle() && self.mail_server.dead_until.is_some_and(|until| around.now >= until) {
+            self.boot(around);
+        }
+    }
+
+    fn start_mail_server(&mut self, around: &Surroundings<'_>) {
+        self.mail_server.fuses.clear();
+        self.mail_server.dead_until = None;
+        self.read_files(around);
+        self.mail_server.started_with = self.restart_changes(around.history);
     }
 
     pub fn start(
@@ -232,20 +265,62 @@ impl Node {
         let verdict =
             |is_good| if is_good { ActionResult::Succeeded } else { ActionResult::Failed };
         let has_conflict = now < self.faults.conflict;
+        let is_disk_full = now < self.faults.full_disk;
         let (release, is_trial, may_restart) = match action {
-            AgentAction::Done(outcome) => return Err(Pause::Done(outcome)),
+            AgentAction::Done(outcome) => {
+                let files = Files(self.current, history);
+                let is_watched = self.memory.installed.is_some_and(|release| {
+                    self.memory.is_watched(&self.assignment, &files, release)
+                });
+                if outcome != AgentOutcome::Offline || !is_watched {
+                    self.watched_until =
+                        is_watched.then_some(now + u64::from(self.assignment.bake) * SECOND);
+                }
+                around.oracle.on_end_of_run(history, self);
+                return Err(Pause::Done(outcome));
+            }
             AgentAction::CheckHealth => {
                 let is_healthy = self.is_healthy(history, now);
                 around.oracle.on_health_check(history, self, is_healthy);
                 return Ok(verdict(is_healthy));
             }
-            AgentAction::Restore(_) | AgentAction::Restart => return Ok(ActionResult::Blocked),
+            AgentAction::Restore(release) => {
+                let has_edits = has_conflict || now < self.faults.draft;
+                if !has_edits || is_disk_full || history.has(release, self.index, Impact::Rejected)
+                {
+                    return Ok(ActionResult::Blocked);
+                }
+                around.oracle.count("drafts set aside");
+                self.faults.conflict = 0;
+                self.faults.draft = 0;
+                self.current = release;
+                let result = ActionResult::Installed { needs_reload: true };
+                around.oracle.on_result(history, self, (release, result));
+                return Ok(result);
+            }
+            AgentAction::Restart if !self.spec.can_restart || self.is_healthy(history, now) => {
+                return Ok(ActionResult::Blocked);
+            }
+            AgentAction::Restart => {
+                if self.is_dead() {
+                    around.oracle.count("dead mail servers restarted");
+                }
+                self.start_mail_server(around);
+                around.oracle.on_load(
+                    history,
+                    self,
+                    Load { is_trial: false, is_restart: true, was_healthy: false },
+                );
+                return Ok(verdict(self.is_healthy(history, now)));
+            }
             AgentAction::Reload { may_restart } => {
                 let kills_host = self.reload(around, false, may_restart);
                 if kills_host || self.crashes() {
                     return Err(Pause::Crashed);
                 }
-                return Ok(verdict(!history.has(self.current, self.index, Impact::FailsAtOnce)));
+                return Ok(verdict(
+                    !self.is_dead() && !history.has(self.current, self.index, Impact::FailsAtOnce),
+                ));
             }
             AgentAction::Install { release, is_trial, may_restart } => {
                 (release, is_trial, may_restart)
@@ -257,7 +332,8 @@ impl Node {
             return Err(Pause::Crashed);
         }
         let is_adopted = release == self.current;
-        let result = if has_conflict && !is_adopted {
+        let has_standby = !is_trial && self.memory.last_stable == Some(release);
+        let result = if (has_conflict || is_disk_full && !has_standby) && !is_adopted {
             ActionResult::Blocked
         } else if history.has(release, self.index, Impact::Rejected)
             || self
@@ -291,6 +367,9 @@ impl Node {
     /// Returns whether that has killed the host, which only a running mail server can do.
     fn reload(&mut self, around: &mut Surroundings<'_>, is_trial: bool, may_restart: bool) -> bool {
         let (history, now) = (around.history, around.now);
+        if self.is_dead() {
+            return false;
+        }
         let was_healthy = self.is_healthy(history, now);
         self.read_files(around);
         let is_restart = may_restart && self.spec.can_restart && self.needs_restart(history);
@@ -317,6 +396,12 @@ impl Node {
         }
         self.traffic.set_deferring(history.has(self.current, self.index, Impact::Defers), now);
         self.mail_server.loaded = self.current;
+        self.mail_server.draft = self.faults.draft;
+        if self.spec.has_mail_server
+            && history.has(self.current, self.index, Impact::KillsMailServer)
+        {
+            self.mail_server.dead_until = Some(now + 100 * SECOND);
+        }
     }
 
     fn restart_changes(&self, history: &CommitGraph) -> ChangeSet {

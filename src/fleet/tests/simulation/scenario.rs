@@ -73,6 +73,8 @@ pub enum Impact {
     FailsLate(u64),
     KillsHost,
     NeedsRestart,
+    /// The process dies, and stays down until it is started.
+    KillsMailServer,
     FailsAfterRestart,
     /// The mail server is healthy, but defers mail.
     Defers,
@@ -180,6 +182,12 @@ pub enum NodeStep {
     LoseReports(u64),
     DelayReports(u64),
     MoveToSite(usize),
+    /// The node reaches no server.
+    Disconnect(u64),
+    /// Writes that need disk space fail.
+    FillDisk(u64),
+    /// A local edit makes the mail server unhealthy once it is loaded. Its author then undoes it and reloads.
+    Draft(u64),
 }
 
 impl Policy {
@@ -270,6 +278,38 @@ impl CommitSpec {
 
 impl Scenario {
     pub fn draw(seed: u64) -> Self {
+        let mut scenario = Self::draw_without_host_faults(seed);
+        let random = &mut Random(seed.rotate_left(32) ^ 1);
+        if random.percent(55) {
+            scenario.add_host_faults(random);
+        }
+        scenario
+    }
+
+    /// Takes away what a revert could depend on, on the first nodes and around the time of a commit.
+    fn add_host_faults(&mut self, random: &mut Random) {
+        for position in (0..self.steps.len()).rev() {
+            let (_, Step::Commit(commit)) = &mut self.steps[position] else { continue };
+            if let Edit::File { effect: effect @ Impact::Good, .. } = &mut commit.edit
+                && random.percent(40)
+            {
+                *effect = random.pick(&[Impact::KillsMailServer, Impact::FailsLate(5)]);
+            }
+            if random.percent(70) {
+                let seconds = random.pick(&[60, 250]);
+                let fault = random.pick(&[
+                    NodeStep::Disconnect(seconds),
+                    NodeStep::FillDisk(seconds),
+                    NodeStep::Draft(seconds),
+                ]);
+                let step = Step::Node(random.below(2), fault);
+                self.steps.insert(position + 1, (random.pick(&[0, 1, 1, 3]), step));
+            }
+        }
+    }
+
+    /// The tests of single seeds use it, so that their scenarios stay the same.
+    pub fn draw_without_host_faults(seed: u64) -> Self {
         let mut scenario = Self::draw_basic(seed);
         let random = &mut Random(!seed);
         scenario.add_intentions(random);

@@ -72,6 +72,7 @@ impl World {
                 self.pull(index, Pull::Manual);
             }
         }
+        self.wait_for_hosts();
         self.pass(POLL_TIME / 3);
         for Host { node, .. } in self.hosts.iter().flatten() {
             self.oracle.on_end(&self.history, &self.servers.view, node);
@@ -144,6 +145,9 @@ impl World {
             NodeStep::Conflict(seconds)
             | NodeStep::PowerOff(seconds)
             | NodeStep::Sicken(seconds)
+            | NodeStep::Disconnect(seconds)
+            | NodeStep::FillDisk(seconds)
+            | NodeStep::Draft(seconds)
             | NodeStep::LoseReports(seconds)
             | NodeStep::DelayReports(seconds) => self.fault_end(seconds),
             _ => self.now,
@@ -181,6 +185,12 @@ impl World {
             NodeStep::Crash(skipped) => node.faults.crash = Some(skipped),
             NodeStep::Sicken(_) => node.faults.sick = until,
             NodeStep::Conflict(_) => node.faults.conflict = until,
+            NodeStep::FillDisk(_) => node.faults.full_disk = until,
+            NodeStep::Draft(_) => node.faults.draft = until,
+            NodeStep::Disconnect(_) => {
+                node.faults.disconnected = until;
+                self.oracle.on_trouble(index, until);
+            }
             NodeStep::LoseReports(_) => {
                 node.faults.lost_reports = until;
                 self.oracle.on_trouble(index, until);
@@ -371,7 +381,9 @@ impl World {
     /// Waits until the hosts that a release has killed are back, and have given up on it.
     fn wait_for_hosts(&mut self) {
         let deadline = self.now + SETTLING_TIME;
-        while self.now < deadline && self.hosts.iter().flatten().any(|host| !host.node.is_up) {
+        while self.now < deadline
+            && self.hosts.iter().flatten().any(|host| !host.node.is_up || host.node.is_dead())
+        {
             self.pass(20 * SECOND);
         }
     }

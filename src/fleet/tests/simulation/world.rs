@@ -186,6 +186,18 @@ impl World {
         if pull == Pull::Automatic && updates == UpdateMethod::Manual {
             return self.report(index, None);
         }
+        if self.now < node.faults.disconnected {
+            let request =
+                AgentRequest { has_mail_server, is_offline: true, ..AgentRequest::default() };
+            let is_unfinished = node.memory.trial.is_some() || node.memory.is_recovering;
+            let may_check = !node.memory.reload_pending
+                && node.watched_until.is_none_or(|until| self.now < until);
+            if has_mail_server && (is_unfinished || may_check) {
+                node.start(&self.history, node.assignment.clone(), request).unwrap();
+                return self.work(index);
+            }
+            return self.report(index, None);
+        }
         let newest = self.history.newest(&self.servers.view.heads, subcluster);
         let is_planned = self
             .servers
@@ -349,6 +361,11 @@ impl World {
                 oracle: &mut self.oracle,
             });
         }
+        node.attend(&mut Surroundings {
+            now: self.now,
+            history: &self.history,
+            oracle: &mut self.oracle,
+        });
         if node.is_idle() { self.pull(index, Pull::Automatic) } else { self.work(index) }
     }
 
@@ -372,6 +389,10 @@ impl World {
     fn report(&mut self, index: usize, outcome: Option<AgentOutcome>) {
         let Some(Host { node, polled, .. }) = &self.hosts[index] else { return };
         let NodeSpec { subcluster, site, has_mail_server, has_key, updates, .. } = node.spec;
+        if self.now < node.faults.disconnected {
+            return self
+                .wake_in(index, if updates == UpdateMethod::Watch { 5 } else { 60 } * SECOND);
+        }
         let agent = node.memory.report(node.current, has_mail_server, updates);
         let traffic_interval =
             polled.as_ref().and_then(|polled| polled.traffic_interval).filter(|_| has_mail_server);

@@ -84,6 +84,10 @@ pub(super) struct NodeFacts {
     /// Releases that the agent has had any reason to avoid.
     struggles: Vec<ReleaseId>,
     was_blocked: bool,
+    /// The release with which the mail server has failed in this run, on trial or in its wave.
+    harmful: Option<ReleaseId>,
+    /// The last release with which a run has ended healthy while it was stable.
+    safe: Option<ReleaseId>,
     /// The index of the last view whose retries the node has acted on.
     heeded_retry: u64,
 }
@@ -117,6 +121,8 @@ impl NodeFacts {
             unresolved: None,
             struggles: Vec::new(),
             was_blocked: false,
+            harmful: None,
+            safe: None,
             heeded_retry: 0,
         }
     }
@@ -190,6 +196,7 @@ impl Oracle {
     pub fn on_boot(&mut self, node: &Node) {
         let record = &mut self.nodes[node.index];
         (record.has_booted, record.is_on_trial, record.restarted_with) = (true, false, 0);
+        record.harmful = None;
     }
 
     pub fn on_local_commit(&mut self, node: &Node, view: &View) {
@@ -281,6 +288,11 @@ impl Oracle {
             record.restarted_with = node.mail_server.started_with;
             self.count("restarts");
         }
+        self.require(
+            Rule::ANodeCanAlwaysGoBack,
+            !load.is_restart || assignment.kind != AssignmentKind::Held,
+            || describe("with a restart, although it is held"),
+        );
         let is_rejected = history.has(release, node.index, Impact::Rejected);
         self.require(Rule::CheckFirst, !is_rejected, || describe("which its check rejects"));
         self.require(Rule::RememberFailures, !has_failed, || describe("which had failed"));
@@ -324,6 +336,8 @@ impl Oracle {
         }
         if record.tried.take().is_some() {
             record.fail_wave(loaded, Rule::AlwaysWatched);
+            record.harmful =
+                record.failure.map(|failure| failure.release).filter(|failed| *failed == loaded);
             self.count("late failures");
         }
     }
@@ -337,6 +351,9 @@ impl Oracle {
     ) {
         let (record, now) = (&mut self.nodes[node.index], self.now);
         let was_on_trial = std::mem::take(&mut record.is_on_trial);
+        if result == ActionResult::Failed {
+            record.harmful = Some(release);
+        }
         match result {
             ActionResult::Failed | ActionResult::Rejected => record.fail(release, now),
             ActionResult::Blocked => {
@@ -379,6 +396,49 @@ impl Oracle {
         // The agent cannot tell whether the trial reached the mail server, so it must not blame the previous release.
         if node.memory.trial.is_some() {
             record.struggles.extend(record.tried.take());
+        }
+    }
+
+    /// A run in which the mail server has failed must end with the harm undone.
+    pub fn on_end_of_run(&mut self, history: &CommitGraph, node: &Node) {
+        let now = self.now;
+        let record = &mut self.nodes[node.index];
+        let Some((assignment, _)) = &record.assigned else { return };
+        let stable = assignment.stable.id();
+        if [node.current, node.mail_server.loaded] == [stable; 2] && node.is_healthy(history, now) {
+            record.safe = Some(stable);
+        }
+        // A stop or a restore can take back what the node was told to be stable.
+        record.safe.take_if(|safe| history.is_newer(*safe, stable));
+        let Some(harmful) = record.harmful.take() else { return };
+        let has_way_back = record.safe.is_some_and(|safe| !record.has_struggled_with(safe));
+        let is_disk_full = now < node.faults.full_disk;
+        let is_edited = now < node.faults.conflict.max(node.faults.draft);
+        if !has_way_back || assignment.kind == AssignmentKind::Held || is_disk_full && is_edited {
+            return;
+        }
+        let name = &node.name;
+        let is_still_loaded = node.mail_server.loaded == harmful && !node.is_dead();
+        self.require(
+            Rule::ANodeCanAlwaysGoBack,
+            node.current != harmful && !is_still_loaded,
+            || format!("{name} keeps {}, which has failed", history.numbered(harmful)),
+        );
+        let can_run = node.spec.can_restart
+            && !history.has(node.current, node.index, Impact::KillsMailServer);
+        self.require(Rule::ANodeCanAlwaysGoBack, !(node.is_dead() && can_run), || {
+            format!("{name} leaves its mail server down")
+        });
+        self.require(
+            Rule::ARevertRestoresWhatWorked,
+            now >= node.mail_server.draft || node.is_dead(),
+            || format!("{name} still runs a draft after its revert"),
+        );
+        if is_disk_full {
+            self.count("reverts on a full disk");
+        }
+        if now < node.faults.disconnected {
+            self.count("reverts without a server");
         }
     }
 
@@ -469,15 +529,19 @@ impl Oracle {
                 && history.files(loaded) == history.files(report.current);
         let is_free = !record.was_blocked && !matches!(outcome, AgentOutcome::Blocked(_));
         let has_way_back = !record.has_struggled_with(assignment.stable.id());
-        let running =
-            if has_mail_server { Some(loaded).filter(|_| !record.has_booted) } else { None };
+        let running = if has_mail_server {
+            Some(loaded).filter(|_| !record.has_booted && !node.is_dead())
+        } else {
+            None
+        };
         let lingering = running
             .filter(|_| is_free && has_way_back)
             .and_then(|loaded| self.permission(history, node, loaded).err());
         let is_ahead = history.is_newer(node.current, assigned) || assignment.newest.is_some();
         let is_delivered =
             node.current == assigned || is_ahead || !is_free || record.has_struggled_with(assigned);
-        let is_restart_undone = assignment.kind == AssignmentKind::Held
+        let is_restart_undone = node.is_dead()
+            || assignment.kind == AssignmentKind::Held
             || record.restarted_with & !history.files(loaded) == 0
             || self.proven[node.spec.subcluster]
                 .iter()
