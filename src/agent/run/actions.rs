@@ -291,11 +291,9 @@ impl<'a> Execution<'a> {
         }
         let is_withdrawn = self.state.memory.withdrawn == Some(self.current) && !self.is_restored;
         let commits = commits_of(self.working_copy, release);
+        self.fetch_commits(release)?;
         let mut older = Vec::new();
         for (checkout, &commit) in self.working_copy.checkouts.iter().zip(&commits) {
-            if let Some(remote) = self.remote.as_deref_mut() {
-                fetch_commit(context, remote, checkout, commit)?;
-            }
             if is_named && !self.is_expected(checkout, commit, is_withdrawn)? {
                 older.push(checkout.subcluster.clone());
             }
@@ -318,6 +316,15 @@ impl<'a> Execution<'a> {
             context.emit(AgentEvent::RevertingStoppedRollout { subcluster });
         }
         Ok(true)
+    }
+
+    pub(super) fn fetch_commits(&mut self, release: ReleaseId) -> Result<(), Error> {
+        let Some(remote) = self.remote.as_deref_mut() else { return Ok(()) };
+        let commits = commits_of(self.working_copy, release);
+        for (checkout, commit) in self.working_copy.checkouts.iter().zip(commits) {
+            fetch_commit(self.update.context, remote, checkout, commit)?;
+        }
+        Ok(())
     }
 
     /// Whether a server with the node's history can have assigned this commit. Only a rollout goes back, and not even

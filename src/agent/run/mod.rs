@@ -237,6 +237,16 @@ impl Execution<'_> {
         if let Some(end) = self.repair_secrets()? {
             return Ok(end);
         }
+        // Whether a release repeats an interrupted change depends on its files.
+        let assigned = self.response.assignment.release.id();
+        if !self.state.memory.interrupted.is_empty() && assigned != self.current {
+            if let Some(end) = self.ensure_locked()? {
+                return Ok(end);
+            }
+            if let Err(error) = self.fetch_commits(assigned) {
+                tracing::debug!("cannot fetch the assigned release yet: {error}");
+            }
+        }
         loop {
             let (before, previous) = (self.state.memory.clone(), self.current);
             let action =

@@ -130,9 +130,10 @@ impl AgentMemory {
     pub(super) fn was_interrupted(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
         self.interrupted.iter().any(|&interrupted| {
             interrupted == release
-                || self
-                    .installed
-                    .is_some_and(|before| files.keeps_change(release, before, interrupted))
+                || self.installed.is_some_and(|before| {
+                    files.is_newer(interrupted, before)
+                        && files.keeps_change(release, before, interrupted)
+                })
         })
     }
 

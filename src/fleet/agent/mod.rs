@@ -474,7 +474,7 @@ impl AgentRun {
         }
         let lacks_baseline =
             wanted == current || self.request.has_mail_server && self.is_healthy != Some(true);
-        if memory.interrupted.contains(&wanted) && lacks_baseline {
+        if memory.was_interrupted(files, wanted) && lacks_baseline {
             return (fallback().unwrap_or(current), AgentOutcome::Deferred(wanted));
         }
         // A trial starts from a usable release, so that its baseline means something and its failure has a way back.
