@@ -43,6 +43,7 @@ mod promotion;
 mod proposal_options;
 mod push;
 mod restart;
+mod reverts;
 mod rollouts;
 mod saved_proposals;
 mod scheduled;

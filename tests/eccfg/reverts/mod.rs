@@ -1,0 +1,221 @@
+//! A node reverts without a server, disk space or a running mail server, and in spite of local edits.
+
+mod file_operations;
+
+use std::fs;
+use std::process::{Command, Output};
+
+use crate::fixture::{Clone, Server, eventually, private_mounts, succeeds, text};
+use crate::machine::{ECCFG, HealthyPeer, Machine};
+
+const WAVES: &str = "rollout { waves = ( \"100%\" ) bake = 600 }";
+
+/// A reload reads the `*.txt` files into `loaded`, and words in them have effects.
+const MAIL_SERVER: &str = r#"
+cd "${0%/*}"
+case $1 in
+health) ! [ -e down ] && ! grep -f poison loaded; exit ;;
+restart) rm -f down ;;
+esac
+! [ -e down ] || exit 1
+cat opt/msys/ecelerity/etc/conf/*.txt | tee -a ever >loaded
+! grep refused loaded || exit 1
+! grep -q crash loaded || touch down
+! grep -q hang loaded || sleep 100
+! grep -q flood loaded || cat /dev/zero >opt/flood || true
+"#;
+
+/// A server, and a node that has loaded `a.txt` and `b.txt`.
+struct Site {
+    server: Server,
+    clone: Clone,
+    node: Machine,
+}
+
+impl Site {
+    fn new(settings: &str) -> Self {
+        let server = Server::start();
+        let clone = server.git().clone_of("default");
+        clone.write("a.txt", "a1\n");
+        clone.push_file("b.txt", "b1\n");
+        let settings = format!("nodes {{ confirm = 2 }}\n{settings}\n");
+        server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+        let node = Machine::named(&server, "mta1");
+        let script = node.root.join("mail-server");
+        fs::write(&script, MAIL_SERVER).unwrap();
+        let variable = |name: &str| {
+            format!("ECCFG_{}='sh {} {name}'\n", name.to_uppercase(), script.display())
+        };
+        node.write_etc("environment", &["reload", "health", "restart"].map(variable).concat());
+        let site = Self { server, clone, node };
+        site.poison("bad");
+        site.reload_by_hand();
+        succeeds(site.pull());
+        site
+    }
+
+    /// Makes the mail server unhealthy while it has loaded this word.
+    fn poison(&self, word: &str) {
+        fs::write(self.node.root.join("poison"), format!("{word}\n")).unwrap();
+    }
+
+    fn reload_by_hand(&self) {
+        succeeds(Command::new("sh").arg(self.node.root.join("mail-server")).output().unwrap());
+    }
+
+    fn pull(&self) -> Output {
+        self.node.eccfg(&["pull", "--auto"]).env_remove("ECCFG_RELOAD").output().unwrap()
+    }
+
+    /// Commits a word to `a.txt`, and returns the output of the pull that loads it.
+    fn deploy(&self, word: &str) -> String {
+        self.clone.push_file("a.txt", format!("{word}\n"));
+        let mut printed = String::new();
+        eventually("the node loads the change", || {
+            printed = text(&self.pull());
+            self.loads(word) > 0
+        });
+        printed
+    }
+
+    fn loaded(&self) -> String {
+        fs::read_to_string(self.node.root.join("loaded")).unwrap().trim().replace('\n', " ")
+    }
+
+    fn loads(&self, word: &str) -> usize {
+        fs::read_to_string(self.node.root.join("ever")).unwrap().matches(word).count()
+    }
+
+    /// The contents that reverts have set aside for a path.
+    fn set_aside(&self, path: &str) -> Vec<String> {
+        let directories =
+            fs::read_dir(self.node.etc(".eccfg/conf/set-aside")).into_iter().flatten();
+        directories
+            .filter_map(|entry| fs::read_to_string(entry.unwrap().path().join(path)).ok())
+            .collect()
+    }
+
+    /// Runs a script with a copy of the node's `opt` on a small disk. `None` without private mounts.
+    fn on_small_disk(&self, script: &str) -> Option<String> {
+        let wrapper = private_mounts()?;
+        let setup = r#"
+            cp -a opt copy && mount -t tmpfs -o size=4m small opt && cp -a copy/. opt || exit
+            pull() { ECCFG_PROBE=off "$0" --root "$PWD" pull --auto; }
+        "#;
+        let mut command = Command::new(&wrapper[0]);
+        command.args(&wrapper[1..]).args(["sh", "-c", &format!("{setup}{script}"), ECCFG]);
+        Some(text(&command.current_dir(&self.node.root).output().unwrap()))
+    }
+}
+
+#[test]
+fn revert_sets_aside_only_the_edits_that_have_not_worked() {
+    let site = Site::new("");
+    site.node.write("b.txt", "hotfix\n");
+    site.node.write("c.txt", "untracked\n");
+    site.deploy("a2");
+    site.node.write("b.txt", "bad draft\n");
+    site.node.write("d.txt", "bad file\n");
+
+    let printed = site.deploy("a3");
+    assert_eq!(site.loaded(), "a2 hotfix untracked", "{printed}");
+    assert_eq!(site.set_aside("b.txt"), ["bad draft\n"]);
+    assert_eq!(site.set_aside("d.txt"), ["bad file\n"]);
+    assert_eq!(site.node.ok("status"), "M    b.txt\n?    c.txt\n");
+    let details = site.node.node_details();
+    assert!(details.contains("uncommitted edits to b.txt, d.txt may be the cause"), "{details}");
+    assert!(details.contains("the edits were set aside in"), "{details}");
+}
+
+#[test]
+fn revert_keeps_an_edit_that_was_loaded_by_hand() {
+    let site = Site::new("");
+    site.node.write("b.txt", "hotfix\n");
+    site.reload_by_hand();
+    let printed = site.deploy("hang");
+    assert!(printed.contains("timed out after 2 s"), "{printed}");
+    assert_eq!(site.loaded(), "a1 hotfix");
+}
+
+#[test]
+fn crashed_mail_server_is_restarted_and_does_not_see_the_change_again() {
+    let site = Site::new("");
+    let _peer = HealthyPeer::of(&site.server);
+    site.deploy("crash");
+    assert_eq!(site.loaded(), "a1 b1");
+    assert!(!site.node.root.join("down").exists());
+
+    site.clone.push_file("b.txt", "b2\n");
+    let printed = text(&site.pull());
+    assert!(
+        printed.contains("skipped, because it has the change with which revision 3"),
+        "{printed}"
+    );
+    assert_eq!(site.loads("crash"), 1);
+    site.deploy("fixed");
+    assert_eq!(site.loaded(), "fixed b2");
+}
+
+#[test]
+fn conflicting_edit_does_not_keep_a_stopped_release_live() {
+    let site = Site::new(WAVES);
+    site.deploy("a2");
+    site.node.write("a.txt", "draft\n");
+    site.node.ok("rollout abort");
+    succeeds(site.pull());
+    assert_eq!(site.loaded(), "a1 b1");
+    assert_eq!(site.set_aside("a.txt"), ["draft\n"]);
+}
+
+#[test]
+fn node_without_a_server_keeps_its_release_after_the_bake_time() {
+    let mut site = Site::new(&WAVES.replace("600", "0"));
+    site.deploy("a2");
+    assert!(site.server.stop().success());
+    site.poison("a2");
+    site.pull();
+    assert_eq!(site.loaded(), "a2 b1");
+}
+
+#[test]
+fn change_that_fills_the_disk_is_reverted_and_remembered() {
+    for is_own_commit in [false, true] {
+        let site = Site::new("");
+        let _peer = HealthyPeer::of(&site.server);
+        if is_own_commit {
+            site.node.commit_file("a.txt", "flood\n");
+        } else {
+            site.clone.push_file("a.txt", "flood\n");
+        }
+        let Some(printed) = site.on_small_disk("pull; cat loaded; rm opt/flood; pull") else {
+            return;
+        };
+        assert!(
+            printed.contains("is full after the reload") && printed.contains("a1\nb1\n"),
+            "{printed}"
+        );
+        assert_eq!(site.loads("flood"), 1);
+    }
+}
+
+#[test]
+fn candidate_is_reverted_on_a_full_disk_without_a_server() {
+    let mut site = Site::new(WAVES);
+    site.deploy("a2");
+    site.node.write("b.txt", "edited\n");
+    assert!(site.server.stop().success());
+    site.poison("a2");
+    let Some(printed) = site.on_small_disk("cat /dev/zero >opt/flood; pull") else { return };
+    assert_eq!(site.loaded(), "a1 edited", "{printed}");
+}
+
+#[test]
+fn node_reports_that_its_disk_is_read_only() {
+    let site = Site::new(WAVES);
+    site.deploy("a2");
+    site.poison("a2");
+    let Some(printed) = site.on_small_disk("mount -o remount,bind,ro opt; pull") else { return };
+    let details = site.node.node_details();
+    assert!(details.contains("Read-only file system"), "{printed}{details}");
+    eventually("the rollout stops", || site.node.ok("rollout").contains("stopped"));
+}
