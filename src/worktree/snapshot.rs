@@ -1,9 +1,11 @@
 //! Records the local edits that a mail server has worked with, and sets aside the ones that were made since.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use ecconfigd_base::files::if_present;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_git::protocol::Id;
 use git2::Oid;
@@ -169,7 +171,6 @@ impl Updater<'_> {
     ) -> Result<UpdateOutcome, Error> {
         self.ensure_recovered()?;
         let working_copy = &*self.working_copy;
-        let tree = &working_copy.paths.tree;
         let edits = working_copy.edits_since(snapshot)?;
         let mut paths: BTreeSet<Vec<u8>> =
             edits.iter().map(|change| working_copy.path_of(change)).collect();
@@ -188,15 +189,28 @@ impl Updater<'_> {
             }
         }
 
+        let mut directory = PathBuf::new();
         if !paths.is_empty() {
-            on_saved(SavedEdits::save(working_copy, paths)?);
+            let saved = SavedEdits::save(working_copy, paths)?;
+            directory.clone_from(&saved.directory);
+            on_saved(saved);
         }
-        for change in &edits {
-            if plan.checkouts[change.checkout].scanned.untracked.remove(&change.path).is_some() {
-                remove_file(&disk::join(tree, &working_copy.path_of(change)))?;
+        let is_untracked = |change: &&LocalChange| {
+            plan.checkouts[change.checkout].scanned.untracked.contains_key(&change.path)
+        };
+        let untracked: Vec<Vec<u8>> =
+            edits.iter().filter(is_untracked).map(|change| working_copy.path_of(change)).collect();
+        let outcome = self.apply(plan, validators).map(UpdateOutcome::Updated);
+        // Done last, so that a retry after an error still finds something to restore.
+        if outcome.is_ok() {
+            for path in untracked {
+                let file = disk::join(&self.working_copy.paths.tree, &path);
+                // An editor may have replaced the file. Otherwise both names are links to it, and the rename does nothing.
+                if_present(fs::rename(&file, disk::join(&directory, &path)))
+                    .map_err(Error::file(&file))?;
+                remove_file(&file)?;
             }
         }
-        let outcome = self.apply(plan, validators).map(UpdateOutcome::Updated);
         self.undo_if_rejected(outcome)
     }
 }

@@ -445,7 +445,11 @@ impl<'a> Execution<'a> {
         ActionResult::Blocked
     }
 
-    fn note_rejection(&mut self, release: ReleaseId, cause: &TreeRejection) -> ActionResult {
+    pub(super) fn note_rejection(
+        &mut self,
+        release: ReleaseId,
+        cause: &TreeRejection,
+    ) -> ActionResult {
         self.note_failure(release, cause);
         match cause.by {
             RejectedBy::Check => ActionResult::Rejected,

@@ -17,9 +17,12 @@ const MAX_LISTED: usize = 5;
 impl Execution<'_> {
     /// Carries out `AgentAction::Restore`.
     pub(super) fn restore(&mut self, release: ReleaseId) -> Result<ActionResult, Error> {
-        let may_help = !self.untested_edits().is_empty()
+        let may_help = !self.working_copy.edits_since(&self.state.stable_edits)?.is_empty()
             || release != self.current && !self.working_copy.tracked_changes()?.is_empty();
-        if !self.is_node || !may_help || !self.fetch_release(release)? {
+        if !self.is_node || !may_help {
+            return Ok(ActionResult::Succeeded);
+        }
+        if !self.fetch_release(release)? {
             return Ok(ActionResult::Blocked);
         }
         self.store()?;
@@ -43,7 +46,13 @@ impl Execution<'_> {
             validators,
             on_saved,
         )?;
-        let UpdateOutcome::Updated(updated) = outcome else { return Ok(ActionResult::Blocked) };
+        let updated = match outcome {
+            UpdateOutcome::Updated(updated) => updated,
+            UpdateOutcome::Rejected { cause, .. } => {
+                return Ok(self.note_rejection(release, &cause));
+            }
+            UpdateOutcome::Conflicted(_) => return Ok(ActionResult::Blocked),
+        };
         let failed =
             self.state.causes.last_mut().filter(|(failed, _)| Some(*failed) == self.events.failed);
         if let Some(((_, cause), directory)) = failed.zip(directory) {

@@ -89,7 +89,7 @@ pub enum AgentAction {
         may_restart: bool,
     },
     /// Like `Install` without a trial, but set aside the local edits that are not known to work. The release may be the
-    /// checked-out one. The result is `Blocked` if there are no such edits.
+    /// checked-out one. The result is `Succeeded` if there are no such edits.
     Restore(ReleaseId),
     /// Restart a mail server that has died. The result is `Succeeded`, `Failed`, or `Blocked` if it turns out to be
     /// running or the node has no restart command.
@@ -146,6 +146,8 @@ pub struct AgentRun {
     blocked: Vec<ReleaseId>,
     /// Whether [`AgentAction::Restore`] has been attempted in this run.
     has_restored: bool,
+    /// Likewise for [`AgentAction::Restart`].
+    has_restarted: bool,
     /// The checked-out release before the next action.
     checked_out: ReleaseId,
 }
@@ -213,6 +215,7 @@ impl AgentRun {
             has_reload_failed: false,
             blocked: Vec::new(),
             has_restored: false,
+            has_restarted: false,
             checked_out: current,
         };
         if let Some(release) = memory.trial.take() {
@@ -270,11 +273,13 @@ impl AgentRun {
             AgentAction::Restart => return self.record_restart(memory, result),
             AgentAction::Restore(release) => {
                 self.has_restored = true;
-                if result == ActionResult::Blocked {
+                if result == ActionResult::Succeeded {
                     memory.reload_pending = before.reload_pending;
                     return;
                 }
-                self.blocked.clear();
+                if result != ActionResult::Blocked {
+                    self.blocked.clear();
+                }
                 (release, false)
             }
             AgentAction::Done(_) => return,
@@ -408,7 +413,7 @@ impl AgentRun {
         }
         let action =
             if self.has_restored { AgentAction::Restart } else { AgentAction::Restore(current) };
-        (is_back && is_unhealthy).then_some(action)
+        (is_back && is_unhealthy && !self.has_restarted).then_some(action)
     }
 
     /// The action that hands `target` to the mail server.
@@ -624,7 +629,7 @@ impl AgentRun {
     }
 
     fn record_restart(&mut self, memory: &mut AgentMemory, result: ActionResult) {
-        memory.is_recovering = false;
+        self.has_restarted = true;
         if result == ActionResult::Succeeded {
             memory.reload_pending = false;
             self.has_reload_failed = false;
@@ -636,9 +641,9 @@ impl AgentRun {
 
     fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
         let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
+        let is_well = self.is_healthy == Some(true) && !self.must_leave(memory, current);
+        memory.is_recovering &= is_blocked && !is_well;
         if self.request.is_offline {
-            let obstacle = memory.handled.and_then(|handled| handled.obstacle);
-            memory.is_recovering &= is_blocked || obstacle == Some(Obstacle::Blocked);
             return;
         }
         let Assignment { epoch, generation, release, stable, kind, .. } = self.assignment;
@@ -651,7 +656,6 @@ impl AgentRun {
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
         memory.is_undoing &= is_blocked;
-        memory.is_recovering &= is_blocked;
         // Without waves, the release may yet stop, and its health is all that the node knows about it.
         let is_suspect = kind == AssignmentKind::Newest && self.is_healthy == Some(false);
         let is_loaded = memory.installed == Some(current) && !is_suspect;

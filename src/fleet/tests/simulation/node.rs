@@ -286,8 +286,10 @@ impl Node {
             }
             AgentAction::Restore(release) => {
                 let has_edits = has_conflict || now < self.faults.draft;
-                if !has_edits || is_disk_full || history.has(release, self.index, Impact::Rejected)
-                {
+                if !has_edits {
+                    return Ok(ActionResult::Succeeded);
+                }
+                if is_disk_full || history.has(release, self.index, Impact::Rejected) {
                     return Ok(ActionResult::Blocked);
                 }
                 around.oracle.count("drafts set aside");
