@@ -70,7 +70,7 @@ impl InFlight {
     }
 
     /// Marks the request as a long poll, which allows its connection to be parked.
-    pub fn mark_long_poll(&self) {
+    pub(crate) fn mark_long_poll(&self) {
         self.0.is_long_poll.store(true, Ordering::Relaxed);
     }
 

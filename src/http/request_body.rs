@@ -28,6 +28,14 @@ impl RequestBody {
         request.map(|body| Self { body: Some(body), in_flight })
     }
 
+    /// Marks the request as a long poll, which allows its connection to be parked. Has no effect until the body has
+    /// been read, because the rest would be taken for the next request.
+    pub fn mark_long_poll(&self) {
+        if self.is_end_stream() {
+            self.in_flight.mark_long_poll();
+        }
+    }
+
     /// The request that this body belongs to.
     pub fn in_flight(&self) -> &InFlight {
         &self.in_flight

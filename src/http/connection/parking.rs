@@ -41,12 +41,10 @@ impl Parking {
         Arc::new(Self { requests, has_unsent, taken: Mutex::default() })
     }
 
-    /// Whether hyper needs no state for this request: the response is framed as for a plain GET, and the next request
-    /// starts right after the head.
+    /// Whether hyper needs no state for this request, because the response is framed as for a plain GET.
     pub(super) fn allows(request: &Request<impl Body>) -> bool {
         request.version() == Version::HTTP_11
             && request.method() != Method::HEAD
-            && request.body().is_end_stream()
             && request
                 .headers()
                 .get_all(CONNECTION)

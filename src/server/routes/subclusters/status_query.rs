@@ -108,7 +108,7 @@ impl StatusQuery {
         // The request may list several tags, but only the one that matched is needed.
         let known = status.tag().to_owned();
         let known_members = members::known_list(headers);
-        request.body().in_flight().mark_long_poll();
+        request.body().mark_long_poll();
         // Free the request's buffer and any unread body before waiting.
         drop((request, status));
         // Boxed to keep the future of every connection small.
