@@ -194,8 +194,26 @@ pub fn counters(data: &[u8]) {
         history.record(now, CounterReading::parse(output).map_err(|error| error.to_string()));
     }
     let traffic = Some(Box::new(history.series(now)));
-    let query = NodeReport { node: "mta1".into(), traffic, ..NodeReport::default() }.to_query();
-    assert!(matches!(NodeReport::parse(Some(&query), &[]), Ok(Some(it)) if it.traffic.is_some()));
+    let report = NodeReport {
+        node: "mta1".into(),
+        subcluster: "west".into(),
+        traffic,
+        ..NodeReport::default()
+    };
+    assert!(NodeReport::parse(&report.to_json()).is_some_and(|parsed| parsed.traffic.is_some()));
+}
+
+/// Parses a node's report. What a server keeps must be small and printable, and acceptable to other members.
+pub fn node_report(data: &[u8]) {
+    let Some(mut report) = NodeReport::parse(data) else { return };
+    let json = report.to_json();
+    assert!(json.len() <= NodeReport::MAX_BYTES && NodeReport::parse(&json).is_some());
+    report.drop_traffic_series();
+    let output = report.failure.map(|failure| failure.excerpt().reason());
+    for text in [report.error, report.restart, report.edited, report.differs, report.probe, output]
+    {
+        assert!(!text.unwrap_or_default().contains(char::is_control));
+    }
 }
 
 /// Masks keys and passwords. Line numbers must stay valid, and so must offsets when masking in place.
@@ -251,7 +269,7 @@ mod tests {
 
     type Target = fn(&[u8]);
 
-    const TARGETS: [(&str, Target); 16] = [
+    const TARGETS: [(&str, Target); 17] = [
         ("cluster_boot", cluster_boot),
         ("config", config),
         ("counters", counters),
@@ -260,6 +278,7 @@ mod tests {
         ("http_request", http_request),
         ("masking", masking),
         ("member_message", member_message),
+        ("node_report", node_report),
         ("pack_copy", pack_copy),
         ("pack_objects", pack_objects),
         ("peers", peers),

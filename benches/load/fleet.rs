@@ -11,15 +11,12 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::{
-    Assignment, NodeReport, Release, ReleaseId, ReloadResult, ReportedSubcluster, SubclusterHead,
-    UpdateMethod,
-};
+use ecconfigd_api::{Assignment, NodeReport, Release, ReleaseId, SubclusterHead, UpdateMethod};
 use ecconfigd_fleet::agent::{
     ActionResult, AgentAction, AgentMemory, AgentRequest, AgentRun, NodeFiles,
 };
 use http_body_util::Full;
-use hyper::header::{ETAG, IF_NONE_MATCH, USER_AGENT};
+use hyper::header::{CONTENT_TYPE, ETAG, IF_NONE_MATCH, USER_AGENT};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::channel;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -109,14 +106,17 @@ impl Node {
             Some(connection) => connection,
             None => self.peer.connect().await?,
         };
-        let (name, report, wait) = (&self.name, self.report().to_query(), wait.as_secs());
+        let name = &self.name;
+        let wait = wait.as_secs();
+        let report = self.report().map(|report| report.to_json()).unwrap_or_default();
         let path = format!(
-            "/subclusters?name={}&name=global&rollouts={name}&wait={wait}&{report}",
+            "/subclusters?name={}&name=global&rollouts={name}&wait={wait}",
             self.subcluster
         );
         let request = connection.request(&path).method("POST").header(IF_NONE_MATCH, &self.etag);
         let request = request.header(USER_AGENT, format!("eccfg/{VERSION}"));
-        let response = connection.call(request.body(Full::default())?).await?;
+        let request = request.header(CONTENT_TYPE, "application/json");
+        let response = connection.call(request.body(Full::from(report))?).await?;
         self.connection = Some(connection);
         if response.status() == 304 {
             return Ok(false);
@@ -166,21 +166,18 @@ impl Node {
         }
     }
 
-    fn report(&self) -> NodeReport {
-        let current = self.files.as_ref().map(Files::current);
-        let commits = [current.map(|release| release.own), current.map(|release| release.global)];
-        let part = |commit| ReportedSubcluster { commit, ..ReportedSubcluster::default() };
-        let agent = |current| Box::new(self.memory.report(current, true, UpdateMethod::Watch));
-        NodeReport {
+    /// `None` until the node has its first release.
+    fn report(&self) -> Option<NodeReport> {
+        let current = self.files.as_ref()?.current;
+        Some(NodeReport {
             node: self.name.clone(),
-            instance: Some(1_234_567),
-            parts: commits.map(part).into(),
-            reload: Some(ReloadResult::Ok),
-            confirmed: Some(true),
-            version: Some(VERSION.to_owned()),
-            agent: current.map(agent),
+            subcluster: self.subcluster.clone(),
+            instance: 1_234_567,
+            version: VERSION.to_owned(),
+            agent: self.memory.report(current, true, UpdateMethod::Watch),
+            health_age: Some(0),
             ..NodeReport::default()
-        }
+        })
     }
 
     /// Reconnects, as real nodes do, if the server rejects or closes the connection.

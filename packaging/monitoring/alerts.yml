@@ -21,19 +21,16 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is lagging behind the leader. Run `journalctl -u ecconfigd` on it."
       - alert: EcconfigdNodesBehind
-        expr: max by (job, subcluster) (ecconfigd_nodes{state=~"behind|offline|unconfirmed"}) > 0
+        expr: max by (job, subcluster) (ecconfigd_nodes{state=~"behind|offline"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Nodes in {{ $labels.subcluster }} are behind, offline or unconfirmed. Run `eccfg nodes`."
+          summary: "Nodes in {{ $labels.subcluster }} are behind or offline. Run `eccfg nodes`."
       - alert: EcconfigdReloadFailed
-        # A failed node is also counted in global, which matters only if it belongs to no other subcluster.
-        expr: >-
-          max by (job, subcluster) (ecconfigd_nodes{state="failed",subcluster!="global"}) > 0
-          or on (job) max by (job, subcluster) (ecconfigd_nodes{state="failed"}) > 0
+        expr: max by (job, subcluster) (ecconfigd_nodes{state=~"failed|unhealthy"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "An update or reload failed on nodes in {{ $labels.subcluster }}. Run `eccfg nodes --failed`."
+          summary: "Nodes in {{ $labels.subcluster }} have failed or are unhealthy. Run `eccfg nodes --failed`."
       - alert: EcconfigdRolloutStopped
         expr: max by (job, subcluster) (ecconfigd_rollouts{state="stopped"}) > 0
         labels: {severity: warning}

@@ -172,7 +172,7 @@ pub fn reject(failure: NodeFailure) -> TreeRejection {
         FailureStage::Check => RejectedBy::Check,
         _ => RejectedBy::MailServer,
     };
-    TreeRejection { by, reason: failure.truncated().cause(), failure: Some(Box::new(failure)) }
+    TreeRejection { by, reason: failure.excerpt().cause(), failure: Some(Box::new(failure)) }
 }
 
 /// The failure behind a rejection. If no command failed, there is only a sentence.

@@ -2,9 +2,7 @@
 
 use std::fs::{File, TryLockError};
 
-use ecconfigd_api::{
-    NodeFailure, NodeHealth, NodeReport, Obstacle, ReloadResult, ReportedSubcluster, UpdateMethod,
-};
+use ecconfigd_api::{NodeFailure, NodeReport, Obstacle, UpdateMethod};
 use ecconfigd_base::message::Message;
 use ecconfigd_client::{Credentials, HeadsQuery, RedactedReport, Remote};
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
@@ -56,10 +54,6 @@ pub fn node_report(
     };
     let agent = memory.report(current, reloads, updates);
     let commits = ids(&commits_of(working_copy, current));
-    let part =
-        |commit| ReportedSubcluster { commit: Some(commit), ..ReportedSubcluster::default() };
-    let has_failed = reloads && memory.reload_pending;
-    let is_loaded = memory.installed == Some(current);
     let edits = local_edits(working_copy, &record).unwrap_or_else(|error| {
         tracing::debug!("cannot scan for local changes: {error}");
         None
@@ -75,16 +69,11 @@ pub fn node_report(
         own_profile(context).map(|own| custom_profile(&own, node)).unwrap_or_default();
     let report = NodeReport {
         node: node.to_owned(),
-        instance: Some(paths.instance()?),
-        parts: commits.iter().copied().map(part).collect(),
-        reload: Some(if has_failed { ReloadResult::Failed } else { ReloadResult::Ok }),
-        no_reload: !reloads,
+        subcluster: working_copy.checkouts[0].subcluster.clone(),
+        instance: paths.instance()?,
+        health_age: Some(0),
         error,
         failure,
-        confirmed: Some(
-            reloads && is_loaded && !has_failed && memory.health == NodeHealth::Healthy,
-        ),
-        was_unhealthy: agent.was_unhealthy && memory.health != NodeHealth::Healthy,
         restart: pending_restart(paths, &record),
         edited: edits,
         differs: record
@@ -92,8 +81,8 @@ pub fn node_report(
             .filter(|(compared, _)| *compared == commits)
             .map(|(_, options)| options),
         probe: probe::status::failures(&paths.state),
-        version: Some(ecconfigd_base::version::full().to_owned()),
-        agent: Some(Box::new(agent)),
+        version: ecconfigd_base::version::full().to_owned(),
+        agent,
         search_path,
         main_file,
         traffic: traffic::report(context, record.traffic).map(Box::new),

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
 use crate::{ProbeRules, is_default};
@@ -43,7 +44,19 @@ pub struct ReleaseId {
     pub global: Id,
 }
 
+impl ReleaseId {
+    /// The commit of `subcluster`, which is either `global` or the node's own.
+    pub fn half(self, subcluster: &str) -> Id {
+        if subcluster == GLOBAL { self.global } else { self.own }
+    }
+}
+
 impl Release {
+    /// The revision of `subcluster`, which is either `global` or the node's own.
+    pub fn half(self, subcluster: &str) -> NumberedCommit {
+        if subcluster == GLOBAL { self.global } else { self.own }
+    }
+
     /// The release without its revision numbers.
     pub fn id(&self) -> ReleaseId {
         ReleaseId { own: self.own.commit, global: self.global.commit }
@@ -134,11 +147,14 @@ pub struct AssignedSettings {
 
 /// The part of a node's report that rollouts use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AgentReport {
     /// The last assignment that the node has acted on. `health` was determined after the node received it.
     pub handled: Option<HandledAssignment>,
     /// The release that is checked out.
     pub current: ReleaseId,
+    /// The release that the mail server has loaded, if that is known. Without a mail server, the installed one.
+    pub loaded: Option<ReleaseId>,
     /// The health of the mail server with `current`.
     pub health: NodeHealth,
     /// Whether the mail server was already unhealthy before `current` was installed.
@@ -153,8 +169,32 @@ pub struct AgentReport {
     pub updates: UpdateMethod,
 }
 
+impl AgentReport {
+    /// The report of a watching node whose mail server has loaded `release` and is healthy.
+    pub fn running(release: ReleaseId) -> Self {
+        Self {
+            handled: None,
+            current: release,
+            loaded: Some(release),
+            health: NodeHealth::Healthy,
+            was_unhealthy: false,
+            failed: None,
+            has_mail_server: true,
+            updates: UpdateMethod::Watch,
+        }
+    }
+}
+
+impl Default for AgentReport {
+    fn default() -> Self {
+        let nothing = ReleaseId { own: Id::ZERO, global: Id::ZERO };
+        Self { loaded: None, health: NodeHealth::Unknown, ..Self::running(nothing) }
+    }
+}
+
 /// An assignment and what the node did about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HandledAssignment {
     /// See [`Assignment::epoch`].
     pub epoch: u64,
@@ -169,6 +209,7 @@ pub struct HandledAssignment {
 
 /// Why a node has not installed its assigned release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Obstacle {
     /// The node has a newer release, from a local commit or `eccfg pull --now`.
@@ -180,6 +221,7 @@ pub enum Obstacle {
 
 /// The health of a node's mail server. A node without one is healthy once it has the files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum NodeHealth {
     /// The mail server has loaded the files and passed its last health check.
@@ -194,6 +236,7 @@ pub enum NodeHealth {
 
 /// A release that failed on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FailedRelease {
     /// The release.
     pub release: ReleaseId,
@@ -205,6 +248,7 @@ pub struct FailedRelease {
 
 /// How a node learns about new assignments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum UpdateMethod {
     /// `eccfg watch` holds a long poll.

@@ -14,8 +14,10 @@ const MAX_NOTES: usize = 2;
 const MAX_NOTE: usize = 200;
 const MAX_NAME: usize = 64;
 const MAX_COMMAND: usize = 200;
-const MAX_OUTPUT: usize = 600;
-const MAX_OUTPUT_LINES: usize = 10;
+const MAX_OUTPUT: usize = 4 << 10;
+const MAX_OUTPUT_LINES: usize = 100;
+const MAX_EXCERPT: usize = 600;
+const MAX_EXCERPT_LINES: usize = 10;
 
 const ELLIPSIS: &str = "...";
 
@@ -147,13 +149,20 @@ impl NodeFailure {
     /// A copy that is small enough to store and report, without control characters, private keys or passwords. `...`
     /// marks each omission.
     pub fn truncated(&self) -> Self {
-        let clean = |text: &str| -> String {
-            text.replace(['\t', '\n'], " ").chars().map(printable_char).collect()
-        };
-        let (mut output, mut remaining) = (Vec::new(), MAX_OUTPUT);
-        let lines: String = self.output.iter().map(|line| clean(line) + "\n").collect();
+        self.limited_to(MAX_OUTPUT, MAX_OUTPUT_LINES)
+    }
+
+    /// Like [`Self::truncated`], with only the start of the output, for rollouts and messages.
+    pub fn excerpt(&self) -> Self {
+        self.limited_to(MAX_EXCERPT, MAX_EXCERPT_LINES)
+    }
+
+    fn limited_to(&self, max_bytes: usize, max_lines: usize) -> Self {
+        let mut output = Vec::new();
+        let mut remaining = max_bytes;
+        let lines: String = self.output.iter().map(|line| printable_line(line) + "\n").collect();
         for (index, line) in mask(&lines).lines().enumerate() {
-            if index > 0 && (index == MAX_OUTPUT_LINES || line.len() > remaining) {
+            if index > 0 && (index == max_lines || line.len() > remaining) {
                 output.push(ELLIPSIS.to_owned());
                 break;
             }
@@ -162,19 +171,26 @@ impl NodeFailure {
         }
         let revisions =
             self.revisions.iter().take(MAX_REVISIONS).map(|rejected| SubclusterRevision {
-                subcluster: shorten_to_bytes(&clean(&rejected.subcluster), MAX_NAME),
+                subcluster: shorten_to_bytes(&printable_line(&rejected.subcluster), MAX_NAME),
                 revision: rejected.revision,
             });
-        let notes =
-            self.notes.iter().take(MAX_NOTES).map(|note| shorten_to_bytes(&clean(note), MAX_NOTE));
+        let notes = self
+            .notes
+            .iter()
+            .take(MAX_NOTES)
+            .map(|note| shorten_to_bytes(&printable_line(note), MAX_NOTE));
         Self {
             revisions: revisions.collect(),
-            command: shorten_to_bytes(&mask(&clean(&self.command)), MAX_COMMAND),
+            command: shorten_to_bytes(&mask(&printable_line(&self.command)), MAX_COMMAND),
             output,
             notes: notes.collect(),
             ..*self
         }
     }
+}
+
+pub(crate) fn printable_line(text: &str) -> String {
+    text.replace(['\t', '\n'], " ").chars().map(printable_char).collect()
 }
 
 pub(crate) fn shorten_to_bytes(text: &str, max_bytes: usize) -> String {
@@ -224,9 +240,9 @@ mod tests {
 
     #[test]
     fn truncation_is_bounded_marked_and_idempotent() {
-        let (long, wide) = ("word ".repeat(200), "\u{8a9e} ".repeat(200));
+        let (long, wide) = ("word ".repeat(2000), "\u{8a9e} ".repeat(2000));
         for (output, lines, last) in [
-            (vec!["line"; 50], MAX_OUTPUT_LINES + 1, ELLIPSIS),
+            (vec!["line"; 500], MAX_OUTPUT_LINES + 1, ELLIPSIS),
             (vec![&*long], 1, " word..."),
             (vec![&*wide], 1, ELLIPSIS),
             (vec!["line", &*long], 2, ELLIPSIS),
@@ -237,6 +253,7 @@ mod tests {
             assert!(truncated.output[lines - 1].ends_with(last), "{truncated:?}");
             assert!(truncated.output.concat().len() <= MAX_OUTPUT + ELLIPSIS.len());
             assert_eq!(truncated.truncated(), truncated);
+            assert!(truncated.excerpt().output.concat().len() <= MAX_EXCERPT + ELLIPSIS.len());
         }
     }
 }

@@ -56,7 +56,7 @@ pub use members::{
     AdmitRequest, Admitted, Impairment, MAX_CLOCK_SKEW, MemberList, MemberRole, MemberStatus,
     PasswordRequest, SelfReportedStatus,
 };
-pub use nodes::{NodeRemoval, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
+pub use nodes::{NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
 pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
 pub use push::selection::{ChangeSelector, SelectedChanges, SelectedPart, SelectedSpan};
@@ -65,7 +65,7 @@ pub use push::{
     CommitResponse, ContentEncoding, FileOperation, HELD_BACK_NOTICE, PreviewedSubcluster,
     PushNotice, ROLLOUT_NOTICE, is_held_back,
 };
-pub use report::{NodeReport, ReloadResult, ReportedSubcluster, Timestamp};
+pub use report::{NodeReport, Timestamp};
 pub use rollout::{
     FailedNode, IncludedRevision, NodeSample, RolloutAction, RolloutOutcome, RolloutPhase,
     RolloutRecord, RolloutRequest, RolloutStatus, RolloutStop, RolloutWait, StoppedRange,

@@ -3,12 +3,13 @@
 use std::net::IpAddr;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use crate::{NodeFailure, ReloadResult, TrafficReport};
+use crate::{NodeFailure, NodeHealth, TrafficReport};
 
-/// The state of a node in one subcluster, worst first. `ecconfigd_fleet::node_state` computes it.
+/// The state of a node, worst first. `ecconfigd_fleet::node_state` computes it.
 #[derive(
     Clone,
     Copy,
@@ -28,21 +29,21 @@ use crate::{NodeFailure, ReloadResult, TrafficReport};
 pub enum NodeState {
     /// The last update or reload failed, or the node rejected the latest or its assigned revision.
     Failed,
+    /// The mail server failed its last health check.
+    Unhealthy,
     /// The node has not polled for 15 minutes.
     Offline,
     /// The node does not have its assigned revision.
     Behind,
-    /// The node has the files, but its mail server is unhealthy or has not confirmed them.
-    Unconfirmed,
     /// The node's files or running configuration differ from its revision.
     Drift,
     /// Some changes need a mail server restart to take effect.
     Restart,
     /// An administrator has pinned the node to its current revision.
     Held,
-    /// The rollout of a newer revision has not reached the node yet.
+    /// The latest release has not been rolled out to the node, or its mail server has not confirmed its files yet.
     Pending,
-    /// The node is running the latest revision.
+    /// The mail server has loaded its assignment, which is the latest release, and passed its last health check.
     Ok,
     /// A state added in a later version.
     #[default]
@@ -54,8 +55,22 @@ impl NodeState {
     /// All states that this version computes, worst first.
     pub const ALL: [Self; 9] = {
         use NodeState::*;
-        [Failed, Offline, Behind, Unconfirmed, Drift, Restart, Held, Pending, Ok]
+        [Failed, Unhealthy, Offline, Behind, Drift, Restart, Held, Pending, Ok]
     };
+
+    /// Whether `eccfg nodes --failed` matches the state, and `node_failed` reports it.
+    pub fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::Unhealthy)
+    }
+
+    /// Explains the state, if the mail server is the reason for it. See [`NodeStatus::running`].
+    pub fn mail_server_problem(self, is_running: bool) -> Option<&'static str> {
+        match self {
+            Self::Unhealthy => Some("the mail server failed its last health check"),
+            Self::Pending if !is_running => Some("the mail server has not confirmed the files yet"),
+            _ => None,
+        }
+    }
 
     /// The state's name in JSON, metrics, the console and `eccfg nodes`.
     pub fn word(self) -> &'static str {
@@ -63,7 +78,7 @@ impl NodeState {
     }
 }
 
-/// A node's status in one subcluster: an element of `GET /nodes`.
+/// A node's status: an element of `GET /nodes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeStatus {
@@ -71,17 +86,84 @@ pub struct NodeStatus {
     pub node: String,
     /// The address that the node polls from, or its network for IPv6.
     pub from: Option<IpAddr>,
-    /// The subcluster. Each node has one element for its own subcluster and one for `global`.
+    /// The node's own subcluster.
     pub subcluster: String,
     /// The worst state that applies.
     pub state: NodeState,
-    /// Whether the mail server is running `commit`. On a node without a mail server, having the files is enough.
+    /// Whether the mail server has loaded the checked-out release without an error, and is healthy. On a node without
+    /// a mail server, having the files is enough.
     pub running: bool,
+    /// The node's revision of its own subcluster.
+    #[serde(flatten)]
+    pub own: NodeRevision,
+    /// The node's revision of `global`.
+    pub global: NodeRevision,
+    /// Whether the node has rejected its assigned release or cannot apply it.
+    pub update_failed: bool,
+    /// Whether the node is held, regardless of `state`.
+    pub held: bool,
+    /// The groups that the settings assign the node to.
+    pub groups: Vec<String>,
+    /// When the node last polled.
+    pub seen: u64,
+    /// Seconds since the last poll, by the server's clock.
+    pub age: u64,
+    /// Whether updates reload a mail server.
+    pub has_mail_server: bool,
+    /// The health of the mail server with the checked-out release.
+    pub health: NodeHealth,
+    /// When its health was last checked.
+    pub health_checked: Option<u64>,
+    /// Why the last update failed, on one line.
+    pub error: Option<String>,
+    /// The details of `error`, if a command failed and the node reports them. Omitted when too many nodes have failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<NodeFailure>>,
+    /// The changes that need a mail server restart.
+    pub restart: Option<String>,
+    /// The files with uncommitted changes.
+    pub uncommitted: Option<String>,
+    /// The options whose running values differ from the node's revisions.
+    pub drift: Option<String>,
+    /// The checks of the SMTP probe that are failing. They do not affect `state`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probe: Option<String>,
+    /// The node's eccfg version.
+    pub version: String,
+    /// The mail server's `EC_CONF_SEARCH_PATH`, unless it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub search_path: Option<String>,
+    /// The mail server's `CONFFILE`, unless it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub main_file: Option<String>,
+    /// The node's recent mail traffic, as one interval at most. Its times are in seconds before `seen`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub traffic: Option<Box<TrafficReport>>,
+}
+
+impl NodeStatus {
+    /// Whether the node gets the revisions of this subcluster.
+    pub fn pulls(&self, subcluster: &str) -> bool {
+        subcluster == self.subcluster || subcluster == GLOBAL
+    }
+
+    /// The node's revision of a subcluster that it pulls.
+    pub fn half(&self, subcluster: &str) -> &NodeRevision {
+        if subcluster == GLOBAL { &self.global } else { &self.own }
+    }
+}
+
+/// One half of a node's release.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct NodeRevision {
     /// The checked-out commit.
     #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
     pub commit: Option<Id>,
     /// The revision number of `commit`; `None` if it is not a revision on this server.
     pub revision: Option<u64>,
+    /// The revision that the mail server has loaded, if that is known.
+    pub loaded: Option<u64>,
     /// The newest revision of the subcluster.
     pub newest: Option<u64>,
     /// The revision that the node should be running. Lower than `newest` during a rollout or a hold.
@@ -98,46 +180,6 @@ pub struct NodeStatus {
     pub since: Option<u64>,
     /// The revision that the node rejected or reverted. It is not retried automatically.
     pub rejected: Option<u64>,
-    /// Whether the node has rejected its assigned release or cannot apply it. `None` if its report does not say.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub update_failed: Option<bool>,
-    /// Whether the node is held, regardless of `state`.
-    pub held: bool,
-    /// The groups that the settings assign the node to.
-    pub groups: Vec<String>,
-    /// When the node last polled.
-    pub seen: u64,
-    /// Seconds since the last poll, by the server's clock.
-    pub age: u64,
-    /// Whether the mail server has confirmed the files, if reported.
-    pub confirmed: Option<bool>,
-    /// The result of the last reload; `None` if the node has no mail server to reload or does not report it.
-    pub reload: Option<ReloadResult>,
-    /// Why the last update failed, on one line.
-    pub error: Option<String>,
-    /// The details of `error`, if a command failed and the node reports them. Omitted when too many nodes have failed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failure: Option<Box<NodeFailure>>,
-    /// The changes that need a mail server restart.
-    pub restart: Option<String>,
-    /// The files with uncommitted changes.
-    pub uncommitted: Option<String>,
-    /// The options whose running values differ from the node's revisions.
-    pub drift: Option<String>,
-    /// The checks of the SMTP probe that are failing. They do not affect `state`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub probe: Option<String>,
-    /// The node's eccfg version.
-    pub version: Option<String>,
-    /// The mail server's `EC_CONF_SEARCH_PATH`, unless it is the default.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub search_path: Option<String>,
-    /// The mail server's `CONFFILE`, unless it is the default.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub main_file: Option<String>,
-    /// The node's recent mail traffic, as one interval at most. Its times are in seconds before `seen`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub traffic: Option<Box<TrafficReport>>,
 }
 
 /// The response to `DELETE /nodes/NAME`.

@@ -80,17 +80,6 @@ fn states_keep_their_names_and_unknown_ones_are_tolerated() {
 }
 
 #[test]
-fn a_report_keeps_its_query_format() {
-    let report: NodeReport = serde_json::from_value(response("report")).unwrap();
-    let names = ["default".to_owned(), "global".to_owned()];
-    let query = include_str!("golden/report.txt").trim_end();
-    assert_eq!(report.to_query(), query);
-    assert_eq!(NodeReport::parse(Some(query), &names), Ok(Some(report.clone())));
-    let long = NodeReport { error: Some("é".repeat(999)), ..report }.to_query();
-    assert!(NodeReport::parse(Some(&long), &names).is_ok());
-}
-
-#[test]
 fn a_problem_keeps_its_format() {
     let missing = Problem::new(ErrorCode::NoSuchSubcluster, "subcluster \"west\" does not exist");
     let missing = Problem { subcluster: Some("west".into()), ..missing };

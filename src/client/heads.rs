@@ -7,7 +7,7 @@ use git2::Oid;
 use hyper::header::{CONNECTION, ETAG};
 use hyper::{Method, StatusCode};
 
-use crate::http::request::{HttpRequest, percent_encode};
+use crate::http::request::{HttpRequest, RequestContent, percent_encode};
 use crate::http::response::HttpResponse;
 use crate::limits::QUICK_RESPONSE_TIMEOUT;
 use crate::remote::read_json;
@@ -144,8 +144,11 @@ fn read_heads_response(response: HttpResponse<'_>) -> Result<HeadsResponse, Erro
 
 impl HeadsQuery<'_> {
     fn request(&self, method: Method) -> HttpRequest {
+        let body = self.report.map(RedactedReport::to_json).unwrap_or_default();
         HttpRequest {
             method,
+            headers: if body.is_empty() { &[] } else { &[("content-type", "application/json")] },
+            content: RequestContent::Memory(body.into()),
             if_none_match: self.etag.map(str::to_owned),
             response_timeout: self.wait + QUICK_RESPONSE_TIMEOUT,
             is_idempotent: self.wait.is_zero(),
@@ -159,7 +162,6 @@ impl HeadsQuery<'_> {
         if !self.wait.is_zero() {
             parameters.push(format!("wait={}", self.wait.as_secs()));
         }
-        parameters.extend(self.report.map(RedactedReport::to_query));
         if let Some(node) = self.node {
             parameters.push(format!("rollouts={}", percent_encode(node)));
             parameters.extend(self.wants_newest.then(|| "newest=1".to_owned()));

@@ -108,7 +108,10 @@ impl Visit {
     }
 
     pub(crate) fn fleet(&self) -> Vec<FleetRow<'_>> {
-        self.reports.as_ref().map(|reports| fleet::rows(&self.app, reports)).unwrap_or_default()
+        self.reports
+            .as_ref()
+            .map(|reports| fleet::rows(&self.app, &reports.reports))
+            .unwrap_or_default()
     }
 
     /// The status of a subcluster's rollout. Blocks.

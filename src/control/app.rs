@@ -164,7 +164,7 @@ impl ClusterFacts for App {
         let reports = with_key.map(|received| &received.report);
         let profiles = known_nodes(reports.clone(), subcluster).into_iter();
         let profiles = profiles.map(|profile| (profile.name.clone(), Some(profile)));
-        let without_mail_server = reports.filter(|report| report.no_reload);
+        let without_mail_server = reports.filter(|report| !report.agent.has_mail_server);
         profiles.chain(without_mail_server.map(|report| (report.node.clone(), None))).collect()
     }
 

@@ -33,8 +33,13 @@ pub static KEEP_ALIVE_INTERVAL: Tunable =
 
 // Node reports
 
-/// Maximum memory used by one node's report, in bytes.
+/// How long a poll waits for its report to arrive.
+pub const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum memory used by one node's report without its failed command and its traffic series, in bytes.
 pub const NODE_BYTES: usize = 4 << 10;
+/// Maximum number of reports in a list that keep their failed command and its output. The others have only their error.
+/// The registry keeps as many with keys, and as many without.
+pub const MAX_DETAILED_FAILURES: usize = 500;
 /// How many of the latest traffic series the registry keeps. Earlier ones are reduced to their total.
 pub const MAX_RECEIVED_SERIES: usize = 1_000;
 /// Maximum number of reports in the registry. When it is full, reports without a key are evicted from the address that
@@ -176,6 +181,7 @@ mod tests {
         ("rejected passwords", REJECTED_BYTES),
         ("hashes", MAX_CONCURRENT_HASHES * HASH_BYTES),
         ("node reports and their serialized copy", 2 * MAX_NODES * NODE_BYTES),
+        ("failures in all copies of node reports", 6 * MAX_DETAILED_FAILURES * (10 << 10)),
         ("traffic series in node reports", MAX_RECEIVED_SERIES * (6 << 10)),
         ("merged node reports of all members", 3 * MAX_NODES * NODE_BYTES),
         ("the leader's table of nodes", MAX_PLANNED_NODES * NODE_BYTES / 2),

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use ecconfigd_accounts::{Account, Rights, Role, SERVICE, SubclusterScope};
 use ecconfigd_api::NodeReport;
-use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::PolicyRejection;
 use ecconfigd_replication::NodeKey;
 use ecconfigd_state::Credential;
@@ -107,17 +106,14 @@ pub async fn revoked(app: &App, caller: &Caller) -> Error {
 pub fn receive_report(
     app: &App,
     caller: &Caller,
-    mut report: NodeReport,
+    report: NodeReport,
     machine: Option<&str>,
 ) -> Result<(), Error> {
     let node = &report.node;
-    let names = report.parts.iter().map(|part| part.subcluster.as_str());
-    let mut others = names.filter(|name| *name != GLOBAL);
-    let (claimed, has_several) = (others.next().unwrap_or(GLOBAL), others.next().is_some());
     let is_entitled = match &caller.node {
         Some(AuthenticatedNode { name, subcluster, key }) if name == node => {
             app.nodes.shared_keys.note(key, name, caller.client, machine);
-            claimed == subcluster && !has_several
+            report.subcluster == *subcluster
                 || app.settings().settings.cluster.keys_access_all_subclusters
         }
         Some(AuthenticatedNode { name, .. }) => {
@@ -126,10 +122,6 @@ pub fn receive_report(
         }
         None => !app.log.state().node_keys.is_registered(node),
     };
-    // A node with several subclusters gets no assignment, so it cannot count in a rollout.
-    if has_several {
-        report.agent = None;
-    }
     if is_entitled {
         app.nodes.local.receive(report, caller.client, caller.node.is_some());
     } else if caller.is_administrator() {

@@ -156,8 +156,8 @@ pub(crate) async fn authorize_eviction(
     if key.is_none() {
         let all = app.nodes.collect().await;
         let reports = all.reports.iter().filter(|received| received.report.node == node);
-        let reported = reports.flat_map(|received| &received.report.parts);
-        subclusters.extend(reported.map(|it| it.subcluster.clone()).filter(|name| name != GLOBAL));
+        let reported = reports.map(|received| received.report.subcluster.clone());
+        subclusters.extend(reported.filter(|name| name != GLOBAL));
     }
     for subcluster in &subclusters {
         caller.authorize(app, Action::EvictNode(subcluster)).await?;

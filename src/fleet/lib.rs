@@ -15,7 +15,4 @@ pub mod probe;
 pub mod rollout;
 pub mod traffic;
 
-pub use node_state::{
-    MailServerState, NodeAssessment, NodeAssignment, OFFLINE_AFTER, WaitState, node_state,
-    rejected_commit,
-};
+pub use node_state::{NodeAssignment, NodeVerdict, OFFLINE_AFTER, WaitState, node_state};

@@ -35,11 +35,6 @@ impl RequestBody {
             self.in_flight.mark_long_poll();
         }
     }
-
-    /// The request that this body belongs to.
-    pub fn in_flight(&self) -> &InFlight {
-        &self.in_flight
-    }
 }
 
 /// The memory that a waiting request holds, including any buffered part of its body.

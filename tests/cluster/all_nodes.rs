@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::fixture::eventually;
+use crate::fixture::{Report, eventually};
 use crate::machines::Machines;
 
 #[test]
@@ -13,7 +13,7 @@ fn each_member_lists_all_nodes_and_the_unreachable_members() {
     let mut machines = Machines::cluster(3);
     let first = machines.git(0).clone_of("default").rev("HEAD");
     for number in 0..3 {
-        report(&machines, number, &format!("node=mta{number}&commit={first}"));
+        report(&machines, number, &format!("mta{number}"), &first);
     }
     for number in 0..3 {
         let reply = machines.curl(number, "/nodes").send();
@@ -27,7 +27,7 @@ fn each_member_lists_all_nodes_and_the_unreachable_members() {
     assert_eq!(names(&reply.json()), ["mta0", "mta1"]);
     assert_eq!(reply.header("x-silent-members"), Some("m2"));
     // The killed member's node fails over to another member.
-    report(&machines, 1, &format!("node=mta2&commit={first}"));
+    report(&machines, 1, "mta2", &first);
     assert_eq!(names(&machines.curl(0, "/nodes").send().json()), ["mta0", "mta1", "mta2"]);
 }
 
@@ -54,7 +54,7 @@ fn latest_report_wins_regardless_of_the_member() {
     let second = clone.push_file("a.conf", "a\n");
     // All reports arrive within one second, as they do during an update.
     for (member, commit) in [(0, &first), (1, &second), (0, &first), (1, &second)] {
-        report(&machines, member, &format!("node=mta&instance=7&commit={commit}"));
+        report(&machines, member, "mta", commit);
         for queried in 0..2 {
             let nodes = machines.curl(queried, "/nodes").send().json();
             assert_eq!(nodes.as_array().unwrap().len(), 1, "{nodes}");
@@ -63,9 +63,9 @@ fn latest_report_wins_regardless_of_the_member() {
     }
 }
 
-fn report(machines: &Machines, member: usize, query: &str) {
-    let request = machines.curl(member, &format!("/subclusters?name=default&{query}"));
-    assert_eq!(request.method("POST").status, 200);
+fn report(machines: &Machines, member: usize, node: &str, commit: &str) {
+    let report = Report::of(node).running(commit, Report::UNKNOWN);
+    assert_eq!(machines.curl(member, Report::POLL).json("POST", report).status, 200);
 }
 
 fn names(nodes: &Value) -> Vec<&str> {

@@ -4,9 +4,9 @@
 use std::fs;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::fixture::eventually;
+use crate::fixture::{Report, eventually};
 use crate::machines::Machines;
 
 const NODES: usize = 3000;
@@ -38,7 +38,7 @@ fn three_thousand_nodes_are_listed_within_the_limit() {
                 reply.header("x-silent-members").is_none()
             });
             let (time, reply) = (started.elapsed(), reply.unwrap());
-            assert_eq!(reply.json().as_array().unwrap().len(), 2 * NODES);
+            assert_eq!(reply.json().as_array().unwrap().len(), NODES);
             time
         })
         .collect();
@@ -49,18 +49,9 @@ fn three_thousand_nodes_are_listed_within_the_limit() {
 
 fn report(node: usize, member: usize, commit: &str) -> Value {
     let seen = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64 - 1000 * member as u64;
-    let part =
-        |subcluster, commit| json!({ "subcluster": subcluster, "commit": commit, "since": seen });
-    json!({
-        "node": format!("mta{node}.example.com"),
-        "instance": node,
-        "parts": [part("default", commit), part("global", commit)],
-        "reload": "ok",
-        "error": null,
-        "version": "1.0.0",
-        "seen": seen,
-        "since": seen,
-        "from": format!("192.0.2.{}", node % 250),
-        "has_key": false,
-    })
+    let mut report = Report::of(&format!("mta{node}.example.com")).running(commit, commit);
+    for time in ["seen", "since", "own_since", "global_since"] {
+        report = report.with(time, seen);
+    }
+    report.with("from", format!("192.0.2.{}", node % 250)).with("has_key", false).0
 }

@@ -1,6 +1,6 @@
 //! `DELETE /nodes/NAME`.
 
-use crate::fixture::eventually;
+use crate::fixture::{Report, eventually};
 use crate::machines::Machines;
 
 #[test]
@@ -8,8 +8,8 @@ fn node_is_removed_from_all_members() {
     let machines = Machines::cluster(2);
     let known = |number| machines.curl(number, "/nodes").send().text().contains("\"mta1\"");
     for number in 0..2 {
-        let report = machines.curl(number, "/subclusters?name=default&node=mta1");
-        assert_eq!(report.args(["--request", "POST"]).send().status, 200);
+        let report = machines.curl(number, Report::POLL);
+        assert_eq!(report.json("POST", Report::of("mta1")).status, 200);
         assert!(known(number));
     }
     let reply = machines.curl(0, "/nodes/mta1").args(["--request", "DELETE"]).send();
@@ -21,8 +21,8 @@ fn node_is_removed_from_all_members() {
 #[test]
 fn removed_node_does_not_return_after_a_crash() {
     let mut machines = Machines::standalone(1);
-    let report = machines.curl(0, "/subclusters?name=default&node=mta1");
-    assert_eq!(report.args(["--request", "POST"]).send().status, 200);
+    let report = machines.curl(0, Report::POLL);
+    assert_eq!(report.json("POST", Report::of("mta1")).status, 200);
     machines.stop(0);
     machines.start(0);
     let reply = machines.curl(0, "/nodes/mta1").args(["--request", "DELETE"]).send();

@@ -4,8 +4,7 @@ use std::fs;
 
 use ecconfigd_api::{
     AgentReport, Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth,
-    NodeReport, ReloadResult, ReportedSubcluster, TrafficCounts, TrafficInterval, TrafficReport,
-    UpdateMethod,
+    NodeReport, TrafficCounts, TrafficInterval, TrafficReport, UpdateMethod,
 };
 use serde_json::{Value, json};
 
@@ -31,10 +30,12 @@ fn assignment(
     node: &str,
     report: Option<NodeReport>,
 ) -> Assignment {
-    let mut path = format!("/subclusters?name=default&name=global&rollouts={node}");
-    path.extend(report.as_ref().map(|report| format!("&{}", report.to_query())));
+    let path = format!("/subclusters?name=default&name=global&rollouts={node}");
     let request = machines.curl(member, &path);
-    let heads = if report.is_some() { request.method("POST") } else { request.send() }.json();
+    let heads = match report {
+        Some(report) => request.json("POST", json!(report)).json(),
+        None => request.send().json(),
+    };
     serde_json::from_value(heads[0]["assignment"].clone()).unwrap_or_else(|_| panic!("{heads}"))
 }
 
@@ -44,14 +45,10 @@ impl Node {
         let Assignment { epoch, generation, release, stable, attempt, .. } = self.assignment;
         let has_failed = self.rejects == Some(release.own.revision);
         let (current, release) = (if has_failed { stable } else { release }.id(), release.id());
-        let part = |(name, commit): (&str, _)| ReportedSubcluster {
-            subcluster: name.into(),
-            commit: Some(commit),
-            ..ReportedSubcluster::default()
-        };
         let agent = AgentReport {
             handled: Some(HandledAssignment { epoch, generation, release, obstacle: None }),
             current,
+            loaded: Some(current),
             health: NodeHealth::Healthy,
             was_unhealthy: false,
             failed: has_failed.then_some(FailedRelease { release, attempt, generation }),
@@ -60,10 +57,9 @@ impl Node {
         };
         let report = NodeReport {
             node: self.name.clone(),
-            parts: [("default", current.own), ("global", current.global)].map(part).into(),
-            reload: Some(ReloadResult::Ok),
+            subcluster: "default".into(),
             error: has_failed.then(|| "line 1".into()),
-            agent: Some(agent.into()),
+            agent,
             traffic: self.traffic.clone().map(Box::new),
             ..NodeReport::default()
         };

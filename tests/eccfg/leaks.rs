@@ -14,7 +14,7 @@ use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-use crate::fixture::{Options, Server, eventually, run_with_input, succeeds, text};
+use crate::fixture::{Options, Report, Server, eventually, run_with_input, succeeds, text};
 use crate::machine::Machine;
 
 const MARKER: &str = "Hidden0marker0in0a0secret";
@@ -213,11 +213,10 @@ fn clear_text_keys_and_passwords_are_reported_and_masked() {
         let request = server.curl_as("ecuser", &format!("/config/default/running/mta1/{file}"));
         assert_eq!(request.args(["-X", "PUT", "--data-binary", &content]).send().status, 200);
     }
-    let report = |node| {
-        let query = format!("name=default&node={node}&commit=&edited=a.conf&error=pwd%3D{MARKER}");
-        assert_eq!(server.curl(&format!("/subclusters?{query}")).method("POST").status, 200);
-    };
-    report("mta1");
+    Report::of("mta1")
+        .with("edited", "a.conf")
+        .with("error", format!("pwd={MARKER}"))
+        .send(&server);
     let mut paths = [file_pages("dkim/s1"), file_pages("a.conf")].concat();
     paths.extend(
         ["search?s=default&q=marker", "node?name=mta1", "notifications"].map(str::to_owned),

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use ecconfigd_base::skip::skip_test;
 
-use crate::fixture::{Options, Server, eventually, run_with_input, succeeds};
+use crate::fixture::{Options, Report, Server, eventually, run_with_input, succeeds};
 use crate::machine::{ECCFG, Machine};
 
 /// A machine with this node name, and without a working copy.
@@ -199,9 +199,12 @@ fn node_can_report_only_for_itself() {
         "{denied}"
     );
     // No password can report for a node that has a key.
-    let report = "/subclusters?name=default&node=mta2&reload=failed";
+    let report = Report::of("mta2").with("error", "forged");
+    let instance =
+        std::os::unix::fs::MetadataExt::ino(&fs::metadata(two.etc(".eccfg/conf")).unwrap());
+    let report = report.with("instance", instance);
     for account in ["ecuser", "admin"] {
-        assert_eq!(server.curl_as(account, report).method("POST").status, 200);
+        assert_eq!(server.curl_as(account, Report::POLL).json("POST", &report).status, 200);
     }
     assert!(!server.curl("/nodes").send().text().contains(r#":"failed""#));
 }
@@ -212,11 +215,8 @@ fn key_cannot_read_the_errors_of_another_subcluster() {
     let reader = node(&server, "mta1");
     Machine::named(&server, "desk").ok("subcluster create west");
     for (name, error) in [("default", "visible"), ("west", "secret")] {
-        let report = format!(
-            "/subclusters?name={name}&name=global&node={name}1&reload=failed&error={error}\
-             &failure=%7B%22output%22:%5B%22{error}%22%5D%7D"
-        );
-        assert_eq!(server.curl_as("ecuser", &report).method("POST").status, 200);
+        let report = Report::of(&format!("{name}1")).with("subcluster", name);
+        report.with("error", error).with("failure.output", vec![error]).send(&server);
     }
     assert!(server.curl("/nodes").send().text().contains("secret"));
     let listed = String::from_utf8(reader.run("nodes --format json").stdout).unwrap();
@@ -246,10 +246,7 @@ fn the_shared_password_can_be_switched_off() {
     two.store_password(&server);
     two.ok("pull --auto");
     assert!(!one.ok("nodes keys").contains("no key"));
-    assert_eq!(
-        server.curl_as("ecuser", "/subclusters?name=default&node=old").method("POST").status,
-        200
-    );
+    Report::of("old").send(&server);
     let listed = one.fails(1, "nodes keys");
     assert!(listed.contains("old  ") && listed.contains("  no key\n"), "{listed}");
     assert!(listed.contains("1 of 3 nodes has no key"), "{listed}");

@@ -163,6 +163,6 @@ fn update_succeeds_even_if_the_restart_cannot_be_recorded() {
         printed.contains(NEEDED) && printed.contains("cannot record the pending restart"),
         "{printed}"
     );
-    assert_eq!(state(&machine), "failed");
+    assert_eq!(machine.node_states("nodes"), ["failed"]);
     assert!(machine.node_details().contains("state.json: Is a directory"));
 }

@@ -41,7 +41,7 @@ tests:
         alertname: EcconfigdNodesBehind
         exp_alerts:
           - exp_labels: {severity: warning, subcluster: west}
-            exp_annotations: {summary: "Nodes in west are behind, offline or unconfirmed. Run `eccfg nodes`."}
+            exp_annotations: {summary: "Nodes in west are behind or offline. Run `eccfg nodes`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_nodes{subcluster="west",state="failed"}', values: 0x9 1x30}
@@ -51,7 +51,7 @@ tests:
         alertname: EcconfigdReloadFailed
         exp_alerts:
           - exp_labels: {severity: critical, subcluster: west}
-            exp_annotations: {summary: "An update or reload failed on nodes in west. Run `eccfg nodes --failed`."}
+            exp_annotations: {summary: "Nodes in west have failed or are unhealthy. Run `eccfg nodes --failed`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_rollouts{subcluster="west",state="stopped"}', values: 0x9 1x30}

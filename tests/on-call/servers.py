@@ -13,7 +13,7 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
-from urllib.parse import quote, urlencode
+from urllib.parse import urlencode
 
 PROGRAMS = Path(os.environ["BIN_DIR"])
 PROJECT = Path(__file__).resolve().parents[2]
@@ -80,14 +80,14 @@ class Server:
         self.ecconfigd("passwd", "--create", "--force", "--role", role, name, input=password)
         self.passwords[name] = password
 
-    def request(self, path, account="admin", form=None, **headers):
-        """Returns the response, with its body in `text`. Sends a POST if `form` is given."""
+    def request(self, path, account="admin", form=None, body=None, **headers):
+        """Returns the response, with its body in `text`. Sends a POST if `form` or `body` is given."""
         connection = http.client.HTTPSConnection(
             self.address, timeout=TIMEOUT, context=ssl.create_default_context(cafile=self.certificate))
         if account:
             headers["Authorization"] = b"Basic " + base64.b64encode(f"{account}:{self.passwords[account]}".encode())
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
-        connection.request("GET" if form is None else "POST", path, urlencode(form or {}) or None, headers)
+        connection.request("GET" if form is None and body is None else "POST", path, urlencode(form or {}) or body, headers)
         response = connection.getresponse()
         response.text = response.read().decode()
         connection.close()
@@ -120,8 +120,8 @@ class Server:
 
     def report(self, node, commit, **extra):
         """Sends a status report as a node of `default`."""
-        query = urlencode({"name": "default", "node": node, "commit": commit, "reload": "ok", **extra}, quote_via=quote)
-        return self.request(f"/subclusters?{query}", form={}).status
+        body = report_body(node, commit or "1" * 40, self.get("/subclusters/global")["commit"], **extra)
+        return self.request("/subclusters?name=default", body=body, Content_Type="application/json").status
 
     def trust(self):
         """The final arguments of `eccfg bootstrap` and `eccfg join`."""
@@ -130,6 +130,14 @@ class Server:
 
     def eccfg(self, root, *args, **options):
         return run(PROGRAMS / "eccfg", "--root", root, "-u", "admin", "-p", self.passwords["admin"], *args, **options)
+
+
+def report_body(node, own, shared, agent=(), **extra):
+    """The report of a healthy node. It updates manually, so no rollout waits for it."""
+    release = {"own": own, "global": shared}
+    agent = {"current": release, "loaded": release, "health": "healthy", "has_mail_server": True, "updates": "manual",
+             **dict(agent)}
+    return json.dumps({"node": node, "subcluster": "default", "instance": 0, "version": "1.0.0", "agent": agent, **extra})
 
 
 def cluster(cleanup):

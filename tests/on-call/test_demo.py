@@ -32,7 +32,7 @@ class Story(TestCase):
     def test_the_story_happens_as_narrated_and_ctrl_c_cleans_up(self):
         demo = Demo(self.addCleanup)
         self.assertIn(re.search("```console\n(.*?)```", (PROJECT / "README.md").read_text(), re.S)[1], demo.output)
-        nodes = {row["node"]: row for row in demo.get("/nodes") if row["subcluster"] != "global"}
+        nodes = {row["node"]: row for row in demo.get("/nodes")}
         self.assertEqual(len(nodes), 12)
         self.assertEqual([nodes[name]["state"] for name in ("mta01", "mta04")], ["failed", "drift"])
         self.assertEqual({row["revision"] for row in nodes.values() if row["subcluster"] == "default"}, {3})

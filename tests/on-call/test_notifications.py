@@ -67,7 +67,9 @@ class Notifications(TestCase):
         server, receiver = self.standalone()
         commit = server.commit("default", {"a": "a"})
         server.configure(receiver.stanza("ok"))
-        for node, report, author in [("mta1", {"error": "its disk is full"}, None), ("mta2", {"reload": "failed"}, "admin")]:
+        for node, report, author in [("mta1", {"error": "its disk is full"}, None),
+                                     ("mta2", {"error": "reload failed", "failure": {"stage": "reload"}}, "admin"),
+                                     ("mta3", {"agent": {"health": "unhealthy"}}, None)]:
             server.report(node, commit, **report)
             [event] = until("node_failed arrives", lambda: receiver.events("ok", nodes=[node]))
             self.assertEqual(event["author"], author)

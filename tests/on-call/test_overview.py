@@ -2,16 +2,14 @@
 
 import base64
 import http.client
-import json
 import os
 import re
 import ssl
 from unittest import TestCase
-from urllib.parse import quote, urlencode
 
 import incident
 from browser import Browser
-from servers import Server, free_port, until
+from servers import Server, free_port, report_body, until
 from test_pages import HOSTILE
 
 
@@ -20,11 +18,11 @@ def cards(browser):
 
 
 def send_all(server, requests):
-    """Sends each (method, path) as the administrator, on one connection."""
+    """Sends each (method, path, JSON body) as the administrator, on one connection."""
     connection = http.client.HTTPSConnection(server.address, context=ssl.create_default_context(cafile=server.certificate))
     headers = {"Authorization": b"Basic " + base64.b64encode(f"admin:{server.passwords['admin']}".encode())}
-    for method, path in requests:
-        connection.request(method, path, headers=headers)
+    for method, path, content in requests:
+        connection.request(method, path, content, {**headers, "Content-Type": "application/json"})
         response = connection.getresponse()
         body = response.read()
         assert response.status < 300, (path, body)
@@ -33,7 +31,7 @@ def send_all(server, requests):
 
 def add_large_site(server):
     """Creates 20 subclusters. Returns their names and newest commits."""
-    send_all(server, [("PUT", f"/subclusters/region{number:02}") for number in range(1, 20)])
+    send_all(server, [("PUT", f"/subclusters/region{number:02}", None) for number in range(1, 20)])
     return {head["name"]: head["commit"] for head in server.get("/subclusters") if head["name"] != "global"}
 
 
@@ -41,9 +39,9 @@ def report_all(server, heads, sizes, extra=lambda number: {}):
     """Sends a report for `sizes[i]` nodes of each subcluster."""
     [shared] = [head["commit"] for head in server.get("/subclusters") if head["name"] == "global"]
     names = [name for name, size in zip(heads, sizes) for _ in range(size)]
-    queries = ({"name": [name, "global"], "commit": [heads[name], shared], "reload": "ok",
-                "node": f"mta{number:04}.{name}.mail.example.com", **extra(number)} for number, name in enumerate(names))
-    send_all(server, (("POST", f"/subclusters?{urlencode(query, doseq=True, quote_via=quote)}") for query in queries))
+    bodies = (report_body(f"mta{number:04}.{name}.mail.example.com", heads[name], shared, subcluster=name, **extra(number))
+              for number, name in enumerate(names))
+    send_all(server, (("POST", f"/subclusters?name={name}", body) for name, body in zip(names, bodies)))
 
 
 class Overview(TestCase):
@@ -105,7 +103,7 @@ class Overview(TestCase):
             failed = {"release": {"own": rejected, "global": commit}, "attempt": 0, "generation": 0}
             agent = {"current": {"own": commit, "global": commit}, "failed": failed, "health": "healthy",
                      "has_mail_server": True, "updates": "watch"}
-            server.report(f"mta{number}", commit, agent=json.dumps(agent), error=text)
+            server.report(f"mta{number}", commit, agent=agent, error=text)
             server.report("drifted", rejected, edited=text)
             self.assertIn(text, browser.open("/").text)
             self.assertEqual(browser.all("#x, [href^=javascript]"), [], text)
@@ -116,7 +114,8 @@ class Overview(TestCase):
     def test_3000_nodes_in_20_subclusters_take_at_most_100_kb(self):
         heads = add_large_site(self.server)
         # The largest maps that still have a square for each node, and many different problems.
-        problems = [{"error": "reload failed " * 10}, {"edited": "a.conf"}, {"restart": "a listener"}, {"confirmed": "no"}, {}]
+        problems = [{"error": "reload failed " * 10}, {"edited": "a.conf"}, {"restart": "a listener"},
+                    {"agent": {"health": "unhealthy"}}, {}]
         report_all(self.server, heads, [48] * 19 + [3000 - 48 * 19], lambda number: problems[number % 5])
         html = self.server.request("/").text
         self.assertIn("600 of 3000 nodes are healthy", html)

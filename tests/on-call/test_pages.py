@@ -135,7 +135,8 @@ class Pages(TestCase):
                    "revert", "rollback", "nodes"}
         for text in HOSTILE:
             commit = server.commit("default", {f"{text}.conf": text}, text, f"a{text}z")
-            self.assertEqual([server.report(text, commit), server.report("mta1", commit, error=text, edited=text)], [400, 200])
+            self.assertEqual([server.report(text, commit), server.report("mta1", commit, error=text, edited=text)], [200, 200])
+            self.assertNotIn(text.lower(), [row["node"] for row in server.get("/nodes")])
             value = quote(text)
             stored = f"s=default&path={value}.conf&q={value}&name=mta1"
             special = {"nodes": "", "rollback": "s=default&r=1"}

@@ -3,50 +3,46 @@
 use serde_json::{Value, json};
 
 use crate::fixture::post::{post, push_body, request_type};
-use crate::fixture::{Curl, Server};
+use crate::fixture::{Curl, Report, Server};
 
-const REPORT: &str = "/subclusters?name=default&node=mta1&reload=failed&error=forged";
 const CROSS_SITE: &str = "Sec-Fetch-Site: cross-site";
 
 #[test]
 fn browser_cannot_forge_a_node_report() {
     let server = Server::start();
+    let report = Report::of("mta1").with("error", "forged").to_string();
     for header in [
         CROSS_SITE,
         "Sec-Fetch-Site: same-site",
-        "Sec-Fetch-Site: same-origin",
-        "Sec-Fetch-Site: none",
         "Origin: https://evil.example",
         "Origin: null",
         "Referer: https://evil.example/page",
     ] {
         for account in ["admin", "ecuser"] {
-            let reply = server.curl_as(account, REPORT).header(header).send();
+            let reply = server.curl_as(account, Report::POLL).header(header).json("POST", &report);
             assert_eq!(reply.status, 403, "{header}: {reply:?}");
         }
     }
-    for header in [CROSS_SITE, "Sec-Fetch-Site: same-site", "Origin: null", "Referer: https://x/"] {
-        let reply = server.curl(REPORT).header(header).method("POST");
-        assert_eq!(reply.status, 403, "{header}: {reply:?}");
-    }
-    // HEAD ignores the report, so the request is read-only.
-    assert_eq!(server.curl(REPORT).args(["--head"]).send().status, 200);
+    // Links and forms carry no report, even if the browser does not name their origin.
+    assert_eq!(server.curl(Report::POLL).json("GET", &report).status, 200);
+    let form = server.curl(Report::POLL).header("Content-Type: text/plain");
+    assert_eq!(form.args(["--data-binary", &report]).send().status, 200);
     assert_eq!(nodes(&server), json!([]));
 }
 
 #[test]
-fn nodes_report_with_post_or_get() {
+fn nodes_report_with_post() {
     let server = Server::start();
-    let reply = server.curl_as("ecuser", "/subclusters?name=default&node=mta1").method("POST");
+    let reply =
+        server.curl_as("ecuser", "/subclusters?name=default").json("POST", Report::of("mta1"));
     assert_eq!(reply.json(), server.curl("/subclusters?name=default").send().json());
     let known = format!("If-None-Match: {}", reply.header("etag").unwrap());
-    let poll = "/subclusters?name=default&wait=1&node=mta2";
-    let again = server.curl_as("ecuser", poll).header(&known).method("POST");
+    let poll = "/subclusters?name=default&wait=1";
+    let again = server.curl_as("ecuser", poll).header(&known).json("POST", Report::of("mta2"));
     assert_eq!((again.status, again.text()), (304, String::new()));
-    assert_eq!(server.curl_as("ecuser", "/subclusters?name=default&node=mta3").send().status, 200);
     let names: Vec<Value> =
         nodes(&server).as_array().unwrap().iter().map(|line| line["node"].clone()).collect();
-    assert_eq!(names, ["mta1", "mta2", "mta3"]);
+    assert_eq!(names, ["mta1", "mta2"]);
     assert_eq!(server.curl("/subclusters?name=default").method("PUT").status, 405);
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_http::limits::{DRAIN_TIMEOUT, HEAD_TIMEOUT};
 use nix::sys::signal::Signal;
 
-use crate::fixture::{Raw, Reply, Server, TIMEOUT, authorization, eventually, succeeds};
+use crate::fixture::{Raw, Reply, Report, Server, TIMEOUT, authorization, eventually, succeeds};
 
 const GET_LIVEZ: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
@@ -101,7 +101,7 @@ fn long_poll_waits_only_on_the_matching_tag() {
     };
     let (other, current) = (conflict("PUT"), conflict("DELETE"));
     let (client, query) = (Raw::connect(&server), String::new());
-    let mut waiting = LongPoll { server: &server, client, query };
+    let mut waiting = LongPoll { report: None, server: &server, client, query };
     waiting.poll_again(&format!("{other}, {current}"));
     assert_eq!(conflict("PUT"), other);
     assert_eq!(waiting.response().header("etag"), Some(&*other));
@@ -193,11 +193,21 @@ fn request_sent_during_a_long_poll_is_served_afterwards() {
 #[test]
 fn request_pipelined_with_a_long_poll_closes_the_connection() {
     let server = Server::start();
-    let mut client = Raw::connect(&server);
-    client.send(short_poll(&server, "HTTP/1.1", "") + GET_LIVEZ);
-    let reply = client.reply().unwrap();
-    assert_eq!((reply.status, reply.header("connection")), (304, Some("close")));
-    assert_eq!(client.rest(), b"");
+    let report = Report::of("mta1").to_string();
+    let headers = format!("content-type: application/json\r\ncontent-length: {}\r\n", report.len());
+    let with_report =
+        short_poll(&server, "HTTP/1.1", &headers).replacen("GET", "POST", 1) + &report;
+    // Only a parked connection is closed, so this also shows that a report does not prevent parking.
+    let clients = [short_poll(&server, "HTTP/1.1", ""), with_report].map(|poll| {
+        let mut client = Raw::connect(&server);
+        client.send(poll + GET_LIVEZ);
+        client
+    });
+    for mut client in clients {
+        let reply = client.reply().unwrap();
+        assert_eq!((reply.status, reply.header("connection")), (304, Some("close")));
+        assert_eq!(client.rest(), b"");
+    }
 }
 
 #[test]
@@ -260,14 +270,20 @@ pub struct LongPoll<'a> {
     server: &'a Server,
     client: Raw,
     query: String,
+    report: Option<Report>,
 }
 
 impl<'a> LongPoll<'a> {
     #[track_caller]
     pub fn start(server: &'a Server, query: &str) -> Self {
+        Self::with_report(server, query, None)
+    }
+
+    #[track_caller]
+    pub fn with_report(server: &'a Server, query: &str, report: Option<Report>) -> Self {
         let known = etag(server, query);
         let client = Raw::connect(server);
-        let mut waiting = Self { server, client, query: query.to_owned() };
+        let mut waiting = Self { server, client, query: query.to_owned(), report };
         waiting.poll_again(&known);
         waiting
     }
@@ -277,9 +293,13 @@ impl<'a> LongPoll<'a> {
     fn poll_again(&mut self, known: &str) {
         let before = self.server.log().matches("waiting for a change").count();
         let sign = if self.query.is_empty() { "?" } else { "&" };
+        let method = if self.report.is_some() { "POST" } else { "GET" };
+        let body = self.report.as_ref().map(Report::to_string).unwrap_or_default();
+        let length = body.len();
         self.client.send(format!(
-            "GET /subclusters{}{sign}wait=300 HTTP/1.1\r\nhost: localhost\r\n{}\
-             if-none-match: {known}\r\n\r\n",
+            "{method} /subclusters{}{sign}wait=300 HTTP/1.1\r\nhost: localhost\r\n{}\
+             content-type: application/json\r\ncontent-length: {length}\r\n\
+             if-none-match: {known}\r\n\r\n{body}",
             self.query,
             authorization(self.server, "ecuser"),
         ));

@@ -4,8 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::fixture::post::rejection_report;
-use crate::fixture::{Options, Server};
+use crate::fixture::{Options, Report, Server};
 
 #[test]
 fn lists_the_newest_and_the_rejected_revision() {
@@ -14,12 +13,11 @@ fn lists_the_newest_and_the_rejected_revision() {
     let first = clone.rev("HEAD");
     let second = clone.push_file("a.conf", "a\n");
     clone.push_file("a.conf", "b\n");
-    let rejection = rejection_report(&first, &second, &first);
-    let response = report(&server, &format!("commit={first}&{rejection}&version=1.0.0"));
+    let response = report(&server, &running(&first).rejecting(&second));
     assert_eq!((&response["revision"], &response["newest"]), (&json!(1), &json!(3)));
     assert_eq!((&response["rejected"], &response["version"]), (&json!(2), &json!("1.0.0")));
-    let response = report(&server, &format!("commit={second}"));
-    assert_eq!((&response["rejected"], &response["version"]), (&Value::Null, &Value::Null));
+    let response = report(&server, &running(&second));
+    assert_eq!(response["rejected"], Value::Null);
 }
 
 #[test]
@@ -27,25 +25,28 @@ fn since_is_the_first_report_of_the_revision() {
     let mut server = Server::start();
     let clone = server.git().clone_of("default");
     let first = clone.rev("HEAD");
-    let start = report(&server, &format!("commit={first}"))["since"].as_u64().unwrap();
+    let start = report(&server, &running(&first))["since"].as_u64().unwrap();
     assert!(server.stop().success());
     // Backdate the report by an hour.
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut reports: Value = serde_json::from_str(&text).unwrap();
-    let since = &mut reports[0]["parts"][0]["since"];
+    let since = &mut reports[0]["own_since"];
     *since = json!(since.as_u64().unwrap() - 3_600_000);
     fs::write(server.state("nodes"), reports.to_string()).unwrap();
     let server = server.start_again(Options::default());
-    let again = report(&server, &format!("commit={first}"));
+    let again = report(&server, &running(&first));
     assert_eq!(again["since"], json!(start - 3600));
     let second = server.git().clone_of("default").push_file("a.conf", "a\n");
-    assert!(report(&server, &format!("commit={second}"))["since"].as_u64().unwrap() >= start);
+    assert!(report(&server, &running(&second))["since"].as_u64().unwrap() >= start);
 }
 
 /// Sends a report and returns the node's row.
 #[track_caller]
-fn report(server: &Server, fields: &str) -> Value {
-    let path = format!("/subclusters?name=default&node=mta1&{fields}");
-    assert_eq!(server.curl_as("ecuser", &path).send().status, 200);
+fn report(server: &Server, report: &Report) -> Value {
+    report.send(server);
     server.curl("/nodes").send().json()[0].clone()
+}
+
+fn running(commit: &str) -> Report {
+    Report::of("mta1").running(commit, Report::UNKNOWN)
 }

@@ -1,41 +1,40 @@
 //! The API, the metrics and the console give a node the same state.
 
-use crate::fixture::Server;
-use crate::fixture::post::rejection_report;
+use crate::fixture::{Report, Server};
 
 #[test]
-fn every_interface_shows_the_same_state_in_each_subcluster() {
+fn every_interface_shows_one_row_with_the_same_state() {
     let server = Server::start();
     let global = server.git().clone_of("global").rev("HEAD");
     let clone = server.git().clone_of("default");
     let (old, new) = (clone.rev("HEAD"), clone.push_file("a.conf", "a\n"));
-    for (commit, report, states) in [
-        (&new, "confirmed=yes", ["ok", "ok"]),
-        (&new, "confirmed=no", ["unconfirmed", "unconfirmed"]),
-        (&new, "confirmed=no&unjudged=1", ["unconfirmed", "unconfirmed"]),
-        (&new, "confirmed=no&no_reload=1", ["ok", "ok"]),
-        (&new, "reload=failed", ["failed", "failed"]),
-        (&old, "confirmed=yes", ["behind", "ok"]),
-        (&old, &rejection_report(&old, &new, &global), ["failed", "failed"]),
-        (&new, "edited=a.conf", ["drift", "drift"]),
-        (&new, "differs=timeout", ["drift", "drift"]),
-        (&new, "restart=SpoolBase", ["restart", "restart"]),
+    let healthy = || Report::of("mta1").running(&new, &global);
+    for (report, state) in [
+        (healthy(), "ok"),
+        (healthy().with("agent.loaded.own", &*old), "pending"),
+        (healthy().with("agent.health", "unhealthy"), "unhealthy"),
+        (healthy().with("agent.health", "unknown").with("agent.has_mail_server", false), "ok"),
+        (healthy().with("error", "reload failed"), "failed"),
+        (healthy().running(&old, &global), "behind"),
+        (healthy().running(&new, Report::UNKNOWN), "behind"),
+        (healthy().running(&old, &global).rejecting(&new), "failed"),
+        (healthy().with("edited", "a.conf"), "drift"),
+        (healthy().with("differs", "timeout"), "drift"),
+        (healthy().with("restart", "SpoolBase"), "restart"),
     ] {
-        let names = "name=default&name=global&node=mta1";
-        let query =
-            format!("/subclusters?{names}&commit={commit}&commit={global}&{report}&reload=ok");
-        assert_eq!(server.curl_as("ecuser", &query).method("POST").status, 200);
-        let (nodes, metrics) =
-            (server.curl("/nodes").send().json(), server.curl("/metrics").send().text());
-        for (row, state) in nodes.as_array().unwrap().iter().zip(states) {
-            assert_eq!(row["state"], state, "{report}");
-            let subcluster = row["subcluster"].as_str().unwrap();
-            let gauge =
-                format!("ecconfigd_nodes{{subcluster=\"{subcluster}\",state=\"{state}\"}} 1\n");
-            assert!(metrics.contains(&gauge), "{report}: {metrics}");
-            let page =
-                server.curl(&format!("/console/nodes?s={subcluster}&state={state}")).send().text();
-            assert!(page.contains("node?name=mta1"), "{report}: {page}");
-        }
+        report.send(&server);
+        let nodes = server.curl("/nodes").send().json();
+        let states = Vec::from_iter(nodes.as_array().unwrap().iter().map(|row| &row["state"]));
+        assert_eq!(states, [state], "{report}");
+        let metrics = server.curl("/metrics").send().text();
+        let counted = metrics
+            .lines()
+            .filter(|line| line.starts_with("ecconfigd_nodes{") && !line.ends_with(" 0"));
+        let gauge = format!("ecconfigd_nodes{{subcluster=\"default\",state=\"{state}\"}} 1");
+        assert_eq!(Vec::from_iter(counted), [gauge], "{report}");
+        let page = server.curl("/console/nodes").send().text();
+        let rows =
+            Vec::from_iter(page.split("<tr").skip(1).filter(|row| row.contains("node?name=mta1")));
+        assert!(rows.len() == 1 && rows[0].contains(&format!(">{state}<")), "{report}: {page}");
     }
 }

@@ -4,7 +4,8 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Options, Reply, Server, succeeds};
+use crate::fixture::{Options, Report, Server, succeeds};
+use crate::long_poll::LongPoll;
 
 #[test]
 fn lists_each_nodes_revision_and_lag() {
@@ -14,8 +15,8 @@ fn lists_each_nodes_revision_and_lag() {
     let global = server.git().clone_of("global").rev("HEAD");
     clone.push_file("a.conf", "a\n");
     let third = clone.push_file("a.conf", "b\n");
-    report(&server, &format!("name=default&name=global&node=mta1&commit={first}&commit={global}"));
-    report(&server, &format!("name=default&node=MTA2&commit={third}&reload=ok"));
+    Report::of("mta1").running(&first, &global).send(&server);
+    Report::of("MTA2").running(&third, &global).with("health_age", 20).send(&server);
     let response = nodes(&server, "");
     let fields = |line: &Value| {
         json!([
@@ -26,17 +27,18 @@ fn lists_each_nodes_revision_and_lag() {
             line["behind"],
             line["is_behind"],
             line["state"],
-            line["reload"],
+            line["loaded"],
+            line["global"]["revision"],
             line["error"]
         ])
     };
+    assert_eq!(response[1]["health_checked"], response[1]["seen"].as_u64().unwrap() - 20);
     let response: Vec<Value> = response.iter().map(fields).collect();
     assert_eq!(
         json!(response),
         json!([
-            ["mta1", "default", first, 1, 2, true, "behind", null, null],
-            ["mta1", "global", global, 1, 0, false, "ok", null, null],
-            ["mta2", "default", third, 3, 0, false, "ok", "ok", null],
+            ["mta1", "default", first, 1, 2, true, "behind", 1, 1, null],
+            ["mta2", "default", third, 3, 0, false, "ok", 3, 1, null],
         ])
     );
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
@@ -47,8 +49,8 @@ fn lists_each_nodes_revision_and_lag() {
 #[test]
 fn list_can_be_filtered_by_subcluster() {
     let server = Server::start();
-    report(&server, "name=default&name=global&node=mta1");
-    report(&server, "name=global&node=mta2");
+    Report::of("mta1").send(&server);
+    Report::of("mta2").with("subcluster", "global").send(&server);
     let names = |query: &str| {
         let response = nodes(&server, query);
         response.iter().map(|line| line["node"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
@@ -61,9 +63,7 @@ fn list_can_be_filtered_by_subcluster() {
 #[test]
 fn unknown_commit_is_behind_by_an_unknown_amount() {
     let server = Server::start();
-    let id = "0123456789abcdef0123456789abcdef01234567";
-    report(&server, &format!("name=default&node=mta1&commit={id}"));
-    report(&server, "name=default&node=mta2");
+    Report::of("mta1").send(&server);
     for line in nodes(&server, "") {
         let response = (&line["revision"], &line["behind"], &line["is_behind"]);
         assert_eq!(response, (&Value::Null, &Value::Null, &json!(true)), "{line}");
@@ -71,58 +71,45 @@ fn unknown_commit_is_behind_by_an_unknown_amount() {
 }
 
 #[test]
-fn latest_report_wins_but_an_omitted_reload_result_is_kept() {
+fn latest_report_replaces_the_previous_one() {
     let server = Server::start();
-    let commit = server.git().clone_of("default").rev("HEAD");
-    report(&server, "name=default&name=global&node=mta1&reload=failed&error=no%20memory");
-    report(&server, &format!("name=default&node=mta1&commit={commit}"));
+    let output = json!(vec!["word ".repeat(16); 50]);
+    Report::of("mta1")
+        .with("error", "no memory")
+        .with("failure.output", output.clone())
+        .send(&server);
+    assert_eq!(nodes(&server, "")[0]["failure"]["output"], output);
+    Report::of("mta1").with("subcluster", "global").send(&server);
     let response = nodes(&server, "");
     assert_eq!(response.len(), 1, "the node has left the other subcluster");
-    assert_eq!(
-        (&response[0]["commit"], &response[0]["reload"], &response[0]["error"]),
-        (&json!(commit), &json!("failed"), &json!("no memory"))
-    );
-    report(&server, "name=default&node=mta1&reload=ok");
-    assert_eq!(
-        (&nodes(&server, "")[0]["reload"], &nodes(&server, "")[0]["error"]),
-        (&json!("ok"), &Value::Null)
-    );
+    assert_eq!(response[0]["error"], Value::Null);
 }
 
 #[test]
 fn long_poll_is_recorded_when_it_arrives() {
     let server = Server::start();
-    let known = server.curl("/subclusters?name=default").send();
-    let known = format!("If-None-Match: {}", known.header("etag").unwrap());
-    let curl = server.curl_as("ecuser", "/subclusters?name=default&wait=300&node=mta1");
-    let mut waiting = curl.header(&known).command().spawn().unwrap();
-    server.wait_for_log("waiting for a change");
+    let _waiting = LongPoll::with_report(&server, "?name=default", Some(Report::of("mta1")));
     assert_eq!(nodes(&server, "")[0]["node"], "mta1");
-    waiting.kill().unwrap();
-    waiting.wait().unwrap();
 }
 
 #[test]
-fn invalid_reports_are_rejected_and_not_stored() {
+fn invalid_reports_are_not_stored_and_do_not_fail_the_poll() {
     let server = Server::start();
-    for (query, response) in [
-        ("node=", "node= must be a host name\n"),
-        ("node=a%20b", "node= must be a host name\n"),
-        ("node=..%2Fa", "node= must be a host name\n"),
-        ("node=a&commit=HEAD", "commit= must be a full commit ID\n"),
-        ("node=a&reload=maybe", "reload= must be ok or failed\n"),
-        (&format!("node=a&error={}", "x".repeat(301)), "error= is too long\n"),
-        (
-            &format!("node=a{}", "&name=global".repeat(8)),
-            "too many subclusters in the node's report\n",
-        ),
-        ("node=a&commit=&commit=", "more commit= than name= parameters\n"),
+    let heads = server.curl(Report::POLL).send().json();
+    for body in [
+        "{".to_owned(),
+        Report::of("../a").to_string(),
+        Report::of("a").running("HEAD", "HEAD").to_string(),
+        Report::of("a").with("subcluster", "west").to_string(),
+        Report::of("a").with("error", "x".repeat(100_000)).to_string(),
     ] {
-        let reply = poll(&server, &format!("name=default&{query}"));
-        assert_eq!((reply.status, &*reply.text()), (400, response), "{query}");
+        for version in ["--http1.1", "--http2"] {
+            let reply = server.curl_as("ecuser", Report::POLL).args([version]).json("POST", &body);
+            assert_eq!(reply.json(), heads, "{version} {body:.200}");
+        }
     }
-    assert_eq!(poll(&server, "name=default&node=a%0ab").status, 400);
-    assert_eq!(poll(&server, "name=west&node=mta1").status, 404);
+    let west = Report::of("mta1").with("subcluster", "west");
+    assert_eq!(server.curl("/subclusters?name=west").json("POST", west).status, 404);
     assert_eq!(nodes(&server, ""), [] as [Value; 0]);
 }
 
@@ -135,10 +122,9 @@ fn readers_can_list_nodes_but_their_reports_are_ignored() {
             "secret\n",
         ),
     );
-    let as_auditor =
-        |path: &str| server.curl_anonymous(path).args(["--user", "auditor:secret"]).send();
-    assert_eq!(as_auditor("/subclusters?name=default&node=mta1").status, 200);
-    assert_eq!(as_auditor("/nodes").json(), json!([]));
+    let as_auditor = |path: &str| server.curl_anonymous(path).args(["--user", "auditor:secret"]);
+    assert_eq!(as_auditor(Report::POLL).json("POST", Report::of("mta1")).status, 200);
+    assert_eq!(as_auditor("/nodes").send().json(), json!([]));
     assert_eq!(server.curl_anonymous("/nodes").send().status, 401);
     assert_eq!(server.curl("/nodes").method("DELETE").status, 405);
 }
@@ -146,7 +132,7 @@ fn readers_can_list_nodes_but_their_reports_are_ignored() {
 #[test]
 fn reports_survive_a_restart_and_a_damaged_file_loses_only_them() {
     let server = Server::start();
-    report(&server, "name=default&node=mta1&reload=failed&error=why");
+    Report::of("mta1").with("error", "why").send(&server);
     let before = nodes(&server, "");
     let server = server.restart();
     let without_age = |mut lines: Vec<Value>| {
@@ -165,9 +151,9 @@ fn reports_survive_a_restart_and_a_damaged_file_loses_only_them() {
 #[test]
 fn silent_node_goes_offline_and_then_expires() {
     let mut server = Server::start();
-    report(&server, "name=default&node=late");
-    report(&server, "name=default&node=old");
-    report(&server, "name=default&node=present");
+    Report::of("late").send(&server);
+    Report::of("old").send(&server);
+    Report::of("present").send(&server);
     assert!(server.stop().success());
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut lines: Vec<Value> = serde_json::from_str(&text).unwrap();
@@ -187,16 +173,6 @@ fn silent_node_goes_offline_and_then_expires() {
     assert_eq!(json!(response), json!([["late", true], ["present", false]]));
 }
 
-fn poll(server: &Server, query: &str) -> Reply {
-    server.curl_as("ecuser", &format!("/subclusters?{query}")).send()
-}
-
-#[track_caller]
-fn report(server: &Server, query: &str) {
-    let reply = poll(server, query);
-    assert_eq!(reply.status, 200, "{}", reply.text());
-}
-
 #[track_caller]
 fn nodes(server: &Server, query: &str) -> Vec<Value> {
     let response = server.curl(&format!("/nodes{query}")).send().json();
@@ -209,7 +185,7 @@ const MAX_PER_ADDRESS: u64 = 5_000;
 #[test]
 fn flood_of_names_evicts_no_other_node() {
     let mut server = Server::start();
-    report(&server, "name=default&node=mta1");
+    Report::of("mta1").send(&server);
     assert!(server.stop().success());
     let text = fs::read_to_string(server.state("nodes")).unwrap();
     let mut lines: Vec<Value> = serde_json::from_str(&text).unwrap();
@@ -224,7 +200,7 @@ fn flood_of_names_evicts_no_other_node() {
     fs::write(server.state("nodes"), json!(lines).to_string()).unwrap();
     let server = server.start_again(Options::default());
     let before = nodes(&server, "").len();
-    (0..3).for_each(|number| report(&server, &format!("name=default&node=more{number}")));
+    (0..3).for_each(|number| Report::of(&format!("more{number}")).send(&server));
     let response = nodes(&server, "");
     assert!(response.len() < before, "{} and then {}", before, response.len());
     assert!(response.iter().any(|line| line["node"] == "mta1"));

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Clone, Server, checked_json, eventually, succeeds, text};
+use crate::fixture::{Clone, Report, Server, checked_json, eventually, succeeds, text};
 use crate::long_poll::LongPoll;
 
 const ROLLOUT: &str = "/subclusters/default/rollout";
@@ -36,23 +36,20 @@ fn id(release: &Value) -> Value {
 
 /// Reports that a node runs the stable release, and possibly that another one has failed.
 fn report(server: &Server, node: &str, failed: Option<&Value>) {
-    let query = format!("{POLL}&{}", report_query(server, node, "stable", failed));
-    assert_eq!(server.curl_as("ecuser", &query).method("POST").status, 200);
+    report_of(server, node, "stable", failed).send(server);
 }
 
 /// A node's report. `runs` is the path of its current release within its assignment.
-fn report_query(server: &Server, node: &str, runs: &str, failed: Option<&Value>) -> String {
+fn report_of(server: &Server, node: &str, runs: &str, failed: Option<&Value>) -> Report {
     let assigned = assignment(server, node);
     let current = id(assigned.pointer(&format!("/{runs}")).unwrap());
     let generation = &assigned["generation"];
     let agent = json!({
         "handled": { "epoch": assigned["epoch"], "generation": generation, "release": id(&assigned["release"]) },
         "failed": failed.map(|it| json!({ "release": id(it), "attempt": 0, "generation": generation })),
-        "current": current, "health": "healthy", "has_mail_server": true, "updates": "watch",
+        "current": current, "loaded": current, "health": "healthy", "has_mail_server": true, "updates": "watch",
     });
-    let agent: String = agent.to_string().bytes().map(|byte| format!("%{byte:02x}")).collect();
-    let [own, global] = ["own", "global"].map(|half| current[half].as_str().unwrap());
-    format!("node={node}&commit={own}&commit={global}&reload=ok&agent={agent}")
+    Report::of(node).with("agent", agent)
 }
 
 fn status(server: &Server) -> Value {
@@ -113,8 +110,7 @@ fn push_tells_its_author_how_the_change_reaches_the_nodes() {
     let printed = push(&clone, "a.conf", "c\n", &[]);
     assert!(!printed.contains("Rollout:"), "all nodes have these files: {printed}");
     for node in ["mta1", "mta2"] {
-        let confirmation = format!("{POLL}&{}", report_query(&server, node, "release", None));
-        assert_eq!(server.curl_as("ecuser", &confirmation).method("POST").status, 200);
+        report_of(&server, node, "release", None).send(&server);
     }
     eventually("the release is stable", || status(&server)["state"] == "complete");
     push(&clone, "a.conf", "d\n", &[]);
@@ -135,10 +131,14 @@ fn stop_reaches_idle_nodes_after_those_that_must_revert() {
     push(&server.git().clone_of("default"), "a.conf", "a\n", &[]);
     let abort = json!({ "command": "abort", "release": id(&status(&server)["release"]) });
     // mta3 has run `eccfg pull --now`.
-    let nodes = [("mta2", "stable"), ("mta1", "release"), ("mta3", "newest/release")];
+    let nodes = [("mta2", "stable"), ("mta1", "release"), ("mta3", "newest")];
     let polls = nodes.map(|(node, runs)| {
-        let report = report_query(&server, node, runs, None);
-        LongPoll::start(&server, &format!("?name=default&name=global&rollouts={node}&{report}"))
+        let report = report_of(&server, node, runs, None);
+        LongPoll::with_report(
+            &server,
+            &format!("?name=default&name=global&rollouts={node}"),
+            Some(report),
+        )
     });
     let started = Instant::now();
     assert_eq!(server.curl(ROLLOUT).json("POST", abort).status, 200);
@@ -183,8 +183,9 @@ fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
     eventually("the rollout stops", || status(&server)["state"] == "stopped");
     let nodes = server.curl("/nodes").send().json();
     let states: Vec<&Value> = nodes.as_array().unwrap().iter().map(|it| &it["state"]).collect();
-    assert_eq!(states, ["failed", "failed", "ok", "pending"]);
-    assert_eq!(nodes[1]["rejected"], candidate["global"]["revision"]);
+    assert_eq!(states, ["failed", "pending"]);
+    assert_eq!(nodes[0]["global"]["rejected"], candidate["global"]["revision"]);
+    assert_eq!(nodes[0]["rejected"], Value::Null);
     let metrics = server.curl("/metrics").send().text();
     assert!(metrics.contains("ecconfigd_rollouts{subcluster=\"default\",state=\"stopped\"} 1\n"));
     let page = server.curl("/console/rollout?s=default").send().text();
@@ -232,9 +233,7 @@ fn undeleted_subcluster_keeps_its_stop_and_holds() {
     send("west", "PUT");
     let release = id(&assigned("held")["release"]);
     let [own, shared] = ["own", "global"].map(|half| release[half].as_str().unwrap());
-    let query =
-        format!("/subclusters?name=west&name=global&node=held&commit={own}&commit={shared}");
-    assert_eq!(server.curl_as("ecuser", &query).method("POST").status, 200);
+    Report::of("held").with("subcluster", "west").running(own, shared).send(&server);
     command(json!({ "command": "hold", "node": "held" }));
     let west = server.git().clone_of("west");
     west.push_file("a.conf", "a\n");

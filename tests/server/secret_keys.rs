@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::fixture::secrets::{
     create_key, encrypt, files_containing, private_key, read_secret, request_secret,
 };
-use crate::fixture::{Clone, Git, Options, Reply, Server, fails, succeeds};
+use crate::fixture::{Clone, Git, Options, Reply, Report, Server, fails, succeeds};
 
 const KEYS: &str = "/subclusters/default/secret-keys";
 const SECRETS: &str = "/subclusters/default/secrets";
@@ -318,8 +318,7 @@ fn old_key_is_erased_once_nothing_needs_it() {
     assert_problem(again, "secret-key-changed", "concurrently");
     assert_problem(destroy(&old), "secret-key-in-use", r#""a.age" in revision 2 (the newest)"#);
 
-    let report = format!("/subclusters?name=default&node=mta1&commit={first}");
-    assert_eq!(server.curl_as("ecuser", &report).method("POST").status, 200);
+    Report::of("mta1").running(&first, Report::UNKNOWN).send(&server);
     let rollout = |command: &str| {
         let request = json!({ "command": command, "node": "mta1" });
         server.curl("/subclusters/default/rollout").json("POST", request).json()

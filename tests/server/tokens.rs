@@ -5,7 +5,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Curl, Server, eventually, fails, scratch_dir, succeeds, text};
+use crate::fixture::{Curl, Report, Server, eventually, fails, scratch_dir, succeeds, text};
 
 fn create(server: &Server, request: Value) -> String {
     server.curl("/tokens").json("POST", request).json()["token"].as_str().unwrap().to_owned()
@@ -19,7 +19,7 @@ fn bearer(server: &Server, token: &str, path: &str) -> Curl {
 fn token_for_one_subcluster_deploys_it_and_can_do_nothing_else() {
     let server = Server::start();
     server.curl("/subclusters/west").method("PUT").json();
-    server.curl("/subclusters?name=default&name=global&node=mta1").method("POST").json();
+    Report::of("mta1").send(&server);
     let token = create(&server, json!({ "name": "ci", "subclusters": ["west"] }));
     let curl = |path: &str| bearer(&server, &token, path);
     let git = server.git().at(format!("https://anyone:{token}@{}/config", server.address));

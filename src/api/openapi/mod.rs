@@ -158,6 +158,14 @@ impl Operation<'_> {
         self.any_body(JSON, json!({ "schema": schema, "example": example }))
     }
 
+    /// Accepts a JSON body, and ignores one that is not a `T`. The schema is what eccfg writes, so that `T` can share
+    /// types with responses.
+    fn lenient_body<T: JsonSchema>(self) -> Self {
+        let schema = json!({ "anyOf": [self.responses.subschema_for::<T>(), {}] });
+        self.value["requestBody"] = json!({ "content": { JSON: { "schema": schema } } });
+        self
+    }
+
     fn binary_body(self, media_type: &str) -> Self {
         self.any_body(media_type, json!({ "schema": { "type": "string", "format": "binary" } }))
     }

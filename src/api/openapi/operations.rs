@@ -89,11 +89,10 @@ fn subclusters(api: &mut Document) {
         .returns_other(304, "Nothing has changed.", &[])
         .errors(&[404]);
     api.add("reportNode", "POST /subclusters", "Submit a node's report and poll")
-        .description("docs/http.md lists the further fields of a report.")
+        .description("The body is a `NodeReport`. An invalid one is ignored, so that the node can still pull.")
         .query::<Vec<String>>("name", "The node's subclusters.")
         .query::<u32>("wait", "With `If-None-Match`, how many seconds to wait for a change, up to 300.")
-        .query::<String>("node", "The node's name.")
-        .query::<Vec<ObjectId>>("commit", "The installed commit, once for each `name`.")
+        .lenient_body::<NodeReport>()
         .query::<String>("rollouts", "Requests the assignment of this node.")
         .returns::<Vec<SubclusterHead>>(200, "The subclusters.")
         .returns_other(304, "Nothing has changed.", &[]);

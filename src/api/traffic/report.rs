@@ -1,11 +1,10 @@
-//! Validates, encodes and describes the [`TrafficReport`] of a node.
+//! Validates and describes the [`TrafficReport`] of a node.
 
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::duration;
 use ecconfigd_momentum::masking::mask;
 
 use crate::failure::shorten_to_bytes;
-use crate::query::{encode, parameter};
 use crate::{GateMetric, TrafficCounts, TrafficInterval, TrafficReport};
 
 /// Maximum length of `error`, in bytes.
@@ -49,29 +48,6 @@ impl TrafficInterval {
         let TrafficCounts { received, rejected, delivered, deferred, failed } = self.counts;
         let (from, to) = (Some(self.from.into()), Some(self.to.into()));
         [from, to, received, rejected, delivered, deferred, failed, self.queue]
-    }
-
-    /// As JSON, a series would not fit into a URL.
-    fn encode(&self) -> String {
-        self.numbers().map(|number| number.map(|it| it.to_string()).unwrap_or_default()).join(".")
-    }
-
-    /// Ignores further numbers, which a later version may add.
-    fn decode(text: &str) -> Option<Self> {
-        let mut fields = text.split('.');
-        let (from, to) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-        let mut count = || match fields.next()? {
-            "" => Some(None),
-            digits => digits.parse().ok().map(Some),
-        };
-        let counts = TrafficCounts {
-            received: count()?,
-            rejected: count()?,
-            delivered: count()?,
-            deferred: count()?,
-            failed: count()?,
-        };
-        Some(Self { from, to, counts, queue: count()? })
     }
 }
 
@@ -127,35 +103,6 @@ impl TrafficReport {
         facts
     }
 
-    /// Decodes the `traffic` parameters of a poll. Malformed ones are ignored, so that the node can still pull.
-    pub(crate) fn parse(query: Option<&str>) -> Option<Self> {
-        let value = |key| parameter(query, key).ok().flatten();
-        let seconds = |key| value(key)?.parse().ok();
-        let series = value("traffic")?;
-        let intervals = series.split_terminator('_').take(Self::MAX_INTERVALS + 1);
-        Some(Self {
-            intervals: intervals.map(TrafficInterval::decode).collect::<Option<_>>()?,
-            loaded: seconds("traffic_loaded"),
-            reset: seconds("traffic_reset"),
-            estimates_deferrals: value("traffic_estimate").is_some(),
-            error: value("traffic_error"),
-        })
-    }
-
-    /// Encodes the parameters that [`Self::parse`] reads, each after an `&`.
-    pub(crate) fn to_query(&self) -> String {
-        let series: Vec<String> = self.intervals.iter().map(TrafficInterval::encode).collect();
-        let error = self.error.as_ref().map(|error| encode(&shorten_to_bytes(error, MAX_ERROR)));
-        let parameters = [
-            ("traffic", Some(series.join("_"))),
-            ("traffic_loaded", self.loaded.map(|seconds| seconds.to_string())),
-            ("traffic_reset", self.reset.map(|seconds| seconds.to_string())),
-            ("traffic_estimate", self.estimates_deferrals.then(|| "1".to_owned())),
-            ("traffic_error", error),
-        ];
-        parameters.into_iter().filter_map(|(key, it)| Some(format!("&{key}={}", it?))).collect()
-    }
-
     /// Masks and shortens `error`. A series that is too long, out of order or has absurd numbers becomes an error.
     pub(crate) fn validated(mut self) -> Self {
         let is_valid = |interval: &TrafficInterval| {
@@ -203,13 +150,15 @@ mod tests {
         series(&(0..TrafficReport::MAX_INTERVALS as u32).rev().map(step).collect::<Vec<_>>())
     }
 
-    fn parse(query: &str) -> Option<TrafficReport> {
-        NodeReport::parse(Some(query), &[]).unwrap().unwrap().traffic.map(|traffic| *traffic)
-    }
-
-    fn report(traffic: &TrafficReport) -> NodeReport {
-        let traffic = Some(Box::new(traffic.clone()));
-        NodeReport { node: "mta1".into(), traffic, ..NodeReport::default() }
+    /// What a server keeps of this traffic.
+    fn received(traffic: &TrafficReport) -> TrafficReport {
+        let report = NodeReport {
+            node: "mta1".into(),
+            subcluster: "west".into(),
+            traffic: Some(Box::new(traffic.clone())),
+            ..NodeReport::default()
+        };
+        *NodeReport::parse(&serde_json::to_vec(&report).unwrap()).unwrap().traffic.unwrap()
     }
 
     #[test]
@@ -217,25 +166,12 @@ mod tests {
         let (loaded, reset, error) = (Some(20), Some(900), Some("a & b".to_owned()));
         let full = TrafficReport { loaded, reset, error, estimates_deferrals: true, ..longest() };
         for traffic in [full, series(&[])] {
-            assert_eq!(parse(&report(&traffic).to_query()), Some(traffic));
+            assert_eq!(received(&traffic), traffic);
         }
-        assert_eq!(parse("node=a&traffic=9.1.5..5.5.0.1.77"), Some(series(&[interval(9, 1, 5)])));
-    }
-
-    #[test]
-    fn total_is_sent_if_the_series_does_not_fit() {
-        let text = Some("語".repeat(300));
-        let (error, edited, mut traffic) = (text.clone(), text, longest());
-        traffic.intervals.iter_mut().for_each(|it| it.counts.rejected = Some(1_000_000));
-        let query = NodeReport { error, edited, ..report(&traffic) }.to_query();
-        assert_eq!(parse(&query), Some(traffic.recent_total()));
     }
 
     #[test]
     fn hostile_series_is_dropped_without_rejecting_the_poll() {
-        for text in ["x", "9.1", "9.1.-1.....", "9.1......__", "%ff"] {
-            assert_eq!(parse(&format!("node=a&traffic={text}")), None, "{text}");
-        }
         let mut too_long = longest();
         too_long.intervals.insert(0, interval(9000, 8000, 1));
         for traffic in [
@@ -244,7 +180,7 @@ mod tests {
             series(&[interval(9, 4, 1), interval(5, 0, 1)]),
             series(&[interval(9, 0, u64::MAX)]),
         ] {
-            let parsed = parse(&report(&traffic).to_query()).unwrap();
+            let parsed = received(&traffic);
             assert!(parsed.intervals.is_empty() && parsed.error.is_some(), "{traffic:?}");
         }
         let error = Some(format!("\x1b[2J{}", "word ".repeat(100)));

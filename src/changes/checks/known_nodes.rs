@@ -20,8 +20,7 @@ pub fn known_nodes<'r>(
 ) -> Vec<NodeProfile> {
     let mut selection = NodeSelection::default();
     for report in reports {
-        let own = report.parts.iter().find(|part| part.subcluster != GLOBAL);
-        if own.is_some_and(|own| own.subcluster == subcluster) {
+        if report.subcluster == subcluster && subcluster != GLOBAL {
             selection.add(report);
         }
     }
@@ -62,15 +61,15 @@ fn is_custom(node: &NodeProfile) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_api::ReportedSubcluster;
-
     use super::*;
 
     fn report(node: &str, subcluster: &str, search_path: Option<String>) -> NodeReport {
-        let part =
-            |name: &str| ReportedSubcluster { subcluster: name.into(), ..Default::default() };
-        let parts = vec![part(GLOBAL), part(subcluster)];
-        NodeReport { node: node.into(), parts, search_path, ..NodeReport::default() }
+        NodeReport {
+            node: node.into(),
+            subcluster: subcluster.into(),
+            search_path,
+            ..NodeReport::default()
+        }
     }
 
     #[test]

@@ -28,16 +28,13 @@ impl RedactedReport {
             traffic,
             // Servers look these up, and none comes from the files or the output of a program.
             node: _,
-            parts: _,
+            subcluster: _,
             version: _,
             search_path: _,
             main_file: _,
             // These have no text.
             instance: _,
-            reload: _,
-            no_reload: _,
-            confirmed: _,
-            was_unhealthy: _,
+            health_age: _,
             agent: _,
         } = &mut report;
         let traffic_error = traffic.as_deref_mut().and_then(|traffic| {
@@ -67,8 +64,8 @@ impl RedactedReport {
         Self(report)
     }
 
-    pub(crate) fn to_query(&self) -> String {
-        self.0.to_query()
+    pub(crate) fn to_json(&self) -> Vec<u8> {
+        self.0.to_json()
     }
 }
 
@@ -103,7 +100,7 @@ mod tests {
 
     const SECRET: &str = "hunter2  with\tspaces";
 
-    fn query(text: &str, redactor: Redactor) -> String {
+    fn body(text: &str, redactor: Redactor) -> String {
         let line = || Some(text.to_owned());
         let failure =
             NodeFailure { command: text.into(), output: vec![text.into()], ..Default::default() };
@@ -117,22 +114,22 @@ mod tests {
             traffic: Some(TrafficReport { error: line(), ..Default::default() }.into()),
             ..NodeReport::default()
         };
-        RedactedReport::new(report, || redactor).to_query()
+        String::from_utf8(RedactedReport::new(report, || redactor).to_json()).unwrap()
     }
 
     #[test]
     fn secret_is_removed_from_every_text_wherever_that_is_cut() {
         for padding in 0..650 {
             let text = format!("{} {SECRET} and more", "x".repeat(padding));
-            let query = query(&text, Redactor::new(&[SECRET.into()], &[]));
-            assert!(!query.contains("hunt"), "{query}");
+            let body = body(&text, Redactor::new(&[SECRET.into()], &[]));
+            assert!(!body.contains("hunt"), "{body}");
         }
-        assert_eq!(query(SECRET, Redactor::default()).matches("hunter2").count(), 8);
+        assert_eq!(body(SECRET, Redactor::default()).matches("hunter2").count(), 8);
     }
 
     #[test]
     fn text_is_withheld_if_the_secrets_are_unknown() {
-        let query = query(SECRET, Redactor::withholding_everything());
-        assert!(query.contains("withheld") && !query.contains("hunt"), "{query}");
+        let body = body(SECRET, Redactor::withholding_everything());
+        assert!(body.contains("withheld") && !body.contains("hunt"), "{body}");
     }
 }

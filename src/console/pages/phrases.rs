@@ -2,7 +2,7 @@
 
 use ecconfigd_api::NodeState;
 use ecconfigd_base::time::{format_utc, unix_now, utc};
-use ecconfigd_control::fleet::FleetRow;
+use ecconfigd_control::fleet::InstalledCommit;
 
 pub(super) use super::rollouts::{outcome, rollout_badge};
 use crate::html::{Notice, Page, Phrase, Tone};
@@ -18,10 +18,8 @@ pub(super) fn revision_link(subcluster: &str, number: u64) -> Phrase {
 
 pub(super) fn node_tone(state: NodeState) -> Tone {
     match state {
-        NodeState::Failed => Tone::Bad,
-        NodeState::Offline | NodeState::Unconfirmed | NodeState::Drift | NodeState::Restart => {
-            Tone::Warning
-        }
+        NodeState::Failed | NodeState::Unhealthy => Tone::Bad,
+        NodeState::Offline | NodeState::Drift | NodeState::Restart => Tone::Warning,
         NodeState::Behind => Tone::Active,
         NodeState::Pending => Tone::Pending,
         NodeState::Held | NodeState::Unknown => Tone::Neutral,
@@ -38,15 +36,15 @@ pub(super) fn node_link(name: &str) -> Phrase {
     Phrase::link(name, url("node", &[("name", &name)]))
 }
 
-/// The number of the revision that a node runs.
-pub(super) fn revision_of(visit: &Visit, row: &FleetRow<'_>) -> Option<u64> {
-    visit.app.store.get_if_open(&row.part.subcluster)?.ok()?.revision_of(row.part.commit?)
+/// The number of the revision that a node has checked out.
+pub(super) fn revision_of(visit: &Visit, half: InstalledCommit<'_>) -> Option<u64> {
+    visit.app.store.get_if_open(half.subcluster)?.ok()?.revision_of(half.commit)
 }
 
-/// A link to the revision that a node runs.
-pub(super) fn runs(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
-    let name = &row.part.subcluster;
-    revision_of(visit, row).map_or_else(
+/// A link to the revision that a node has checked out.
+pub(super) fn runs(visit: &Visit, half: InstalledCommit<'_>) -> Phrase {
+    let name = half.subcluster;
+    revision_of(visit, half).map_or_else(
         || format!("no revision of {name}").into(),
         |number| revision_link(name, number),
     )

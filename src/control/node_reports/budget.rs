@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::received::ReceivedReport;
+use crate::limits::MAX_DETAILED_FAILURES;
 
 /// The size of a row in the list of nodes without the text that the node has sent, in bytes of JSON.
-const ROW_BYTES: usize = 600;
+const ROW_BYTES: usize = 1200;
 /// Replaces a text for which the list has no space. The node's state depends on whether it has one.
 const OMITTED: &str = "(omitted)";
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -32,6 +33,7 @@ impl LimitWarning {
 /// Reduces the reports without a key until the list fits into `max_bytes`. The nodes that have been known longest keep
 /// their rows and their texts. The order is preserved.
 pub(super) fn fit(mut reports: Vec<ReceivedReport>, max_bytes: usize) -> Vec<ReceivedReport> {
+    limit_failures(&mut reports);
     let sizes: Vec<usize> = reports.iter().map(size).collect();
     if sizes.iter().sum::<usize>() <= max_bytes {
         return reports;
@@ -69,7 +71,17 @@ pub(super) fn fit(mut reports: Vec<ReceivedReport>, max_bytes: usize) -> Vec<Rec
     listed.filter_map(|(received, is_listed)| is_listed.then_some(received)).collect()
 }
 
-/// The bytes that a report takes in the list, which repeats it for each subcluster.
+/// A bad revision can fail on every node, with much the same output.
+fn limit_failures(reports: &mut [ReceivedReport]) {
+    let mut failed =
+        Vec::from_iter(reports.iter_mut().filter(|received| received.report.failure.is_some()));
+    failed.sort_by_key(|received| (!received.has_key, received.since));
+    for received in failed.into_iter().skip(MAX_DETAILED_FAILURES) {
+        received.report.failure = None;
+    }
+}
+
+/// The bytes that a report takes in the list.
 fn size(received: &ReceivedReport) -> usize {
     let report = &received.report;
     let texts = [
@@ -78,13 +90,12 @@ fn size(received: &ReceivedReport) -> usize {
         &report.edited,
         &report.differs,
         &report.probe,
-        &report.version,
         &report.search_path,
         &report.main_file,
     ];
-    let json = serde_json::to_vec(&(&report.node, texts, &report.failure, &report.traffic));
-    let row = ROW_BYTES + json.map_or(0, |json| json.len());
-    report.parts.iter().map(|part| row + part.subcluster.len()).sum::<usize>().max(row)
+    let names = [&report.node, &report.subcluster, &report.version];
+    let json = serde_json::to_vec(&(names, texts, &report.failure, &report.traffic));
+    ROW_BYTES + json.map_or(0, |json| json.len())
 }
 
 fn without_texts(mut received: ReceivedReport) -> ReceivedReport {
@@ -112,15 +123,21 @@ mod tests {
     fn failing(node: &str, since: u64, has_key: bool) -> ReceivedReport {
         let error = Some("\"".repeat(300));
         let since = Timestamp::default().plus(Duration::from_secs(since));
-        ReceivedReport {
-            report: NodeReport { node: node.into(), error, ..NodeReport::default() },
-            seen: since,
-            since,
-            from: None,
-            has_key,
-            is_namesake: false,
-            fetched: None,
+        let report = NodeReport { node: node.into(), error, ..NodeReport::default() };
+        ReceivedReport { has_key, ..ReceivedReport::new(report, since, None) }
+    }
+
+    #[test]
+    fn only_the_most_trusted_failures_keep_their_output() {
+        let mut reports = vec![failing("forged", 0, false); MAX_DETAILED_FAILURES];
+        reports.push(failing("registered", 9, true));
+        for received in &mut reports {
+            received.report.failure = Some(Box::default());
         }
+        let mut listed = fit(reports, usize::MAX);
+        listed.retain(|received| received.report.failure.is_some());
+        assert_eq!(listed.len(), MAX_DETAILED_FAILURES);
+        assert_eq!(listed.last().unwrap().report.node, "registered");
     }
 
     #[test]

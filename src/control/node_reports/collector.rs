@@ -114,7 +114,7 @@ fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
     reports.dedup_by(|older, newest| {
         let is_same = older.key() == newest.key();
         if is_same {
-            newest.add_earlier(older);
+            newest.follow(older);
         }
         is_same
     });
@@ -155,28 +155,16 @@ mod tests {
     use ecconfigd_api::NodeReport;
 
     fn received(node: &str, instance: u64, from: &str, seconds_ago: u64) -> ReceivedReport {
-        let report =
-            NodeReport { node: node.into(), instance: Some(instance), ..NodeReport::default() };
+        let report = NodeReport { node: node.into(), instance, ..NodeReport::default() };
         let seen = clock::now().minus(Duration::from_secs(seconds_ago));
-        ReceivedReport {
-            report,
-            seen,
-            since: seen,
-            from: Some(from.parse().unwrap()),
-            has_key: false,
-            is_namesake: false,
-            fetched: None,
-        }
+        ReceivedReport::new(report, seen, Some(from.parse().unwrap()))
     }
 
     /// The instance and address of each report that survives the merge.
     fn remaining(reports: &[ReceivedReport]) -> Vec<(u64, String)> {
         let newest = newest_of_each(reports.to_vec());
         let address = |received: &ReceivedReport| received.from.unwrap().to_string();
-        newest
-            .iter()
-            .map(|received| (received.report.instance.unwrap(), address(received)))
-            .collect()
+        newest.iter().map(|received| (received.report.instance, address(received))).collect()
     }
 
     #[test]

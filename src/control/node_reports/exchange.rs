@@ -31,14 +31,7 @@ struct End {
 /// Responds to another member. Returns `None` if the request is unknown or the response would be too large.
 pub(crate) fn respond(nodes: &NodeRegistry, request: Value) -> Option<Vec<u8>> {
     match serde_json::from_value(request).ok()? {
-        ReportRequest::Reports => {
-            let mut reports = budget::fit(nodes.all(), MAX_NODE_LIST);
-            // If a bad revision fails on every node, the response may be too large. Omit the details, not the reports.
-            write(&reports).or_else(|| {
-                reports.iter_mut().for_each(|received| received.report.failure = None);
-                write(&reports)
-            })
-        }
+        ReportRequest::Reports => write(&budget::fit(nodes.all(), MAX_NODE_LIST)),
     }
 }
 

@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Sender {
     pub(super) node: String,
-    instance: Option<u64>,
+    instance: u64,
     from: Option<IpAddr>,
 }
 
 impl Sender {
     /// The smallest sender with this name, for range queries.
     pub(super) fn first_of(node: &str) -> Self {
-        Self { node: node.to_owned(), instance: None, from: None }
+        Self { node: node.to_owned(), instance: 0, from: None }
     }
 }
 
@@ -31,6 +31,10 @@ pub struct ReceivedReport {
     pub seen: Timestamp,
     /// When the node was first seen.
     pub(super) since: Timestamp,
+    /// When the node first reported its commit of its own subcluster.
+    pub(crate) own_since: Timestamp,
+    /// Likewise for `global`.
+    pub(crate) global_since: Timestamp,
     /// The sender's network.
     pub from: Option<IpAddr>,
     /// Whether the node authenticated with its key.
@@ -45,44 +49,57 @@ pub struct ReceivedReport {
 }
 
 impl ReceivedReport {
+    /// The first report of a node without a key.
+    pub(super) fn new(report: NodeReport, seen: Timestamp, from: Option<IpAddr>) -> Self {
+        Self {
+            report,
+            seen,
+            since: seen,
+            own_since: seen,
+            global_since: seen,
+            from,
+            has_key: false,
+            is_namesake: false,
+            fetched: None,
+        }
+    }
+
+    /// When the node last checked the health of its mail server, in Unix seconds.
+    pub fn health_checked(&self) -> Option<u64> {
+        let age = self.report.health_age.filter(|_| self.report.agent.has_mail_server)?;
+        Some(self.seen.seconds().saturating_sub(age.into()))
+    }
+
     pub(super) fn sender(&self) -> Sender {
         let NodeReport { node, instance, .. } = &self.report;
         Sender { node: node.clone(), instance: *instance, from: self.from }
     }
 
     /// The fields of the [`Sender`], borrowed.
-    pub(super) fn key(&self) -> (&str, Option<u64>, Option<IpAddr>) {
+    pub(super) fn key(&self) -> (&str, u64, Option<IpAddr>) {
         (&self.report.node, self.report.instance, self.from)
     }
 
     /// Returns `None` if the report is invalid.
     pub(super) fn checked(self) -> Option<Self> {
-        Some(Self { report: self.report.validate().ok()?, ..self })
+        Some(Self { report: self.report.validated()?, ..self })
     }
 
-    /// Carries over the first-seen times from the node's previous report.
+    /// Carries over the first-seen times from an earlier report of the node.
     pub(super) fn follow(&mut self, before: &Self) {
-        self.since = before.since;
-        for part in &mut self.report.parts {
-            if let Some(since) = before.report.checked_out_since(&part.subcluster, part.commit) {
-                part.since = since;
-            }
+        self.since = self.since.min(before.since);
+        let current = self.report.agent.current;
+        if current.own == before.report.agent.current.own {
+            self.own_since = self.own_since.min(before.own_since);
         }
-    }
-
-    /// Takes the earlier first-seen times from a report that the node sent to another member.
-    pub(super) fn add_earlier(&mut self, elsewhere: &Self) {
-        self.since = self.since.min(elsewhere.since);
-        for part in &mut self.report.parts {
-            let earlier = elsewhere.report.checked_out_since(&part.subcluster, part.commit);
-            part.since = earlier.map_or(part.since, |earlier| part.since.min(earlier));
+        if current.global == before.report.agent.current.global {
+            self.global_since = self.global_since.min(before.global_since);
         }
     }
 
     /// Adds `milliseconds` to all times.
     pub(super) fn shifted(mut self, milliseconds: i64) -> Self {
-        let parts = self.report.parts.iter_mut().map(|part| &mut part.since);
-        for time in parts.chain([&mut self.seen, &mut self.since]) {
+        for time in [&mut self.seen, &mut self.since, &mut self.own_since, &mut self.global_since] {
             *time = time.shifted(milliseconds);
         }
         self

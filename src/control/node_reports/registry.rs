@@ -32,8 +32,8 @@ use super::clock::{self, Clock};
 use super::received::{ReceivedReport, Sender};
 use super::unsent::{ReportBatch, UnsentReports};
 use crate::limits::{
-    MAX_MACHINES_PER_NAME, MAX_NODES, MAX_NODES_PER_ADDRESS, MAX_RECEIVED_SERIES, NODE_REPORT_TTL,
-    NODES_SAVE_DELAY,
+    MAX_DETAILED_FAILURES, MAX_MACHINES_PER_NAME, MAX_NODES, MAX_NODES_PER_ADDRESS,
+    MAX_RECEIVED_SERIES, NODE_REPORT_TTL, NODES_SAVE_DELAY,
 };
 
 /// The latest reports of all nodes that poll this server.
@@ -52,6 +52,8 @@ struct Reports {
     by_sender: BTreeMap<Sender, ReceivedReport>,
     /// The number of reports without a key from each network.
     nodes_of: HashMap<Option<IpAddr>, usize>,
+    /// The number of reports that have the details of a failure, by whether they have a key.
+    failures: HashMap<bool, usize>,
     /// The latest reports that had a traffic series, oldest first.
     series: VecDeque<(Sender, Timestamp)>,
     clock: Clock,
@@ -81,23 +83,12 @@ impl NodeRegistry {
 
     /// Stores a report from another working copy with the name of a registered node. It never replaces that node's.
     pub fn receive_from_namesake(&self, report: NodeReport, client: IpAddr) {
-        if report.instance.is_some() {
-            self.store(report, client, false, true);
-        }
+        self.store(report, client, false, true);
     }
 
-    fn store(&self, mut report: NodeReport, client: IpAddr, has_key: bool, is_namesake: bool) {
-        let (now, from) = (clock::now(), Some(network(client)));
-        report.parts.iter_mut().for_each(|part| part.since = now);
-        let received = ReceivedReport {
-            report,
-            seen: now,
-            since: now,
-            from,
-            has_key,
-            is_namesake,
-            fetched: None,
-        };
+    fn store(&self, report: NodeReport, client: IpAddr, has_key: bool, is_namesake: bool) {
+        let received = ReceivedReport::new(report, clock::now(), Some(network(client)));
+        let received = ReceivedReport { has_key, is_namesake, ..received };
         let mut reports = self.lock();
         let before = reports.by_sender.get(&received.sender());
         if is_namesake && before.is_some_and(|before| !before.is_namesake) {
@@ -220,7 +211,7 @@ fn observe(reports: &BTreeMap<Sender, ReceivedReport>, node: &str) -> Option<Nod
     let same_name = same_name.take_while(|(sender, _)| sender.node == node);
     let same_name = same_name.filter(|(_, received)| !received.is_namesake);
     let (_, latest) = same_name.max_by_key(|(_, received)| received.seen)?;
-    let observation = NodeObservation::new(&latest.report, latest.seen, latest.has_key)?;
+    let observation = NodeObservation::new(&latest.report, latest.seen, latest.has_key);
     Some(NodeObservation { fetched: latest.fetched, ..observation })
 }
 
@@ -248,12 +239,6 @@ impl Reports {
         }
         if let Some(before) = self.remove(&sender) {
             received.follow(&before);
-            if received.report.reload.is_none() {
-                received.report.reload = before.report.reload;
-                received.report.error = before.report.error.clone();
-                received.report.failure = before.report.failure.clone();
-                received.report.restart = before.report.restart.clone();
-            }
         }
         if !self.make_room(&received, max, max_per_address) {
             return;
@@ -261,6 +246,11 @@ impl Reports {
         if !received.has_key {
             *self.nodes_of.entry(received.from).or_default() += 1;
         }
+        let failures = self.failures.entry(received.has_key).or_default();
+        if *failures == MAX_DETAILED_FAILURES {
+            received.report.failure = None;
+        }
+        *failures += usize::from(received.report.failure.is_some());
         if received.report.traffic.as_ref().is_some_and(|traffic| traffic.intervals.len() > 1) {
             self.series.push_back((sender.clone(), received.seen));
         }
@@ -336,6 +326,9 @@ impl Reports {
 
     fn remove(&mut self, sender: &Sender) -> Option<ReceivedReport> {
         let received = self.by_sender.remove(sender)?;
+        if received.report.failure.is_some() {
+            self.failures.entry(received.has_key).and_modify(|failures| *failures -= 1);
+        }
         if let Some(unsent) = &mut self.unsent {
             unsent.add(&sender.node, false);
         }
@@ -422,7 +415,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use ecconfigd_api::{ReloadResult, ReportedSubcluster};
+    use ecconfigd_api::{TrafficInterval, TrafficReport};
 
     const MAX: usize = 64;
     const MAX_PER_ADDRESS: usize = 48;
@@ -432,18 +425,8 @@ mod tests {
     }
 
     fn received(node: &str, seen: Timestamp, from: u8) -> ReceivedReport {
-        let (node, parts) = (node.into(), Vec::new());
-        let report = NodeReport { node, parts, ..NodeReport::default() };
-        let from = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, from)));
-        ReceivedReport {
-            report,
-            seen,
-            since: seen,
-            from,
-            has_key: false,
-            is_namesake: false,
-            fetched: None,
-        }
+        let report = NodeReport { node: node.into(), ..NodeReport::default() };
+        ReceivedReport::new(report, seen, Some(Ipv4Addr::new(192, 0, 2, from).into()))
     }
 
     fn registry() -> NodeRegistry {
@@ -523,13 +506,13 @@ mod tests {
         for number in 2..200 {
             let has_key = number % 2 == 0;
             let mut forged = ReceivedReport { has_key, ..received("mta", ago(0), number) };
-            forged.report.instance = Some(number.into());
+            forged.report.instance = number.into();
             insert(&nodes, forged);
         }
         let all = nodes.all();
         let with_key = all.iter().filter(|received| received.has_key).count();
         assert_eq!([with_key, all.len() - with_key], [MAX_MACHINES_PER_NAME; 2]);
-        assert_eq!(all.iter().filter(|received| received.report.instance.is_none()).count(), 2);
+        assert_eq!(all.iter().filter(|received| received.report.instance == 0).count(), 2);
     }
 
     #[test]
@@ -570,8 +553,6 @@ mod tests {
     fn changed_reports_are_urgent_and_come_before_heartbeats() {
         let report = |node: &str, error: Option<&str>| {
             let mut received = received(node, ago(0), 1);
-            received.report.parts = vec![ReportedSubcluster::default()];
-            received.report.reload = error.map(|_| ReloadResult::Failed);
             received.report.error = error.map(str::to_owned);
             received
         };
@@ -595,10 +576,8 @@ mod tests {
     fn namesake_is_listed_but_does_not_speak_for_the_node() {
         let (nodes, address) = (registry(), IpAddr::V4(Ipv4Addr::LOCALHOST));
         let report = |instance, error: Option<&str>| NodeReport {
-            instance: Some(instance),
-            parts: vec![ReportedSubcluster::default()],
+            instance,
             error: error.map(str::to_owned),
-            reload: Some(ReloadResult::Failed),
             ..received("mta1", ago(0), 1).report
         };
         nodes.receive(report(1, None), address, true);
@@ -612,8 +591,13 @@ mod tests {
     fn only_the_planner_gets_traffic_series_and_their_number_is_limited() {
         let nodes = registry();
         let report = |node: &str| {
-            let query = format!("node={node}&traffic=9.5.1....._5.0.1.....");
-            NodeReport::parse(Some(&query), &["default".into()]).unwrap().unwrap()
+            let interval =
+                |from| TrafficInterval { from, to: from - 4, ..TrafficInterval::default() };
+            let traffic = TrafficReport {
+                intervals: vec![interval(9), interval(5)],
+                ..TrafficReport::default()
+            };
+            NodeReport { node: node.into(), traffic: Some(traffic.into()), ..NodeReport::default() }
         };
         let send = |node| nodes.receive(report(node), Ipv4Addr::LOCALHOST.into(), false);
         let observed = |node| observe(&nodes.lock().by_sender, node).unwrap().traffic.unwrap();
@@ -636,7 +620,7 @@ mod tests {
     fn nodes_with_the_same_name_are_listed_until_they_go_offline() {
         let nodes = registry();
         let mut clone = received("mta1", ago(0), 1);
-        clone.report.instance = Some(7);
+        clone.report.instance = 7;
         for received in [received("mta1", ago(0), 1), received("mta1", ago(0), 2), clone.clone()] {
             insert(&nodes, received);
         }
@@ -658,14 +642,20 @@ mod tests {
     }
 
     #[test]
-    fn report_without_a_reload_result_preserves_the_previous_one() {
+    fn flood_of_failures_is_bounded_and_leaves_room_for_nodes_with_keys() {
         let nodes = registry();
-        let client = Ipv4Addr::LOCALHOST.into();
-        let mut failed = received("mta1", ago(0), 1);
-        failed.report.reload = Some(ReloadResult::Failed);
-        failed.report.error = Some("why".into());
-        nodes.receive(failed.report.clone(), client, false);
-        nodes.receive(received("mta1", ago(0), 1).report, client, false);
-        assert_eq!(nodes.all()[0].report, failed.report);
+        let fail = |node: &str, has_key| {
+            let mut received = ReceivedReport { has_key, ..received(node, ago(0), 1) };
+            received.report.failure = Some(Box::default());
+            let sender = received.sender();
+            let mut reports = nodes.lock();
+            reports.insert(received, MAX_NODES, MAX_NODES);
+            reports.by_sender[&sender].report.failure.is_some()
+        };
+        assert!((0..MAX_DETAILED_FAILURES).all(|number| fail(&format!("forged{number}"), false)));
+        assert!(!fail("late", false));
+        assert!(fail("registered", true));
+        nodes.remove_from_memory("forged0");
+        assert!(fail("late", false));
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use ecconfigd_api::{Event, NodeState, RolloutOutcome, RolloutRecord, RolloutStop};
-use ecconfigd_fleet::rejected_commit;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
@@ -64,7 +63,7 @@ impl Observer {
         }
         changes.extend(waiting::detect(self));
         if let Some(reports) = reports {
-            let rows = fleet::rows(&self.app, reports);
+            let rows = fleet::rows(&self.app, &reports.reports);
             changes.extend(self.nodes(&rows, reports).into_iter().flatten());
             changes.extend(self.drift(&rows, reports));
         }
@@ -228,47 +227,45 @@ impl Observer {
         Some(self.notice(kind, vec![observation], vec![event]))
     }
 
-    /// The changes for nodes that have newly failed and for nodes that have recovered.
-    fn nodes(&self, rows: &[FleetRow<'_>], reports: &AllReports) -> [Option<OutboxChange>; 2] {
-        let failed = rows.iter().filter(|row| row.state() == NodeState::Failed);
-        let failed: BTreeMap<&str, &FleetRow<'_>> = failed.map(|row| (row.node(), row)).collect();
-        let has_recovered = |node: &str| {
-            let later = &rows[rows.partition_point(|row| row.node() < node)..];
-            let states = later.iter().take_while(|row| row.node() == node).map(FleetRow::state);
-            let mut states = states.peekable();
-            let is_known = states.peek().is_some() || reports.silent.is_empty();
-            let unhealthy = [NodeState::Failed, NodeState::Offline, NodeState::Unconfirmed];
-            is_known && !states.any(|state| unhealthy.contains(&state))
+    /// The changes for nodes that have newly failed, have become unhealthy, or have recovered.
+    fn nodes(&self, rows: &[FleetRow<'_>], reports: &AllReports) -> [Option<OutboxChange>; 3] {
+        let has_recovered = |node: &str| match rows.binary_search_by_key(&node, FleetRow::node) {
+            Ok(index) => rows[index].verdict.is_running && rows[index].state() > NodeState::Offline,
+            Err(_) => reports.silent.is_empty(),
         };
-        [self.failed_nodes(&failed), self.clear(EventKind::NodeFailed, has_recovered)]
+        [
+            self.failed_nodes(rows, NodeState::Failed),
+            self.failed_nodes(rows, NodeState::Unhealthy),
+            self.clear(EventKind::NodeFailed, has_recovered),
+        ]
     }
 
-    fn failed_nodes(&self, failed: &BTreeMap<&str, &FleetRow<'_>>) -> Option<OutboxChange> {
+    fn failed_nodes(&self, rows: &[FleetRow<'_>], state: NodeState) -> Option<OutboxChange> {
         let kind = EventKind::NodeFailed;
-        let new = failed.values().filter_map(|row| {
-            let report = &row.received.report;
-            let commits = report
-                .parts
-                .iter()
-                .filter_map(|part| rejected_commit(report, part).or(part.commit));
+        let new = rows.iter().filter(|row| row.state() == state).filter_map(|row| {
+            let commits = row.halves().map(|half| half.rejected.unwrap_or(half.commit));
             let commits = commits.map(|commit| format!("{commit:.7}")).collect();
-            Some((*row, self.observe(kind, row.node(), Some(commits))?))
+            Some((row, self.observe(kind, row.node(), Some(commits))?))
         });
         let (rows, observations): (Vec<&FleetRow<'_>>, Vec<_>) = new.take(MAX_OBSERVATIONS).unzip();
         let (first, others) = rows.split_first()?;
-        let culprit = first.culprit(&self.app);
+        let culprit = first.culprit(&self.app).filter(|_| state == NodeState::Failed);
         let target = culprit.as_ref().map(|(name, info)| {
             format!(" to revision {} of {name} by {}", info.number, self.app.author(name, info))
         });
         let more =
             if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
         let failure = first.received.report.failure.as_ref();
-        let text = format!(
-            "Update{} failed on node {}{more}: {}",
-            target.unwrap_or_default(),
-            first.node(),
-            failure.map_or_else(|| first.reason().to_owned(), |failure| failure.reason())
-        );
+        let reason =
+            failure.map_or_else(|| first.reason().to_owned(), |failure| failure.excerpt().reason());
+        let node = first.node();
+        let text = match state {
+            NodeState::Unhealthy => format!("Node {node}{more} is unhealthy: {reason}"),
+            _ => format!(
+                "Update{} failed on node {node}{more}: {reason}",
+                target.unwrap_or_default()
+            ),
+        };
         let nodes = rows.iter().take(MAX_NAMED).map(|row| row.node().to_owned()).collect();
         Some(self.notice(
             kind,

@@ -26,9 +26,7 @@ use ecconfigd_api::{
     AuditAction, ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus,
     RolloutStop,
 };
-use ecconfigd_fleet::rollout::{
-    CommandError, NodeObservation, PlannerCommand, retried_subclusters, stop_to_retry,
-};
+use ecconfigd_fleet::rollout::{CommandError, PlannerCommand, retried_subclusters, stop_to_retry};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication as replication;
@@ -294,9 +292,7 @@ async fn own_subcluster(app: &App, requested: &str, node: &str) -> Result<String
         let all = app.nodes.collect().await;
         let mut reports: Vec<_> = all.reports.iter().filter(|it| it.report.node == node).collect();
         reports.sort_by_key(|received| std::cmp::Reverse(received.seen));
-        let observed =
-            reports.iter().filter_map(|it| NodeObservation::new(&it.report, it.seen, false));
-        known.extend(observed.map(|observation| observation.subcluster));
+        known.extend(reports.iter().map(|received| received.report.subcluster.clone()));
         known.extend(key.map(|key| key.own_subcluster().to_owned()));
     }
     match known.first() {

@@ -193,7 +193,7 @@ mod tests {
     fn batch(age: u64, error: &str) -> ReportBatch {
         let observation = serde_json::json!({
             "node": "mta1", "subcluster": "west", "seen": Timestamp::default(), "has_key": true,
-            "has_mail_server": true, "needs_restart": false, "error": error,
+            "agent": ecconfigd_api::AgentReport::default(), "needs_restart": false, "error": error,
         });
         let observations = vec![(age, serde_json::from_value(observation).unwrap())];
         ReportBatch { is_first: true, is_last: true, observations, ..ReportBatch::default() }

@@ -16,7 +16,7 @@ pub fn reported(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<Nod
 pub fn mail_servers(session: &Session, working_copy: &WorkingCopy) -> Vec<NodeProfile> {
     let subcluster = &working_copy.checkouts[0].subcluster;
     let mut rows = try_nodes(session, working_copy, subcluster).unwrap_or_default();
-    rows.retain(|row| row.reload.is_some());
+    rows.retain(|row| row.has_mail_server);
     profiles(rows)
 }
 

@@ -169,6 +169,7 @@ impl AgentMemory {
         AgentReport {
             handled: self.handled,
             current,
+            loaded: self.installed.filter(|_| !(has_mail_server && self.reload_pending)),
             health,
             was_unhealthy: self.was_unhealthy && self.installed == Some(current),
             failed: failed.or(self.failures.last()).copied(),

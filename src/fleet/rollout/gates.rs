@@ -96,7 +96,7 @@ pub(super) fn wave_members<'a, 'b>(
         node.wave.is_some_and(|index| index + 1 == current)
             && node.is_counted()
             && !node.has_failed()
-            && node.node.has_mail_server
+            && node.node.agent.has_mail_server
     })
 }
 
@@ -140,10 +140,8 @@ fn comparison<'a>(
     };
     // A node that is ahead has the change too, which would make its effect look like an outage.
     let is_ahead = |node: &NodeProgress<'a>| {
-        let current = node.node.agent.as_ref().map(|agent| agent.current);
-        current.is_some_and(|current| {
-            current == rollout.candidate.id() || rollout.has_superseded(current)
-        })
+        let current = node.node.agent.current;
+        current == rollout.candidate.id() || rollout.has_superseded(current)
     };
     let pending = select(&|node| node.progress == Progress::Pending && !is_ahead(node));
     if !pending.is_empty() {

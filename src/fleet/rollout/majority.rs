@@ -62,9 +62,9 @@ impl<'a> Tally<'a> {
             votes.extend(answer.map(|answer| Vote { node, answer }));
         }
         let unheard = UnheardNodes::of(input, name, &rollout.plan);
-        let knows_mail_server = votes.iter().any(|vote| vote.node.has_mail_server);
+        let knows_mail_server = votes.iter().any(|vote| vote.node.agent.has_mail_server);
         if unheard.awaited() > 0 || knows_mail_server {
-            votes.retain(|vote| vote.node.has_mail_server);
+            votes.retain(|vote| vote.node.agent.has_mail_server);
         }
         let is_inherited = rollout.started < input.leading_since;
         let lost =
@@ -106,7 +106,8 @@ impl<'a> Tally<'a> {
     /// come faster than the nodes poll would keep the stable release ever further behind.
     fn confirmed_predecessor(&self, rollout: &Rollout) -> Option<ReleaseHeads> {
         let position = |vote: &Vote<'_>| {
-            let agent = vote.node.agent.filter(|agent| agent.health == NodeHealth::Healthy)?;
+            let agent =
+                Some(vote.node.agent).filter(|agent| agent.health == NodeHealth::Healthy)?;
             // After a revert, an early release has the candidate's files, but says nothing about those in between.
             let own = rollout.superseded.iter().position(|release| release.id() == agent.current);
             let last = rollout.superseded.len().checked_sub(1);
@@ -128,8 +129,10 @@ fn answer(
     node: &NodeObservation,
     since: Timestamp,
 ) -> Option<Answer> {
-    let agent = node.agent.as_ref().filter(|agent| agent.updates != UpdateMethod::Manual)?;
-    if rollout.started.min(input.now).after(node.seen) > OFFLINE_AFTER {
+    let agent = &node.agent;
+    if agent.updates == UpdateMethod::Manual
+        || rollout.started.min(input.now).after(node.seen) > OFFLINE_AFTER
+    {
         return None;
     }
     let newest = state.track.as_ref().map(|track| track.newest);

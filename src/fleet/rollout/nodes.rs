@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use ecconfigd_api::{AgentReport, NodeFailure, NodeReport, Timestamp, TrafficReport};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
 use super::plan::bucket_of;
@@ -31,15 +30,13 @@ pub struct NodeObservation {
     /// The commit that the node has fetched since this report, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fetched: Option<Id>,
-    /// `None` if the report lacks it. Such a node does not count.
-    pub agent: Option<AgentReport>,
-    /// Whether updates reload a mail server.
-    pub has_mail_server: bool,
+    /// The node's releases and health.
+    pub agent: AgentReport,
     /// Whether the mail server needs a restart.
     pub needs_restart: bool,
     /// The last failure, on one line.
     pub error: Option<String>,
-    /// The details of `error`.
+    /// An excerpt of the details of `error`.
     pub failure: Option<Box<NodeFailure>>,
     /// The node's mail traffic. Its times are relative to `seen`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -47,22 +44,20 @@ pub struct NodeObservation {
 }
 
 impl NodeObservation {
-    /// Returns `None` if the report names no subcluster.
-    pub fn new(report: &NodeReport, seen: Timestamp, has_key: bool) -> Option<Self> {
-        let own = report.parts.iter().find(|part| part.subcluster != GLOBAL);
-        Some(Self {
+    /// Takes what the planner needs from a report.
+    pub fn new(report: &NodeReport, seen: Timestamp, has_key: bool) -> Self {
+        Self {
             node: report.node.clone(),
-            subcluster: own.or(report.parts.first())?.subcluster.clone(),
+            subcluster: report.subcluster.clone(),
             seen,
             has_key,
             fetched: None,
-            agent: report.agent.as_deref().copied(),
-            has_mail_server: !report.no_reload,
+            agent: report.agent,
             needs_restart: report.restart.is_some(),
             error: report.error.clone(),
-            failure: report.failure.clone(),
+            failure: report.failure.as_ref().map(|failure| Box::new(failure.excerpt())),
             traffic: report.traffic.clone(),
-        })
+        }
     }
 
     /// The traffic, if it is more than one total.
@@ -80,7 +75,6 @@ impl NodeObservation {
             has_key,
             fetched: _,
             agent,
-            has_mail_server,
             needs_restart,
             error,
             failure,
@@ -88,7 +82,7 @@ impl NodeObservation {
         } = self;
         (node, subcluster, has_key, agent)
             == (&other.node, &other.subcluster, &other.has_key, &other.agent)
-            && (has_mail_server, needs_restart) == (&other.has_mail_server, &other.needs_restart)
+            && *needs_restart == other.needs_restart
             && (error, failure) == (&other.error, &other.failure)
     }
 }
@@ -166,7 +160,7 @@ impl NodeTable {
     }
 
     pub(crate) fn has_mail_server(&self) -> bool {
-        self.nodes.values().flat_map(BTreeMap::values).any(|node| node.has_mail_server)
+        self.nodes.values().flat_map(BTreeMap::values).any(|node| node.agent.has_mail_server)
     }
 
     pub(crate) fn was_removed(&self, bucket: u64) -> bool {
@@ -212,7 +206,7 @@ mod tests {
     fn observation() -> NodeObservation {
         let observation = serde_json::json!({
             "node": "mta1", "subcluster": "west", "seen": 1, "has_key": true,
-            "has_mail_server": true, "needs_restart": false,
+            "agent": AgentReport::default(), "needs_restart": false,
         });
         serde_json::from_value(observation).unwrap()
     }

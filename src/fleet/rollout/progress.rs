@@ -67,8 +67,7 @@ pub(super) fn of_nodes<'a>(
             true => Progress::Skipped,
             false => progress(input, (state, rollout), &candidates, node, started),
         };
-        let is_watching =
-            node.agent.as_ref().is_some_and(|agent| agent.updates == UpdateMethod::Watch);
+        let is_watching = node.agent.updates == UpdateMethod::Watch;
         NodeProgress {
             bucket,
             node,
@@ -102,10 +101,10 @@ fn progress(
     node: &NodeObservation,
     wave_started: Option<Timestamp>,
 ) -> Progress {
-    let Some(agent) = node.agent.as_ref().filter(|agent| agent.updates != UpdateMethod::Manual)
-    else {
+    let agent = &node.agent;
+    if agent.updates == UpdateMethod::Manual {
         return Progress::Skipped;
-    };
+    }
     let handled = agent.handled.filter(|handled| handled.epoch == input.epoch);
     // A failure counts before the node's wave too, and on an earlier candidate, whose change this one contains.
     let has_failed = agent.failed.is_some_and(|failed| {
@@ -174,7 +173,7 @@ impl NodeProgress<'_> {
 
 /// How long a node may take to respond to an assignment, and how long it may be silent.
 pub(super) fn timeout_of(node: &NodeObservation, rollout: &Rollout) -> Duration {
-    let is_watching = node.agent.is_some_and(|agent| agent.updates == UpdateMethod::Watch);
+    let is_watching = node.agent.updates == UpdateMethod::Watch;
     if is_watching { rollout.plan.watching_timeout() } else { rollout.plan.polling_timeout() }
 }
 

@@ -462,6 +462,8 @@ fn prove_global(draft: &mut Draft<'_>) {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_api::{AgentReport, UpdateMethod};
+
     use ecconfigd_api::{RolloutAction, Timestamp};
     use ecconfigd_git::protocol::Id;
 
@@ -545,8 +547,11 @@ mod tests {
             seen: Timestamp::default(),
             has_key: false,
             fetched: None,
-            agent: None,
-            has_mail_server: false,
+            agent: AgentReport {
+                has_mail_server: false,
+                updates: UpdateMethod::Manual,
+                ..Default::default()
+            },
             needs_restart: false,
             error: None,
             failure: None,

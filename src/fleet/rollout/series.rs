@@ -139,7 +139,8 @@ impl Recording {
         bucket: u64,
         node: &NodeObservation,
     ) {
-        let (Some(agent), Some(traffic)) = (&node.agent, &node.traffic) else { return };
+        let Some(traffic) = &node.traffic else { return };
+        let agent = &node.agent;
         // A node that commits a change to the settings is ahead of the candidate, but has the same files.
         let newest = state.track.as_ref().map(|track| &track.newest);
         let has_candidate = agent.current == rollout.candidate.id()
@@ -360,7 +361,7 @@ mod tests {
             let current = json!({ "own": head(revision).commit, "global": head(1).commit });
             let observation = json!({
                 "node": node, "subcluster": "west", "seen": time(now), "has_key": false,
-                "has_mail_server": true, "needs_restart": false, "traffic": traffic,
+                "needs_restart": false, "traffic": traffic,
                 "agent": { "current": current, "health": "healthy", "has_mail_server": true, "updates": "watch" },
             });
             self.nodes.record(serde_json::from_value(observation).unwrap());

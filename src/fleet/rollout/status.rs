@@ -348,7 +348,7 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
         wait.reason = WaitReason::MailServer;
         nodes
             .iter()
-            .filter(|node| node.node.has_mail_server)
+            .filter(|node| node.node.agent.has_mail_server)
             .for_each(|node| wait.nodes.add(&node.node.node));
         status.state = RolloutPhase::Blocked;
         status.reason = Some(blocked_reason(&wait.nodes, &nodes, rollout));

@@ -171,7 +171,8 @@ pub(super) fn is_evidence<'a>(
     let mut nodes = nodes.peekable();
     let is_known = |name: &String| UnheardNodes::of(input, name, plan).awaited() == 0;
     let is_site_without_mail = || !input.nodes.has_mail_server() && input.keys.keys().all(is_known);
-    nodes.peek().is_some() && (nodes.any(|node| node.has_mail_server) || is_site_without_mail())
+    nodes.peek().is_some()
+        && (nodes.any(|node| node.agent.has_mail_server) || is_site_without_mail())
 }
 
 /// How many nodes of the previous leader's census this leader has not heard of. Counting is not enough, because a
@@ -322,7 +323,7 @@ pub(super) fn lacks_mail_server(
     plan: &Plan,
     nodes: &[NodeProgress<'_>],
 ) -> bool {
-    let mut mail_servers = nodes.iter().filter(|node| node.node.has_mail_server).peekable();
+    let mut mail_servers = nodes.iter().filter(|node| node.node.agent.has_mail_server).peekable();
     // Nodes without keys cannot stand in for the registered ones.
     let knows_no_key =
         input.keys.contains_key(name) && !input.nodes.of(name).any(|(_, node)| node.has_key);
@@ -339,8 +340,9 @@ pub(super) fn next_mail_server<'a>(
     rollout: &Rollout,
 ) -> Option<&'a str> {
     let has_space = rollout.waves.last().is_none_or(|wave| wave.added.len() < MAX_ADDED);
-    let next =
-        nodes.iter().find(|node| node.progress == Progress::Pending && node.node.has_mail_server);
+    let next = nodes
+        .iter()
+        .find(|node| node.progress == Progress::Pending && node.node.agent.has_mail_server);
     next.filter(|_| has_space).map(|node| node.node.node.as_str())
 }
 

@@ -26,11 +26,6 @@ pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Error> {
     }
 }
 
-/// Whether the request has none of the headers that browsers add.
-pub(crate) fn is_not_from_browser(headers: &HeaderMap) -> bool {
-    ![SEC_FETCH_SITE, ORIGIN, REFERER].iter().any(|name| headers.contains_key(name))
-}
-
 /// Whether another site is trying to embed the response.
 fn is_embedded(headers: &HeaderMap) -> bool {
     let is_link = |mode: &[u8]| mode == b"navigate";

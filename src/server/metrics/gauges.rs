@@ -87,7 +87,7 @@ pub(super) fn register_subclusters(registry: &mut Registry, app: &App, reports: 
         "Whether the rollout of the latest revision is in this state",
         ["subcluster", "state"],
     );
-    let counts = fleet::counts(&fleet::rows(app, reports));
+    let counts = fleet::counts(&fleet::rows(app, &reports.reports));
     for (name, snapshot) in app.store.snapshots() {
         let name = name.as_str();
         head([name], snapshot.head.map_or(0, |head| head.revision));

@@ -10,7 +10,7 @@ use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, JSON, full, new_response};
 use hyper::body::Body as _;
 use hyper::header::CONTENT_TYPE;
-use hyper::{Request, Response, StatusCode};
+use hyper::{HeaderMap, Request, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -41,9 +41,7 @@ pub(crate) async fn receive(
     limit: u64,
 ) -> Result<Upload, Error> {
     let (head, body) = request.into_parts();
-    let content_type = head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let kind = content_type.and_then(|value| value.split(';').next());
-    if !kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case(JSON)) {
+    if !is_json(&head.headers) {
         return Err(Error::NotJson);
     }
     // Reject early. Only git needs an oversized body to be read to the end.
@@ -53,6 +51,12 @@ pub(crate) async fn receive(
     let upload = Upload::receive(&head.headers, body, limit, app, caller).await?;
     caller.check_revocation(app)?;
     Ok(upload)
+}
+
+pub(super) fn is_json(headers: &HeaderMap) -> bool {
+    let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let kind = content_type.and_then(|value| value.split(';').next());
+    kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case(JSON))
 }
 
 /// Decompresses and parses a body. Blocks if it is large.

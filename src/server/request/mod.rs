@@ -1,6 +1,7 @@
 //! Request checks and body readers that several routes share.
 
 pub(crate) mod json;
+pub(crate) mod report;
 pub(crate) mod upload;
 
 use ecconfigd_control::Error;

@@ -4,14 +4,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ecconfigd_api::query::parameter;
-use ecconfigd_api::{NodeStatus, ReportedSubcluster};
-use ecconfigd_control::fleet::{FleetAssignments, FleetRow};
+use ecconfigd_api::{NodeRevision, NodeStatus};
+use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::{AllReports, ReceivedReport, now};
 use ecconfigd_control::{App, Caller, Error, node_keys};
-use ecconfigd_fleet::MailServerState;
 use ecconfigd_fleet::rollout::groups_of;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::{Body, JSON, full, new_response};
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::browse;
 use hyper::header::{HeaderName, HeaderValue};
@@ -21,8 +21,6 @@ use crate::request::json;
 
 /// The header that lists the members whose node reports could not be fetched.
 const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
-/// Maximum number of rows that include `failure`. The rest have only `error`, because eccfg reads at most 16 MiB.
-const MAX_DETAILED_FAILURES: usize = 1000;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NodesQuery {
@@ -86,9 +84,6 @@ pub(crate) async fn remove(
     Ok(json::respond(StatusCode::OK, &node_keys::remove_node(app, node, caller).await?))
 }
 
-/// A revision's number, its author, and the account that pushed it if they differ.
-type Revision = (Option<u64>, Option<String>, Option<String>);
-
 /// Serializes the list of nodes as JSON. Blocks.
 fn write_list(
     app: &App,
@@ -96,71 +91,40 @@ fn write_list(
     reports: &[ReceivedReport],
     subcluster: Option<&str>,
 ) -> Vec<u8> {
-    let (now, assignments) = (now(), FleetAssignments::new(app));
+    let now = now();
     let active = app.settings();
-    let mut detailed = 0..MAX_DETAILED_FAILURES;
-    // Most nodes have the same commits.
-    let mut revisions: HashMap<(&str, Id), Revision> = HashMap::new();
-    // The row for `global` of a node in another subcluster is hidden too.
-    let is_visible =
-        |it: &&ReceivedReport| it.report.parts.iter().all(|part| caller.sees(&part.subcluster));
-    let parts = reports
-        .iter()
-        .filter(is_visible)
-        .flat_map(|received| received.report.parts.iter().map(move |part| (received, part)));
-    let parts = parts.filter(|(_, part)| subcluster.is_none_or(|name| part.subcluster == name));
-    let nodes = parts.map(|(received, part)| {
-        let (report, name) = (&received.report, &*part.subcluster);
-        // Nothing is assigned in a subcluster that has been deleted.
-        let assigned = assignments.of(report, part).unwrap_or_default();
-        let row = FleetRow::new(received, part, &assigned, now);
-        let [(revision, author, pushed_by), (rejected, ..)] =
-            [part.commit, row.rejected()].map(|id| {
-                let read = |id| {
-                    revisions
-                        .entry((name, id))
-                        .or_insert_with(|| revision(app, name, id).unwrap_or_default())
-                        .clone()
-                };
-                id.map(read).unwrap_or_default()
-            });
-        let node = row.assessment;
-        let newest = assigned.newest.map(|target| target.revision);
+    let mut revisions = RevisionCache { app, known: HashMap::new() };
+    let visible = reports.iter().filter(|received| caller.sees(&received.report.subcluster));
+    let mut rows = fleet::rows(app, visible);
+    rows.retain(|row| subcluster.is_none_or(|name| row.received.report.pulls(name)));
+    let nodes = rows.iter().map(|row| {
+        let received = row.received;
+        let report = &received.report;
         // The output of a failed command can quote the files of the node's subcluster.
-        let is_restricted =
-            |part: &&ReportedSubcluster| !caller.may(app, Action::ReadFiles(&part.subcluster));
-        let restricted = report.parts.iter().find(is_restricted);
-        let failure = report.failure.as_ref().filter(|_| restricted.is_none());
+        let restricted = [row.subcluster(), GLOBAL]
+            .into_iter()
+            .find(|name| !caller.may(app, Action::ReadFiles(name)));
         NodeStatus {
             node: report.node.clone(),
             from: received.from,
-            subcluster: name.to_owned(),
-            state: node.state,
-            running: node.mail_server == MailServerState::Running,
-            commit: part.commit,
-            revision,
-            newest,
-            assigned: assigned.target.map(|target| target.revision),
-            behind: newest.zip(revision).map(|(newest, own)| newest.saturating_sub(own)),
-            is_behind: assigned.newest.is_none_or(|target| Some(target.commit) != part.commit),
-            author,
-            pushed_by,
-            since: part.since.is_known().then(|| part.since.seconds()),
-            rejected,
-            update_failed: assigned.has_failed_on(report),
-            held: assigned.is_held,
+            subcluster: report.subcluster.clone(),
+            state: row.state(),
+            running: row.verdict.is_running,
+            own: revisions.of_node(row, row.subcluster()),
+            global: revisions.of_node(row, GLOBAL),
+            update_failed: row.verdict.has_update_failed,
+            held: row.is_held,
             groups: groups_of(&active.settings, &report.node),
             seen: received.seen.seconds(),
             age: now.after(received.seen).as_secs(),
-            confirmed: report.confirmed,
-            reload: report.reload.filter(|_| !report.no_reload),
-            error: node.failure.map(|error| match restricted {
-                Some(part) => {
-                    format!("the details require access to subcluster {}", part.subcluster)
-                }
-                None => error.into(),
+            has_mail_server: report.agent.has_mail_server,
+            health: report.agent.health,
+            health_checked: received.health_checked(),
+            error: row.verdict.failure.clone().map(|error| match restricted {
+                Some(name) => format!("the details require access to subcluster {name}"),
+                None => error,
             }),
-            failure: failure.filter(|_| detailed.next().is_some()).cloned(),
+            failure: report.failure.clone().filter(|_| restricted.is_none()),
             restart: report.restart.clone(),
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),
@@ -174,13 +138,54 @@ fn write_list(
     json::line(&nodes.collect::<Vec<_>>())
 }
 
-fn revision(app: &App, name: &str, commit: Id) -> Option<Revision> {
+/// What the server knows about a commit.
+#[derive(Clone, Default)]
+struct CommitFacts {
+    revision: Option<u64>,
+    author: Option<String>,
+    pushed_by: Option<String>,
+}
+
+/// Reads each commit once, because most nodes have the same ones.
+struct RevisionCache<'a> {
+    app: &'a App,
+    known: HashMap<(&'a str, Id), CommitFacts>,
+}
+
+impl<'a> RevisionCache<'a> {
+    fn of_node(&mut self, row: &FleetRow<'_>, name: &'a str) -> NodeRevision {
+        let installed = row.half(name);
+        let CommitFacts { revision, author, pushed_by } = self.get(name, installed.commit).clone();
+        let newest = row.newest.map(|release| release.half(name));
+        let loaded = row.received.report.agent.loaded;
+        NodeRevision {
+            commit: Some(installed.commit),
+            revision,
+            loaded: loaded.and_then(|release| self.get(name, release.half(name)).revision),
+            newest: newest.map(|newest| newest.revision),
+            assigned: row.assigned.map(|release| release.half(name).revision),
+            behind: newest.zip(revision).map(|(newest, own)| newest.revision.saturating_sub(own)),
+            is_behind: newest.is_none_or(|newest| newest.commit != installed.commit),
+            author,
+            pushed_by,
+            since: Some(installed.since.seconds()),
+            rejected: installed.rejected.and_then(|commit| self.get(name, commit).revision),
+        }
+    }
+
+    fn get(&mut self, name: &'a str, commit: Id) -> &CommitFacts {
+        let read = || read_commit(self.app, name, commit).unwrap_or_default();
+        self.known.entry((name, commit)).or_insert_with(read)
+    }
+}
+
+fn read_commit(app: &App, name: &str, commit: Id) -> Option<CommitFacts> {
     let subcluster = app.store.get_if_open(name)?.ok()?;
     let newest = subcluster.snapshot().head.filter(|head| head.commit == commit);
     let number = newest.map(|head| head.revision).or_else(|| subcluster.revision_of(commit))?;
-    Some((
-        Some(number),
-        browse::author_of(&subcluster, commit).ok(),
-        app.log.state().pushers.get(name, commit),
-    ))
+    Some(CommitFacts {
+        revision: Some(number),
+        author: browse::author_of(&subcluster, commit).ok(),
+        pushed_by: app.log.state().pushers.get(name, commit),
+    })
 }

@@ -10,7 +10,7 @@ fn up_to_date_nodes_get_one_row_each_and_exit_status_0() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
     one.fails(1, "nodes");
-    assert_eq!(one.node_states("nodes"), ["unconfirmed"; 2], "the bootstrap sends a report");
+    assert_eq!(one.node_states("nodes"), ["pending"; 2], "the bootstrap sends a report");
     one.ok("pull");
     two.ok("pull");
     let printed = one.ok("nodes");
@@ -21,7 +21,7 @@ fn up_to_date_nodes_get_one_row_each_and_exit_status_0() {
     assert_eq!(lines[2][..4], ["mta2", "default", "1", "1"]);
     assert!(printed.ends_with("  ok\n\n2 nodes: 2 ok\n"), "{printed}");
     assert_eq!(one.node_states("nodes"), ["ok", "ok"]);
-    assert!(!one.ok("nodes default").contains("GLOBAL"));
+    assert_eq!(one.node_states("nodes global"), ["ok", "ok"]);
 }
 
 #[test]
@@ -163,11 +163,6 @@ fn nodes_with_the_same_name_are_listed_separately() {
     let printed = one.fails(1, "nodes default");
     let lines: Vec<&str> = printed.lines().filter(|line| line.starts_with("mta ")).collect();
     assert_eq!(lines.len(), 2, "{printed}");
-    assert_eq!(
-        printed.matches("mta: one of 2 nodes with this name, at 127.0.0.1\n").count(),
-        2,
-        "{printed}"
-    );
     assert_eq!(lines.iter().filter(|line| line.ends_with("  behind")).count(), 1, "{printed}");
 }
 

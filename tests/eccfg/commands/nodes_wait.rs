@@ -87,12 +87,14 @@ fn node_counts_as_running_a_revision_only_while_its_mail_server_is_healthy() {
     // It is down when the revision arrives, recovers, and goes down again without a new revision.
     for _ in 0..2 {
         assert!(node.pull_while_down("true").status.success());
-        for command in ["nodes", "nodes wait --timeout 0", "nodes wait HEAD global --timeout 0"] {
+        for command in [
+            "nodes",
+            "nodes --failed",
+            "nodes wait --timeout 0",
+            "nodes wait HEAD global --timeout 0",
+        ] {
             let printed = node.fails(1, command);
-            assert!(
-                printed.contains("  unconfirmed\n") && !printed.contains("  ok\n"),
-                "{printed}"
-            );
+            assert!(printed.contains("  unhealthy\n") && !printed.contains("  ok\n"), "{printed}");
         }
         node.ok("pull");
         assert_eq!(node.node_states("nodes default"), ["ok"]);

@@ -139,7 +139,7 @@ fn failed_hook_is_retried() {
     for _ in 0..2 {
         assert!(machine.fails(7, "pull").contains("ECCFG_HOOK failed\n  no route\n"));
     }
-    assert!(machine.ok("nodes").contains(": ECCFG_HOOK failed\n  no route\n"));
+    assert!(machine.fails(1, "nodes").contains(": ECCFG_HOOK failed\n  no route\n"));
     assert_eq!(machine.reloads(), 1);
     machine.write_etc("environment", "ECCFG_HOOK='cat >/dev/null'\n");
     machine.ok("pull");

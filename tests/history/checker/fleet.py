@@ -46,7 +46,8 @@ rollout "{SUBCLUSTER}" {{ {rollout} }}
 
     def all_have_reported(self, subcluster=SUBCLUSTER):
         rows = self.get(f"/nodes?subcluster={subcluster}&consistent") or []
-        return {row["node"] for row in rows if not row["is_behind"]} == {node.name for node in self.nodes}
+        current = (row for row in rows if not (row["global"] if subcluster == "global" else row)["is_behind"])
+        return {row["node"] for row in current} == {node.name for node in self.nodes}
 
     def get(self, path):
         """Returns the JSON from the first member that responds successfully."""

@@ -39,20 +39,21 @@ done
 git_admin clone --quiet "$(repository global)" "$clone-3"
 check "a rollout policy" commit "$clone-3" ecconfigd.conf 'rollout { waves = ( "100%" ) }'
 report() { # [CURL OPTION...]
-    curl_as admin --request POST --get "$@" \
-        "$server/subclusters?name=default&name=global&node=mta1&rollouts=mta1&commit=$present&commit=$global"
+    curl_as admin --request POST --header 'Content-Type: application/json' "$@" \
+        "$server/subclusters?name=default&name=global&rollouts=mta1"
 }
 present=$(git -C "$clone" rev-parse HEAD)
 global=$(git -C "$clone-3" rev-parse HEAD)
-epoch=$(report | grep -o '"epoch":[0-9]*')
-check "another revision" commit "$clone" default/d.conf "d"
+node='"node":"mta1","subcluster":"default","instance":1,"version":"1.0.0"'
+healthy='"health":"healthy","has_mail_server":true,"updates":"watch"'
 printf -v current '{"own":"%s","global":"%s"}' "$present" "$global"
+epoch=$(report --data "{$node,\"agent\":{\"current\":$current,$healthy}}" | grep -o '"epoch":[0-9]*')
+check "another revision" commit "$clone" default/d.conf "d"
 printf -v rejected '{"own":"%s","global":"%s"}' "$(git -C "$clone" rev-parse HEAD)" "$global"
 printf -v agent '{"handled":{%s,"generation":1,"release":%s},"current":%s,"failed":%s,%s}' \
-    "$epoch" "$rejected" "$current" "{\"release\":$rejected,\"attempt\":0,\"generation\":1}" \
-    '"health":"healthy","has_mail_server":true,"updates":"watch"'
+    "$epoch" "$rejected" "$current" "{\"release\":$rejected,\"attempt\":0,\"generation\":1}" "$healthy"
 rollout_stops() {
-    report --output /dev/null --data-urlencode "agent=$agent" &&
+    report --output /dev/null --data "{$node,\"agent\":$agent}" &&
         is_explained "Rollout of revision .* of default has stopped"
 }
 check_within 20 "the rollout stops when the node rejects the revision" rollout_stops

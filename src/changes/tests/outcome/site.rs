@@ -5,10 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::Duration;
 
-use ecconfigd_api::{
-    AgentReport, NodeHealth, NumberedCommit, Release, ReleaseId, RolloutAction, Timestamp,
-    UpdateMethod,
-};
+use ecconfigd_api::{AgentReport, NumberedCommit, Release, ReleaseId, RolloutAction, Timestamp};
 use ecconfigd_changes::proposals::Review;
 use ecconfigd_changes::{
     ConfigStore, NewFiles, PreparedChange, PushPart, Pusher, active_settings, authorize_creation,
@@ -435,16 +432,7 @@ impl TestSite {
             subcluster: name.into(),
             seen: self.now,
             has_key: false,
-            agent: Some(AgentReport {
-                handled: None,
-                current: ReleaseId { own, global },
-                health: NodeHealth::Healthy,
-                was_unhealthy: false,
-                failed: None,
-                has_mail_server: true,
-                updates: UpdateMethod::Watch,
-            }),
-            has_mail_server: true,
+            agent: AgentReport::running(ReleaseId { own, global }),
             needs_restart: false,
             error: None,
             failure: None,

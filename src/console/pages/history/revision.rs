@@ -89,10 +89,11 @@ fn commit_facts(
 
 fn deployment(visit: &Visit, at: &BrowsedLocation<'_>, info: &RevisionInfo) -> Card {
     let mut rows = visit.fleet();
-    rows.retain(|row| row.part.subcluster == at.name);
-    let running = rows.iter().filter(|row| row.part.commit == Some(info.commit));
+    rows.retain(|row| row.received.report.pulls(at.name));
+    let running =
+        rows.iter().filter(|row| row.verdict.is_running && row.half(at.name).commit == info.commit);
     let running = Vec::from_iter(running.map(|row| row.node()));
-    let failed = rows.iter().filter(|row| row.rejected() == Some(info.commit));
+    let failed = rows.iter().filter(|row| row.half(at.name).rejected == Some(info.commit));
     let failed = Vec::from_iter(failed.map(|row| row.node()));
     let share = format!("{} of {}", running.len(), counted(rows.len(), "node"));
     let all = url("nodes", &[("s", &at.name)]);

@@ -1,6 +1,7 @@
 //! Holding, unholding and removing a node.
 
 use ecconfigd_api::{NodeState, RolloutAction, RolloutRequest};
+use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_control::rollouts::{self, assignment};
 use ecconfigd_control::{Error, node_keys};
 use ecconfigd_http::response::Body;
@@ -10,7 +11,6 @@ use ecconfigd_repository as repository;
 use hyper::Response;
 use tokio::runtime::Handle;
 
-use super::machine::NodeMachine;
 use crate::html::{
     ButtonRow, ButtonStyle, Card, FactList, HtmlForm, Notice, Page, Paragraph, Phrase, Tone,
     see_other,
@@ -20,14 +20,14 @@ use crate::parameters::url;
 use crate::visit::Visit;
 
 /// Adds the buttons that the visitor may use.
-pub(super) fn add_buttons(visit: &Visit, machine: &NodeMachine<'_>, page: &mut Page) {
-    let (name, subcluster) = (machine.name(), machine.subcluster());
+pub(super) fn add_buttons(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
+    let (name, subcluster) = (row.node(), row.subcluster());
     let may = |action| visit.visitor.caller.may(&visit.app, action);
     if may(Action::DirectRollout(subcluster)) {
         let form = HtmlForm::post("node", &visit.visitor.token).hidden("name", name);
         let form =
             form.hidden("s", subcluster).hidden("release", assigned(visit, subcluster, name));
-        page.action(match machine.is_held(visit) {
+        page.action(match row.is_held {
             true => form.button(ButtonStyle::Plain, "unhold", "Unhold"),
             false => form.button(ButtonStyle::Plain, "hold", "Hold"),
         });
@@ -75,11 +75,12 @@ pub(crate) fn change_hold(visit: &Visit) -> Result<Response<Body>, Error> {
 
 /// Shows what removing a node does, and asks for confirmation.
 pub(crate) fn confirm_removal(visit: &Visit) -> Result<Page, Error> {
-    let machines = NodeMachine::named(visit, visit.parameters.get("name"))?;
-    let (machine, caller) = (&machines[0], &visit.visitor.caller);
-    let (name, row) = (machine.name(), machine.worst());
+    let machines = super::named_node(visit)?;
+    let row = &machines[0];
+    let caller = &visit.visitor.caller;
+    let name = row.node();
     Handle::current()
-        .block_on(caller.authorize(&visit.app, Action::EvictNode(machine.subcluster())))?;
+        .block_on(caller.authorize(&visit.app, Action::EvictNode(row.subcluster())))?;
     let mut page = Page::new(format!("Remove node {name}?"));
     page.breadcrumbs = vec![node_link(name), "Remove".into()];
     let key = key_id(visit, name);
@@ -92,7 +93,7 @@ pub(crate) fn confirm_removal(visit: &Visit) -> Result<Page, Error> {
     }
     let facts = FactList::new([
         ("State", node_badge(row.state())),
-        ("Revision", phrases::runs(visit, &machine.own)),
+        ("Revision", phrases::runs(visit, row.own())),
         ("Last seen", ago(row.received.seen.seconds().cast_signed())),
     ]);
     let effect = "This revokes the node's key and join tokens, and deletes its hold and its reports from all \

@@ -5,13 +5,12 @@ use std::cmp::Reverse;
 use ecconfigd_api::{FileList, InspectionResult, ListedFile};
 use ecconfigd_changes::{InspectionRequest, known_nodes};
 use ecconfigd_control::Error;
-use ecconfigd_control::fleet::FleetRow;
+use ecconfigd_control::fleet::{FleetRow, InstalledCommit};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse;
 use ecconfigd_validation::{SiteQuery, counted};
 use tokio::runtime::Handle;
 
-use super::machine::NodeMachine;
 use crate::html::{ButtonStyle, Card, EmptyState, HtmlTable, Paragraph, Phrase, Tone};
 use crate::pages::phrases::{ago, revision_link, revision_of};
 use crate::parameters::url;
@@ -22,28 +21,31 @@ const RECENT_REVISIONS: usize = 10;
 const FILES_PER_PAGE: usize = 50;
 
 /// The latest revisions of the node's subcluster and of `global`, newest first. Blocks.
-pub(super) fn recent_revisions(visit: &Visit, machine: &NodeMachine<'_>) -> Card {
+pub(super) fn recent_revisions(visit: &Visit, row: &FleetRow<'_>) -> Card {
     let mut rows = Vec::new();
-    for row in machine.rows() {
+    for half in row.halves() {
         // An unreadable subcluster must not hide the rest of the page.
-        if let Ok(revisions) = revisions_of(visit, row) {
+        if let Ok(revisions) = revisions_of(visit, half) {
             rows.extend(revisions);
         }
     }
     rows.sort_by_key(|(time, _)| Reverse(*time));
     let rows = rows.into_iter().take(RECENT_REVISIONS).map(|(_, cells)| cells);
-    let history = url("history", &[("s", &machine.subcluster())]);
+    let history = url("history", &[("s", &row.subcluster())]);
     let table = HtmlTable::new(["Revision", "Change", "Author", "On this node", "Committed"], rows);
     Card::new("Recent revisions").action(Phrase::link("Full history", history)).with(table)
 }
 
 /// The table rows for one subcluster, each with the time of its revision.
-fn revisions_of(visit: &Visit, row: &FleetRow<'_>) -> Result<Vec<(i64, [Phrase; 5])>, Error> {
-    let name = &row.part.subcluster;
+fn revisions_of(
+    visit: &Visit,
+    half: InstalledCommit<'_>,
+) -> Result<Vec<(i64, [Phrase; 5])>, Error> {
+    let name = half.subcluster;
     let subcluster = visit.app.store.get(name)?;
     let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
-    let installed = revision_of(visit, row);
-    let rejected = row.rejected().and_then(|commit| subcluster.revision_of(commit));
+    let installed = revision_of(visit, half);
+    let rejected = half.rejected.and_then(|commit| subcluster.revision_of(commit));
     let revisions = (1..=newest).rev().take(RECENT_REVISIONS).map(|number| {
         let revision = browse::revision_info(&subcluster, number)?;
         let result = match Some(number) {
@@ -65,16 +67,16 @@ fn revisions_of(visit: &Visit, row: &FleetRow<'_>) -> Result<Vec<(i64, [Phrase; 
 }
 
 /// The files that the node's mail server reads in the installed release, in reading order. Blocks.
-pub(super) fn files(visit: &Visit, machine: &NodeMachine<'_>) -> Card {
-    let (name, subcluster) = (machine.name(), machine.subcluster());
+pub(super) fn files(visit: &Visit, row: &FleetRow<'_>) -> Card {
+    let (name, subcluster) = (row.node(), row.subcluster());
     let explore = url("explore", &[("s", &subcluster), ("node", &name)]);
     let card = Card::new("Files that it reads").action(Phrase::button(
         ButtonStyle::Plain,
         "Explore values",
         explore,
     ));
-    let revision = revision_of(visit, &machine.own);
-    let global_revision = machine.global.as_ref().and_then(|row| revision_of(visit, row));
+    let revision = revision_of(visit, row.own());
+    let global_revision = revision_of(visit, row.half(GLOBAL));
     let node = Some(name.to_owned());
     let request = InspectionRequest { query: SiteQuery::Files, node, revision, global_revision };
     let list = match inspect(visit, subcluster, request) {

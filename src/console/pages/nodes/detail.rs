@@ -1,13 +1,11 @@
 //! The page of one node: its state, and what explains it.
 
-use ecconfigd_api::{NodeFailure, NodeState};
+use ecconfigd_api::{NodeFailure, NodeState, ReleaseId};
 use ecconfigd_base::time::unix_now;
 use ecconfigd_control::Error;
-use ecconfigd_control::fleet::FleetRow;
-use ecconfigd_control::rollouts;
-use ecconfigd_momentum::GLOBAL;
+use ecconfigd_control::fleet::{FleetRow, InstalledCommit};
+use ecconfigd_control::rollouts::{self, SubclusterRollout};
 
-use super::machine::NodeMachine;
 use super::{actions, configuration, drift};
 use crate::html::{
     ButtonStyle, Card, CardGrid, EmptyState, FactList, HtmlTable, Notice, Page, Paragraph, Phrase,
@@ -22,23 +20,23 @@ use crate::visit::Visit;
 const MAX_NAMESAKES: usize = 10;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
-    let machines = NodeMachine::named(visit, visit.parameters.get("name"))?;
-    let (machine, namesakes) = (&machines[0], &machines[1..]);
-    let (name, subcluster, state) = (machine.name(), machine.subcluster(), machine.worst().state());
+    let machines = super::named_node(visit)?;
+    let (row, namesakes) = (&machines[0], &machines[1..]);
+    let (name, subcluster, state) = (row.node(), row.subcluster(), row.state());
     let mut page = Page::live(name);
     page.breadcrumbs =
         vec![Phrase::link(subcluster, url("nodes", &[("s", &subcluster)])), name.into()];
     page.badge = node_badge(state);
-    if state != NodeState::Held && machine.is_held(visit) {
+    if state != NodeState::Held && row.is_held {
         page.badge = page.badge + " " + node_badge(NodeState::Held);
     }
     page.subtitle = meaning(state).into();
-    actions::add_buttons(visit, machine, &mut page);
+    actions::add_buttons(visit, row, &mut page);
     phrases::warn_of_unreachable_members(visit, &mut page);
-    if let Some(card) = failure(visit, machine) {
+    if let Some(card) = failure(visit, row) {
         page.add(card);
     }
-    let report = &machine.own.received.report;
+    let report = &row.received.report;
     for (heading, text) in
         [("Restart needed", &report.restart), ("SMTP probe is failing", &report.probe)]
     {
@@ -46,13 +44,13 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
             page.add(Notice::new(Tone::Warning, Phrase::strong(heading) + "\n" + text));
         }
     }
-    drift::add(visit, machine, &mut page);
+    drift::add(visit, row, &mut page);
     if !namesakes.is_empty() {
         page.add(namesake_card(visit, namesakes));
     }
-    page.add(CardGrid::wide([status(visit, machine), traffic(&machine.own)]));
-    page.add(configuration::recent_revisions(visit, machine));
-    page.add(configuration::files(visit, machine));
+    page.add(CardGrid::wide([status(visit, row), traffic(row)]));
+    page.add(configuration::recent_revisions(visit, row));
+    page.add(configuration::files(visit, row));
     Ok(page)
 }
 
@@ -61,23 +59,22 @@ fn meaning(state: NodeState) -> &'static str {
         NodeState::Failed => "The last update or reload failed.",
         NodeState::Offline => "The node has stopped polling. This is its last report.",
         NodeState::Behind => "The node does not have its assigned release yet.",
-        NodeState::Unconfirmed => "The mail server has not passed its health check.",
+        NodeState::Unhealthy => "The mail server failed its last health check.",
         NodeState::Drift => "The node's configuration differs from its release.",
         NodeState::Restart => "Some changes take effect only after the mail server restarts.",
         NodeState::Held => "The node stays on its release, and rollouts do not wait for it.",
-        NodeState::Pending => "The latest release has not been rolled out to this node.",
+        NodeState::Pending => "The node is waiting for its wave, or for its mail server.",
         NodeState::Ok => "The node is running the latest release.",
         NodeState::Unknown => "",
     }
 }
 
 /// The failure, the change that caused it, and all the output that the node has reported.
-fn failure(visit: &Visit, machine: &NodeMachine<'_>) -> Option<Card> {
-    let (row, reason) =
-        machine.rows().find_map(|row| Some((row, row.assessment.failure.as_deref()?)))?;
-    let rollout = machine.rollout(visit);
+fn failure(visit: &Visit, row: &FleetRow<'_>) -> Option<Card> {
+    let reason = row.verdict.failure.as_deref()?;
+    let rollout = SubclusterRollout::of(&visit.app, row.subcluster());
     let stop = rollout.as_ref().and_then(|rollout| rollout.stop());
-    let in_stop = stop.and_then(|stop| stop.nodes.iter().find(|it| it.node == machine.name()));
+    let in_stop = stop.and_then(|stop| stop.nodes.iter().find(|it| it.node == row.node()));
     // The stop keeps the output after the node has stopped reporting it.
     let report = &row.received.report;
     let kept = in_stop.filter(|_| report.error.is_none()).and_then(|it| it.failure.as_deref());
@@ -117,27 +114,32 @@ fn transcript(failure: &NodeFailure) -> String {
     }
 }
 
-fn status(visit: &Visit, machine: &NodeMachine<'_>) -> Card {
-    let (received, report) = (machine.own.received, &machine.own.received.report);
-    let installed = |row: &FleetRow<'_>| {
-        phrases::runs(visit, row) + " · " + ago(row.part.since.seconds().cast_signed())
+fn status(visit: &Visit, row: &FleetRow<'_>) -> Card {
+    let received = row.received;
+    let report = &received.report;
+    let installed = |half: InstalledCommit<'_>| {
+        phrases::runs(visit, half) + " · " + ago(half.since.seconds().cast_signed())
     };
-    let assigned = machine.rollout(visit).map(|it| it.assignment(machine.name(), false).release);
-    let assigned = assigned.map(|release| {
-        let halves = [(machine.subcluster(), release.own), (GLOBAL, release.global)];
-        let halves = halves.into_iter().take(machine.rows().count());
-        Phrase::join(" with ", halves.map(|(name, half)| revision_link(name, half.revision)))
-    });
+    let links = |release: ReleaseId| {
+        let halves = row
+            .halves()
+            .map(|half| InstalledCommit { commit: release.half(half.subcluster), ..half });
+        Phrase::join(" with ", halves.map(|half| phrases::runs(visit, half)))
+    };
+    let assigned = row.assigned.map(|release| links(release.id()));
+    let checked = received.health_checked().map(|time| ago(time.cast_signed()));
     let has_key = visit.app.log.state().node_keys.is_registered(&report.node);
-    let mut rows = machine.rows().map(installed);
+    let mut rows = row.halves().map(installed);
     Card::new("Status").with(FactList::new([
         ("Installed", rows.next().unwrap_or_default()),
         ("Installed global", rows.next().unwrap_or_default()),
+        ("Loaded", report.agent.loaded.map_or("unknown".into(), links)),
         ("Assigned", assigned.unwrap_or_default()),
+        ("Last health check", checked.unwrap_or_default()),
         ("Last seen", ago(received.seen.seconds().cast_signed())),
-        ("Address", address(&machine.own)),
+        ("Address", address(row)),
         ("Authentication", if has_key { "Node key" } else { "Password" }.into()),
-        ("eccfg version", report.version.as_deref().unwrap_or_default().into()),
+        ("eccfg version", report.version.as_str().into()),
     ]))
 }
 
@@ -155,13 +157,13 @@ fn traffic(row: &FleetRow<'_>) -> Card {
     card.with(FactList::new(traffic.facts(age).into_iter().map(|(label, it)| (label, it.into()))))
 }
 
-fn namesake_card(visit: &Visit, machines: &[NodeMachine<'_>]) -> Card {
-    let rows = machines.iter().take(MAX_NAMESAKES).map(NodeMachine::worst).map(|row| {
+fn namesake_card(visit: &Visit, machines: &[FleetRow<'_>]) -> Card {
+    let rows = machines.iter().take(MAX_NAMESAKES).map(|row| {
         let seen = ago(row.received.seen.seconds().cast_signed());
         [
             address(row),
             node_badge(row.state()),
-            phrases::runs(visit, row),
+            phrases::runs(visit, row.own()),
             seen,
             row.reason().into(),
         ]

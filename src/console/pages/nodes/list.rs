@@ -3,7 +3,7 @@
 use ecconfigd_api::NodeState;
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::FleetRow;
-use ecconfigd_momentum::{GLOBAL, is_node_name};
+use ecconfigd_momentum::is_node_name;
 use ecconfigd_validation::counted;
 
 use crate::html::{
@@ -32,7 +32,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
         return Ok(page);
     }
     filter(visit, &mut rows)?;
-    page.subtitle = summary(&rows).into();
+    page.subtitle = counted(rows.len(), "node").into();
     page.add(form(visit));
     // The map ignores the state filter, so that its legend can switch between states.
     if !rows.is_empty() {
@@ -43,7 +43,9 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     match visit.parameters.get("sort") {
         "name" => {}
         "seen" => rows.sort_by_key(|row| row.received.seen),
-        "revision" => rows.sort_by_cached_key(|row| revision_of(visit, row)),
+        "revision" => {
+            rows.sort_by_cached_key(|row| revision_of(visit, row.half(visit.parameters.get("s"))))
+        }
         _ => rows.sort_by_key(FleetRow::state),
     }
     let (shown, links) = visit.paged(rows.len(), NODES_PER_PAGE);
@@ -57,23 +59,11 @@ fn filter(visit: &Visit, rows: &mut Vec<FleetRow<'_>>) -> Result<(), Error> {
     let (subcluster, revision) = (visit.parameters.get("s"), visit.parameters.number("r")?);
     let name = visit.parameters.get("q").trim().to_lowercase();
     rows.retain(|row| {
-        (row.part.subcluster == subcluster || subcluster.is_empty() && is_informative(row))
+        (subcluster.is_empty() || row.received.report.pulls(subcluster))
             && row.node().contains(&name)
-            && (revision.is_none() || revision_of(visit, row) == revision)
+            && (revision.is_none() || revision_of(visit, row.half(subcluster)) == revision)
     });
     Ok(())
-}
-
-/// A node's `global` row usually repeats its other row.
-fn is_informative(row: &FleetRow<'_>) -> bool {
-    row.part.subcluster != GLOBAL
-        || row.state() == NodeState::Behind
-        || row.rejected().is_some() && row.received.report.error.is_none()
-        || row.received.report.parts.len() == 1
-}
-
-fn summary(rows: &[FleetRow<'_>]) -> String {
-    counted(rows.chunk_by(|one, next| std::ptr::eq(one.received, next.received)).count(), "node")
 }
 
 fn map<'a>(visit: &Visit, rows: &[FleetRow<'a>]) -> NodeMap<'a> {
@@ -94,7 +84,7 @@ fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
         [
             node_link(row.node()),
             node_badge(row.state()),
-            phrases::runs(visit, row),
+            Phrase::join(" with ", row.halves().map(|half| phrases::runs(visit, half))),
             ago(row.received.seen.seconds().cast_signed()),
             row.reason().into(),
         ]

@@ -36,7 +36,7 @@ pub(super) fn is_explained_by_rollout(
     row: &FleetRow<'_>,
     cause: Option<Id>,
 ) -> bool {
-    let Some(status) = statuses.get(&row.part.subcluster) else { return false };
+    let Some(status) = statuses.get(row.subcluster()) else { return false };
     match (row.state(), &status.stop) {
         (NodeState::Failed, Some(stop)) => {
             let halves =
@@ -163,7 +163,7 @@ pub(super) fn of_nodes<'a>(visit: &'a Visit, census: &'a NodeCensus<'a>) -> Vec<
     });
     let troubled = NodeState::ALL.iter().zip(&census.troubled).filter(|(_, it)| it.count > 0);
     let troubled = troubled.map(|(state, nodes)| {
-        Incident::new(IncidentKind::Nodes(*state), || troubled_nodes(*state, nodes))
+        Incident::new(IncidentKind::of_nodes(*state), || troubled_nodes(*state, nodes))
             .counting(nodes.count)
     });
     failed.chain(troubled).collect()
@@ -189,7 +189,7 @@ fn failed_nodes(visit: &Visit, subcluster: &str, nodes: &CountedNodes<'_>) -> Ca
 }
 
 fn troubled_nodes(state: NodeState, nodes: &CountedNodes<'_>) -> Card {
-    let kind = IncidentKind::Nodes(state);
+    let kind = IncidentKind::of_nodes(state);
     let (initial, rest) = state.word().split_at(1);
     let heading = Phrase::badge(kind.tone(), initial.to_uppercase() + rest)
         + " "
@@ -202,7 +202,7 @@ fn troubled_nodes(state: NodeState, nodes: &CountedNodes<'_>) -> Card {
             (NodeState::Drift, Some(_)) => format!("uncommitted changes: {}", row.reason()).into(),
             _ => row.reason().into(),
         };
-        Paragraph::of(node_link(row.node()) + format!(" ({}): ", row.part.subcluster) + details)
+        Paragraph::of(node_link(row.node()) + format!(" ({}): ", row.subcluster()) + details)
     };
     let card = Card::new(heading).action(view(nodes, kind.list()));
     nodes.first.iter().map(line).fold(card, Card::with).with(remainder(nodes))

@@ -41,53 +41,43 @@ pub(super) struct NodeCensus<'a> {
     pub(super) healthy: usize,
     /// Every node is in `global` as well as in its own subcluster.
     pub(super) subclusters: BTreeMap<&'a str, ByState<CountedNodes<'a>>>,
-    /// The nodes that need attention but have not failed, each in its worst state.
+    /// The nodes that need attention but have not failed.
     pub(super) troubled: ByState<CountedNodes<'a>>,
     /// The failed nodes, by subcluster and by the commit that caused the failure, if any.
     pub(super) failed: BTreeMap<(&'a str, Option<Id>), CountedNodes<'a>>,
 }
 
 impl<'a> NodeCensus<'a> {
-    /// `rows` must be in the order of [`ecconfigd_control::fleet::rows`]. A node for which `is_explained` returns true
-    /// is neither in `troubled` nor in `failed`.
+    /// A node for which `is_explained` returns true is neither in `troubled` nor in `failed`.
     pub(super) fn new(
         rows: &'a [FleetRow<'a>],
         is_explained: impl Fn(&FleetRow<'_>, Option<Id>) -> bool,
     ) -> Self {
         let (mut census, mut links) = (Self::default(), 0);
-        let is_small = rows.iter().filter(|row| row.part.subcluster != GLOBAL).count() <= MAX_LINKS;
-        for parts in rows.chunk_by(|one, next| std::ptr::eq(one.received, next.received)) {
-            for row in parts {
-                let is_linked = row.part.subcluster != GLOBAL
-                    && links < MAX_LINKS
-                    && (is_small || !is_healthy(row.state()));
-                links += usize::from(is_linked);
-                let states = census.subclusters.entry(&row.part.subcluster).or_default();
-                states[row.state() as usize].add(row, is_linked);
+        for row in rows {
+            let is_healthy = row.state() >= NodeState::Held && row.verdict.is_running;
+            let is_linked = links < MAX_LINKS && (rows.len() <= MAX_LINKS || !is_healthy);
+            links += usize::from(is_linked);
+            for half in row.halves() {
+                let states = census.subclusters.entry(half.subcluster).or_default();
+                states[row.state() as usize].add(row, is_linked && half.subcluster != GLOBAL);
             }
-            let worst = parts.iter().min_by_key(|row| (row.state(), row.part.subcluster == GLOBAL));
-            let Some(worst) = worst else { continue };
             census.nodes += 1;
-            if is_healthy(worst.state()) {
+            if is_healthy {
                 census.healthy += 1;
                 continue;
             }
-            let running = worst.part.commit.filter(|_| worst.assessment.mail_server.has_failed());
-            let cause = parts.iter().find_map(FleetRow::rejected).or(running);
-            match worst.state() {
-                NodeState::Behind if is_explained(worst, cause) => census.healthy += 1,
-                _ if is_explained(worst, cause) => {}
+            let cause = row.cause().map(|(_, commit)| commit);
+            match row.state() {
+                NodeState::Behind if is_explained(row, cause) => census.healthy += 1,
+                _ if is_explained(row, cause) => {}
                 NodeState::Failed => {
-                    let key = (&*worst.part.subcluster, cause);
-                    census.failed.entry(key).or_default().add_example(worst);
+                    let key = (row.subcluster(), cause);
+                    census.failed.entry(key).or_default().add_example(row);
                 }
-                state => census.troubled[state as usize].add_example(worst),
+                state => census.troubled[state as usize].add_example(row),
             }
         }
         census
     }
-}
-
-fn is_healthy(state: NodeState) -> bool {
-    state >= NodeState::Held
 }

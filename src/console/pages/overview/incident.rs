@@ -13,6 +13,7 @@ const MAX_PER_KIND: usize = 3;
 pub(super) enum IncidentKind {
     StoppedRollout,
     FailedNodes,
+    UnhealthyNodes,
     Server,
     Subcluster,
     BlockedRollout,
@@ -26,6 +27,10 @@ pub(super) enum IncidentKind {
 }
 
 impl IncidentKind {
+    pub(super) fn of_nodes(state: NodeState) -> Self {
+        if state == NodeState::Unhealthy { Self::UnhealthyNodes } else { Self::Nodes(state) }
+    }
+
     pub(super) fn tone(self) -> Tone {
         match self {
             Self::ScheduledChange => Tone::Pending,
@@ -42,6 +47,7 @@ impl IncidentKind {
         let (noun, verb, rest) = match self {
             Self::StoppedRollout => ("rollout", HAS, "stopped"),
             Self::FailedNodes => ("node", HAS, "failed"),
+            Self::UnhealthyNodes => ("node", IS, "unhealthy"),
             Self::Server => ("server", NEEDS, "attention"),
             Self::Subcluster => ("subcluster", IS, "unavailable"),
             Self::BlockedRollout => ("rollout", IS, "blocked"),
@@ -64,6 +70,7 @@ impl IncidentKind {
         let nodes = |state: NodeState| url("nodes", &[("state", &state.word())]);
         match self {
             Self::FailedNodes => nodes(NodeState::Failed),
+            Self::UnhealthyNodes => nodes(NodeState::Unhealthy),
             Self::Nodes(state) => nodes(state),
             Self::Server | Self::Certificate => url("members", &[]),
             Self::Receiver => url("notifications", &[]),

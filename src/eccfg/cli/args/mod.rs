@@ -199,9 +199,9 @@ pub enum EccfgCommand {
     /// With the name of a node, shows its details. Exits with status 1 if any node is behind or has not confirmed
     /// its revision.
     ///
-    /// The states are ok, no-reload (up to date, but no mail server was reloaded), pending (waiting for its wave),
-    /// held, restart (the mail server needs a restart), drift, unconfirmed (not yet known to be healthy), behind,
-    /// failed and offline.
+    /// The states are ok, no-reload (up to date, but no mail server was reloaded), pending (waiting for its wave
+    /// or its mail server), held, restart (the mail server needs a restart), drift, behind, offline, unhealthy and
+    /// failed.
     #[command(after_help = examples(&["eccfg nodes", "eccfg nodes --failed", "eccfg nodes mta1"]))]
     #[command(args_conflicts_with_subcommands = true)]
     Nodes {

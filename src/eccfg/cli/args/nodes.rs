@@ -7,7 +7,7 @@ use super::OutputFormat;
 
 #[derive(Debug, Args)]
 pub struct NodesOptions {
-    /// List only nodes whose last update or reload failed, and exit with status 1 if there are any.
+    /// List only failed and unhealthy nodes, and exit with status 1 if there are any.
     #[arg(long)]
     pub failed: bool,
     /// List only nodes that lack the latest revision, and exit with status 1 if there are any.

@@ -1,56 +1,79 @@
 //! `eccfg nodes NAME`: everything that is known about one node.
 
-use ecconfigd_api::{NodeFailure, NodeStatus};
+use ecconfigd_api::{NodeFailure, NodeHealth, NodeRevision, NodeStatus};
 use ecconfigd_base::print::printable;
 use ecconfigd_client::sanitize;
 
-use super::listed_node::{ListedNode, duration};
+use super::duration;
+use super::table::state_word;
 use crate::history::with_account;
 
 const LABEL_WIDTH: usize = 13;
 
 /// Formats one line per field, followed by the output of the failed command, if any.
-pub fn details(node: &ListedNode<'_>) -> Vec<String> {
-    let own = node.own;
-    let address = own.from.map(|address| format!(" from {address}")).unwrap_or_default();
+pub fn details(node: &NodeStatus) -> Vec<String> {
+    let address = node.from.map(|address| format!(" from {address}")).unwrap_or_default();
     let facts = [
-        ("Node", Some(own.node.clone())),
-        ("State", Some(node.state_word().to_owned())),
-        ("Health", node.health_problem().map(str::to_owned)),
-        ("Warning", node.name_clash()),
-        ("Subcluster", Some(own.subcluster.clone())),
-        ("Revision", Some(revision(own))),
-        ("Global", node.global.map(revision)),
-        ("Held", node.rows().any(|row| row.held).then(|| "yes".to_owned())),
-        ("Groups", (!own.groups.is_empty()).then(|| own.groups.join(", "))),
-        ("Last seen", Some(format!("{} ago{address}", duration(own.age)))),
-        ("Version", own.version.clone()),
-        ("Uncommitted", own.uncommitted.clone()),
-        ("Option drift", own.drift.clone()),
-        ("Restart for", own.restart.clone()),
-        ("SMTP probe", own.probe.clone()),
+        ("Node", Some(node.node.clone())),
+        ("State", Some(state_word(node).to_owned())),
+        ("Health", node.has_mail_server.then(|| health(node))),
+        ("Subcluster", Some(node.subcluster.clone())),
+        ("Revision", Some(revision(node, &node.own))),
+        ("Global", Some(revision(node, &node.global))),
+        ("Loaded", node.has_mail_server.then(|| loaded(node))),
+        ("Held", node.held.then(|| "yes".to_owned())),
+        ("Groups", (!node.groups.is_empty()).then(|| node.groups.join(", "))),
+        ("Last seen", Some(format!("{} ago{address}", duration(node.age)))),
+        ("Version", Some(node.version.clone())),
+        ("Uncommitted", node.uncommitted.clone()),
+        ("Option drift", node.drift.clone()),
+        ("Restart for", node.restart.clone()),
+        ("SMTP probe", node.probe.clone()),
     ];
     let mut lines: Vec<String> =
         facts.into_iter().filter_map(|(label, value)| Some(fact(label, &value?))).collect();
-    let traffic = own.traffic.iter().flat_map(|traffic| traffic.facts(own.age));
+    let traffic = node.traffic.iter().flat_map(|traffic| traffic.facts(node.age));
     lines.extend(traffic.map(|(label, value)| fact(label, &value)));
-    match &own.failure {
+    match &node.failure {
         Some(failure) => lines.extend(failure_lines(failure)),
-        None => lines.extend(node.error().map(|error| fact("Error", error))),
+        None => lines.extend(node.error.as_deref().map(|error| fact("Error", error))),
     }
     lines
 }
 
-fn revision(row: &NodeStatus) -> String {
-    let mut text = row.revision.map_or_else(|| "unknown".to_owned(), |number| number.to_string());
-    if let Some(author) = &row.author {
-        text += &format!(" by {}", with_account(author, row.pushed_by.as_ref()));
+fn health(node: &NodeStatus) -> String {
+    let word = match node.health {
+        NodeHealth::Healthy => "healthy",
+        NodeHealth::Unhealthy => "unhealthy",
+        NodeHealth::Unknown => return "not checked with these files".to_owned(),
+    };
+    match node.health_checked {
+        Some(time) => format!("{word}, checked {}", ago(node, time)),
+        None => word.to_owned(),
     }
-    if let Some(since) = row.since {
-        let seconds = row.seen.saturating_add(row.age).saturating_sub(since);
-        text += &format!(", installed {} ago", duration(seconds));
+}
+
+fn loaded(node: &NodeStatus) -> String {
+    match node.own.loaded.zip(node.global.loaded) {
+        Some((own, global)) => format!("revision {own} with global revision {global}"),
+        None => "unknown".to_owned(),
     }
-    if let Some(newest) = row.newest.filter(|_| row.is_behind) {
+}
+
+/// Uses the server's clock, because this host's may differ.
+fn ago(node: &NodeStatus, time: u64) -> String {
+    format!("{} ago", duration(node.seen.saturating_add(node.age).saturating_sub(time)))
+}
+
+fn revision(node: &NodeStatus, half: &NodeRevision) -> String {
+    let mut text = half.revision.map_or_else(|| "unknown".to_owned(), |number| number.to_string());
+    if let Some(author) = &half.author {
+        text += &format!(" by {}", with_account(author, half.pushed_by.as_ref()));
+    }
+    if let Some(since) = half.since {
+        text += &format!(", installed {}", ago(node, since));
+    }
+    if let Some(newest) = half.newest.filter(|_| half.is_behind) {
         text += &format!(" (latest is {newest})");
     }
     text

@@ -12,7 +12,6 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
-use super::listed_node::ListedNode;
 use super::table::WIDTH;
 use super::{retain_named, warn_unresponsive_members};
 use crate::Error;
@@ -27,19 +26,15 @@ use crate::session::Session;
 pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
-    let all = list.rows.clone();
-    if let Some(wanted) = wanted.filter(|wanted| *wanted != GLOBAL) {
+    if let Some(wanted) = wanted {
         retain_named(&mut list, wanted, &subclusters)?;
     }
     let mut rows = list.rows;
-    let total = ListedNode::all(&rows).len();
-    rows.retain(|row| {
-        row.subcluster != GLOBAL && (row.uncommitted.is_some() || row.drift.is_some())
-    });
+    let total = rows.len();
+    rows.retain(|row| row.uncommitted.is_some() || row.drift.is_some());
     let mut files = ServerFiles { remote, known: HashMap::new() };
     let mut entries = Vec::new();
     for row in &rows {
-        let global = all.iter().find(|other| other.node == row.node && other.subcluster == GLOBAL);
         let mut text = String::new();
         if let Some(paths) = &row.uncommitted {
             let heading = shorten(&format!("{}: uncommitted changes: {paths}", row.node), WIDTH);
@@ -48,7 +43,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
         if let Some(options) = &row.drift {
             let heading =
                 shorten(&format!("{}: changed running options: {options}", row.node), WIDTH);
-            text += &format!("{heading}\n{}", or_explanation(files.options(row, global))?);
+            text += &format!("{heading}\n{}", or_explanation(files.options(row))?);
         }
         match json::is_requested() {
             true => entries.push(serde_json::json!({
@@ -90,21 +85,19 @@ impl ServerFiles {
         Ok(self.saved(row, EDITS_FILE)?.map(|patch| String::from_utf8_lossy(&patch).into()))
     }
 
-    fn options(
-        &mut self,
-        row: &NodeStatus,
-        global: Option<&NodeStatus>,
-    ) -> Result<Option<String>, client::Error> {
+    fn options(&mut self, row: &NodeStatus) -> Result<Option<String>, client::Error> {
         let Some(running) = self.saved(row, RUNNING_FILE)? else { return Ok(None) };
         let mut failure = None;
         let node =
             NodeProfile::new(&row.node, row.search_path.as_deref(), row.main_file.as_deref());
         let drifted = drifted_options(&running, &node, &mut |path| {
-            let (of, path) =
-                path.strip_prefix("global/").map_or((Some(row), path), |path| (global, path));
-            self.committed(of.filter(|_| failure.is_none())?, path)
-                .map_err(|error| failure = Some(error))
-                .ok()?
+            if failure.is_some() {
+                return None;
+            }
+            let (subcluster, path) = path
+                .strip_prefix("global/")
+                .map_or((&*row.subcluster, path), |path| (GLOBAL, path));
+            self.committed(row, subcluster, path).map_err(|error| failure = Some(error)).ok()?
         });
         let lines: String = drifted.iter().map(ToString::to_string).collect();
         failure.map_or(Ok(Some(format!("--- committed\n+++ running\n{lines}"))), Err)
@@ -121,9 +114,13 @@ impl ServerFiles {
     fn committed(
         &mut self,
         row: &NodeStatus,
+        subcluster: &str,
         path: &str,
     ) -> Result<Option<IncludeTarget>, client::Error> {
-        let key = (format!("{}/boot/{path}", row.subcluster), row.commit.map(|id| id.to_string()));
+        let key = (
+            format!("{subcluster}/boot/{path}"),
+            row.half(subcluster).commit.map(|id| id.to_string()),
+        );
         if !self.known.contains_key(&key) {
             self.known.insert(key.clone(), self.remote.read_path(&key.0, key.1.as_deref())?);
         }

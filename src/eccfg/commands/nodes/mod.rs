@@ -3,15 +3,12 @@
 mod details;
 mod drift;
 mod keys;
-mod listed_node;
 mod table;
 #[cfg(test)]
 mod tests;
 mod wait;
 
-use ecconfigd_api::{
-    NodeRemoval, NodeState, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
-};
+use ecconfigd_api::{NodeRemoval, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus};
 use ecconfigd_base::json;
 use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
@@ -25,9 +22,9 @@ use crate::session::Session;
 
 pub use self::drift::drift;
 pub use self::keys::{list_keys, revoke};
-pub use self::listed_node::{ListedNode, duration};
 pub use self::table::{WIDTH, fitted_lines, lines};
 pub use self::wait::{awaited_revision, parse_revision, wait};
+pub use ecconfigd_base::time::duration;
 
 /// Lists the nodes that the options select, or shows the details of one node.
 pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
@@ -38,35 +35,32 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
         None => false,
     };
     let is_filtered = options.failed || options.behind;
-    let lacks_newest = |row: &NodeStatus| row.is_behind && !row.held;
+    let lacks_newest = |row: &NodeStatus| (row.own.is_behind || row.global.is_behind) && !row.held;
     let is_selected = |row: &NodeStatus| {
         !is_filtered
-            || options.failed && row.state == NodeState::Failed
+            || options.failed && row.state.is_failure()
             || options.behind && lacks_newest(row)
     };
-    let all = ListedNode::all(&list.rows);
-    let mut selected: Vec<_> = all.iter().filter(|node| node.rows().any(is_selected)).collect();
+    let all = &list.rows;
+    let mut selected: Vec<_> = all.iter().filter(|node| is_selected(node)).collect();
     match options.format {
-        OutputFormat::Json => {
-            let rows: Vec<_> = list.rows.iter().filter(|row| is_selected(row)).collect();
-            session.output.print_json(&rows);
-        }
+        OutputFormat::Json => session.output.print_json(&selected),
         OutputFormat::Text if all.is_empty() => session.output.info("No nodes have reported yet."),
         OutputFormat::Text if selected.is_empty() => session.output.info("No nodes match."),
         OutputFormat::Text if is_one_node => {
             let blocks: Vec<_> = selected.iter().map(|node| details(node).join("\n")).collect();
             session.output.print(blocks.join("\n\n"));
         }
-        OutputFormat::Text => session.output.print(node_table(&selected, &all).join("\n")),
+        OutputFormat::Text => session.output.print(node_table(&selected, all).join("\n")),
     }
     warn_unresponsive_members(session, &list.silent);
     if !is_filtered {
-        selected.retain(|node| node.rows().any(|row| lacks_newest(row) || !row.running));
+        selected.retain(|node| lacks_newest(node) || !node.running);
     }
-    let Some(worst) = selected.iter().min_by_key(|node| node.state()) else { return Ok(()) };
+    let Some(worst) = selected.iter().min_by_key(|node| node.state) else { return Ok(()) };
     let (has, is) = if selected.len() == 1 { ("has", "is") } else { ("have", "are") };
     let problem = match (options.failed, options.behind) {
-        (false, false) if selected.iter().all(|node| node.rows().any(lacks_newest)) => {
+        (false, false) if selected.iter().all(|node| lacks_newest(node)) => {
             format!("{is} not running the latest revision")
         }
         (false, false) => format!("{has} not confirmed the latest revision"),
@@ -75,7 +69,7 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
         (true, true) => format!("{is} behind or {has} failed"),
     };
     let subject = match &all[..] {
-        [only] => format!("node {}", sanitize(only.own.node.as_bytes())),
+        [only] => format!("node {}", sanitize(only.node.as_bytes())),
         _ => format!("{} of {} nodes", selected.len(), all.len()),
     };
     let message = format!("{subject} {problem}");
@@ -85,8 +79,8 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
     })
 }
 
-fn details_hint(node: &ListedNode<'_>) -> String {
-    format!("to see the details, run `eccfg nodes {}`", sanitize(node.own.node.as_bytes()))
+fn details_hint(node: &NodeStatus) -> String {
+    format!("to see the details, run `eccfg nodes {}`", sanitize(node.node.as_bytes()))
 }
 
 const LIST_HINT: &str = "to list all nodes, run `eccfg nodes`";
@@ -100,7 +94,7 @@ fn retain_named(
 ) -> Result<bool, Error> {
     let is_subcluster = subclusters.iter().any(|subcluster| subcluster.name == wanted);
     list.rows.retain(|row| {
-        if is_subcluster { &row.subcluster } else { &row.node }.eq_ignore_ascii_case(wanted)
+        if is_subcluster { row.pulls(wanted) } else { row.node.eq_ignore_ascii_case(wanted) }
     });
     match list.rows.is_empty() && !is_subcluster {
         false => Ok(!is_subcluster),
@@ -144,14 +138,14 @@ pub fn remove(session: &Session, node: &str) -> Result<(), Error> {
 pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let list = remote.nodes(None)?;
-    let all = ListedNode::all(&list.rows);
-    let Some(listed) = all.iter().find(|listed| listed.own.node.eq_ignore_ascii_case(node)) else {
+    let all = &list.rows;
+    let Some(listed) = all.iter().find(|listed| listed.node.eq_ignore_ascii_case(node)) else {
         return Err(Error::refused(format!("unknown node {node:?}"), [LIST_HINT]));
     };
     let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
-    let was_held = listed.own.held;
+    let was_held = listed.held;
     let request = RolloutRequest::for_node(command, node);
-    let path = format!("/subclusters/{}/rollout", percent_encode(&listed.own.subcluster));
+    let path = format!("/subclusters/{}/rollout", percent_encode(&listed.subcluster));
     remote.send::<RolloutStatus>(Method::POST, &path, &request)?;
     json::changed(was_held != is_held);
     session.output.info(match is_held {

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_api::{NodeState, NodeStatus};
+use ecconfigd_api::{NodeRevision, NodeState, NodeStatus};
 use ecconfigd_base::message::shorten;
 use ecconfigd_client::sanitize;
 use ecconfigd_validation::counted;
 
-use super::listed_node::{ListedNode, duration};
+use super::duration;
 
 /// The maximum width of a line.
 pub const WIDTH: usize = 80;
@@ -19,34 +19,37 @@ const PROBLEM_NAME_WIDTH: usize = 32;
 const MAX_PROBLEM_NODES: usize = 10;
 
 const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", "STATE"];
-/// Omitted when only one subcluster is listed.
-const GLOBAL_COLUMN: usize = 3;
 
 /// Formats one row per node in `shown`, then their problems, then the totals for `all`.
-pub fn node_table(shown: &[&ListedNode<'_>], all: &[ListedNode<'_>]) -> Vec<String> {
+pub fn node_table(shown: &[&NodeStatus], all: &[NodeStatus]) -> Vec<String> {
     let heading = std::iter::once(HEADING.map(str::to_owned).to_vec());
-    let mut rows: Vec<Vec<String>> = heading.chain(shown.iter().map(|node| cells(node))).collect();
-    if shown.iter().all(|node| node.global.is_none()) {
-        rows.iter_mut().for_each(|row| _ = row.remove(GLOBAL_COLUMN));
-    }
+    let rows: Vec<Vec<String>> = heading.chain(shown.iter().map(|node| cells(node))).collect();
     let sections = [fitted_lines(rows, &[0, 1]), problem_list(shown), totals(all)];
     let sections: Vec<_> = sections.into_iter().filter(|section| !section.is_empty()).collect();
     sections.join(&String::new())
 }
 
-fn cells(node: &ListedNode<'_>) -> Vec<String> {
+fn cells(node: &NodeStatus) -> Vec<String> {
     vec![
-        sanitize(node.own.node.as_bytes()),
-        sanitize(node.own.subcluster.as_bytes()),
-        revision(node.own),
-        node.global.map_or_else(|| "-".to_owned(), revision),
-        format!("{} ago", duration(node.own.age)),
-        node.state_word().to_owned(),
+        sanitize(node.node.as_bytes()),
+        sanitize(node.subcluster.as_bytes()),
+        revision(&node.own),
+        revision(&node.global),
+        format!("{} ago", duration(node.age)),
+        state_word(node).to_owned(),
     ]
 }
 
+/// A node that does not reload a mail server is not shown as `ok`, because its files may not be in use.
+pub fn state_word(node: &NodeStatus) -> &'static str {
+    match node.state {
+        NodeState::Ok if !node.has_mail_server => "no-reload",
+        state => state.word(),
+    }
+}
+
 /// `14`, or `13 of 14` if there is a newer revision. `?` stands for a commit that is not a revision on the server.
-fn revision(row: &NodeStatus) -> String {
+fn revision(row: &NodeRevision) -> String {
     let own = row.revision.map_or_else(|| "?".to_owned(), |number| number.to_string());
     match row.newest.filter(|_| row.is_behind) {
         Some(newest) => format!("{own} of {newest}"),
@@ -55,8 +58,8 @@ fn revision(row: &NodeStatus) -> String {
 }
 
 /// Lists the nodes' problems, worst state first.
-fn problem_list(nodes: &[&ListedNode<'_>]) -> Vec<String> {
-    let mut listed: Vec<_> = nodes.iter().map(|node| (node.state(), problems(node))).collect();
+fn problem_list(nodes: &[&NodeStatus]) -> Vec<String> {
+    let mut listed: Vec<_> = nodes.iter().map(|node| (node.state, problems(node))).collect();
     listed.retain(|(_, lines)| !lines.is_empty());
     listed.sort_by_key(|(state, _)| *state);
     let omitted = listed.len().saturating_sub(MAX_PROBLEM_NODES);
@@ -64,47 +67,46 @@ fn problem_list(nodes: &[&ListedNode<'_>]) -> Vec<String> {
     listed.into_iter().take(MAX_PROBLEM_NODES).flat_map(|(_, lines)| lines).chain(omitted).collect()
 }
 
-fn problems(node: &ListedNode<'_>) -> Vec<String> {
-    let own = node.own;
-    let name = elide(&sanitize(own.node.as_bytes()), PROBLEM_NAME_WIDTH);
+fn problems(node: &NodeStatus) -> Vec<String> {
+    let name = elide(&sanitize(node.node.as_bytes()), PROBLEM_NAME_WIDTH);
     let line = |prefix: &str, text: &str| {
         shorten(&format!("{prefix} {}", sanitize(text.as_bytes())), WIDTH)
     };
     let named = |text: &str| line(&format!("{name}:"), text);
     let mut lines = Vec::new();
-    match &own.failure {
+    match &node.failure {
         Some(failure) => {
             lines.push(named(&failure.summary()));
             lines.extend(failure.details().first().map(|detail| line(" ", detail)));
         }
         None => {
             // A failure that involves no command is a single sentence, with the cause after a colon.
-            let too_long = node.error().filter(|error| name.len() + 2 + error.len() > WIDTH);
+            let too_long =
+                node.error.as_deref().filter(|error| name.len() + 2 + error.len() > WIDTH);
             match too_long.and_then(|error| error.split_once(": ")) {
                 Some((summary, cause)) => lines.extend([named(summary), line(" ", cause)]),
-                None => lines.extend(node.error().map(named)),
+                None => lines.extend(node.error.as_deref().map(named)),
             }
         }
     }
-    let is_hold_hidden = node.rows().any(|row| row.held) && node.state() != NodeState::Held;
+    let is_hold_hidden = node.held && node.state != NodeState::Held;
     let others = [
-        node.health_problem().map(str::to_owned),
-        own.uncommitted.as_ref().map(|paths| format!("uncommitted changes: {paths}")),
-        own.drift.as_ref().map(|options| format!("changed running options: {options}")),
-        own.restart.as_ref().map(|changes| format!("restart needed: {changes}")),
-        own.probe.as_ref().map(|failures| format!("SMTP probe: {failures}")),
+        node.state.mail_server_problem(node.running).map(str::to_owned),
+        node.uncommitted.as_ref().map(|paths| format!("uncommitted changes: {paths}")),
+        node.drift.as_ref().map(|options| format!("changed running options: {options}")),
+        node.restart.as_ref().map(|changes| format!("restart needed: {changes}")),
+        node.probe.as_ref().map(|failures| format!("SMTP probe: {failures}")),
         is_hold_hidden.then(|| "held at its current revisions".to_owned()),
-        node.name_clash(),
     ];
     lines.extend(others.iter().flatten().map(|text| named(text)));
     lines
 }
 
 /// Formats a summary such as `12 nodes: 1 failed, 11 ok`, wrapping it if it is too long.
-fn totals(nodes: &[ListedNode<'_>]) -> Vec<String> {
+fn totals(nodes: &[NodeStatus]) -> Vec<String> {
     let mut counts: BTreeMap<(NodeState, &str), usize> = BTreeMap::new();
     for node in nodes {
-        *counts.entry((node.state(), node.state_word())).or_default() += 1;
+        *counts.entry((node.state, state_word(node))).or_default() += 1;
     }
     let (mut lines, mut line) = (Vec::new(), format!("{}:", counted(nodes.len(), "node")));
     for ((_, word), count) in counts {

@@ -1,33 +1,43 @@
 //! Snapshots of the node table and of the details of one node.
 
 use ecconfigd_api::{
-    FailureStage, NodeFailure, NodeState, NodeStatus, ReloadResult, SubclusterRevision,
+    FailureStage, NodeFailure, NodeHealth, NodeRevision, NodeState, NodeStatus, SubclusterRevision,
 };
 
 use super::details::details;
-use super::listed_node::ListedNode;
 use super::table::{WIDTH, node_table};
 
-/// Both rows of a healthy node.
-fn node(name: &str) -> [NodeStatus; 2] {
-    [("default", 14), ("global", 3)].map(|(subcluster, revision)| NodeStatus {
-        node: name.into(),
-        from: Some([10, 0, 4, 17].into()),
-        subcluster: subcluster.into(),
-        state: NodeState::Ok,
-        revision: Some(revision),
-        newest: Some(revision),
+fn revision(number: u64, newest: u64) -> NodeRevision {
+    NodeRevision {
+        revision: Some(number),
+        loaded: Some(number),
+        newest: Some(newest),
+        is_behind: number < newest,
         author: Some("postmaster".into()),
         since: Some(1000),
-        seen: 1597,
-        age: 3,
-        reload: Some(ReloadResult::Ok),
-        version: Some("1.0.0".into()),
-        ..NodeStatus::default()
-    })
+        ..NodeRevision::default()
+    }
 }
 
-fn failed_node(name: &str) -> [NodeStatus; 2] {
+fn node(name: &str) -> NodeStatus {
+    NodeStatus {
+        node: name.into(),
+        from: Some([10, 0, 4, 17].into()),
+        subcluster: "default".into(),
+        state: NodeState::Ok,
+        own: revision(14, 14),
+        global: revision(3, 3),
+        seen: 1597,
+        age: 3,
+        has_mail_server: true,
+        health: NodeHealth::Healthy,
+        health_checked: Some(1588),
+        version: "1.0.0".into(),
+        ..NodeStatus::default()
+    }
+}
+
+fn failed_node(name: &str) -> NodeStatus {
     let failure = NodeFailure {
         stage: FailureStage::Health,
         revisions: vec![SubclusterRevision { subcluster: "default".into(), revision: 14 }],
@@ -39,28 +49,27 @@ fn failed_node(name: &str) -> [NodeStatus; 2] {
         ],
         ..NodeFailure::default()
     };
-    let [own, global] = node(name).map(|row| NodeStatus {
+    NodeStatus {
         state: NodeState::Failed,
+        own: revision(13, 14),
         error: Some(failure.reason()),
-        failure: Some(Box::new(failure.clone())),
-        ..row
-    });
-    [NodeStatus { revision: Some(13), is_behind: true, ..own }, global]
+        failure: Some(Box::new(failure)),
+        ..node(name)
+    }
 }
 
 fn table(rows: &[NodeStatus]) -> Vec<String> {
-    let nodes = ListedNode::all(rows);
-    node_table(&Vec::from_iter(&nodes), &nodes)
+    node_table(&Vec::from_iter(rows), rows)
 }
 
 #[test]
 fn table_has_one_row_per_node_then_problems_then_totals() {
-    let edited = node("mta3").map(|row| NodeStatus {
+    let edited = NodeStatus {
         state: NodeState::Drift,
         uncommitted: Some("default/common.conf".into()),
-        ..row
-    });
-    let rows = [node("mta1"), failed_node("mta2"), edited, node("mta4")].concat();
+        ..node("mta3")
+    };
+    let rows = [node("mta1"), failed_node("mta2"), edited, node("mta4")];
     let expected = "\
 NODE  SUBCLUSTER  REVISION  GLOBAL  SEEN     STATE
 mta1  default     14        3       3 s ago  ok
@@ -78,13 +87,15 @@ mta3: uncommitted changes: default/common.conf
 
 #[test]
 fn details_show_the_failed_command_and_its_output() {
-    let rows = failed_node("mta2");
+    let rows = [failed_node("mta2")];
     let expected = "\
 Node:         mta2
 State:        failed
+Health:       healthy, checked 12 s ago
 Subcluster:   default
 Revision:     13 by postmaster, installed 10 min ago (latest is 14)
 Global:       3 by postmaster, installed 10 min ago
+Loaded:       revision 13 with global revision 3
 Last seen:    3 s ago from 10.0.4.17
 Version:      1.0.0
 Error:        revision 14 failed its health check
@@ -93,26 +104,26 @@ Result:       exited with status 1
 Output:
   cannot bind 10.0.4.17:587: Address already in use
   giving up";
-    assert_eq!(details(&ListedNode::all(&rows)[0]).join("\n"), expected);
+    assert_eq!(details(&rows[0]).join("\n"), expected);
 }
 
 #[test]
 fn report_without_failure_fields_shows_its_error_text() {
-    let rows = failed_node("mta2").map(|row| NodeStatus { failure: None, ..row });
+    let rows = [NodeStatus { failure: None, ..failed_node("mta2") }];
     let error = "health check failed: cannot bind 10.0.4.17:587: Address already in use";
     let expected = "mta2: health check failed\n  cannot bind 10.0.4.17:587: Address already in use";
     assert!(table(&rows).join("\n").contains(expected), "{:?}", table(&rows));
-    assert!(details(&ListedNode::all(&rows)[0]).last().unwrap().contains(error));
+    assert!(details(&rows[0]).last().unwrap().contains(error));
 }
 
 #[test]
 fn table_fits_80_columns_with_long_names_and_many_failures() {
     let long_names = |number| {
-        let mut rows = failed_node(&format!("{}{number:02}", "outbound-relay.".repeat(8)));
-        rows[0].subcluster = "transactional-".repeat(4);
-        rows
+        let mut row = failed_node(&format!("{}{number:02}", "outbound-relay.".repeat(8)));
+        row.subcluster = "transactional-".repeat(4);
+        row
     };
-    let lines = table(&(0..30).flat_map(long_names).collect::<Vec<_>>());
+    let lines = table(&(0..30).map(long_names).collect::<Vec<_>>());
     assert!(lines.iter().all(|line| line.chars().count() <= WIDTH), "{lines:#?}");
     assert!(lines[30].starts_with("outbound") && lines[30].contains("relay.29  "), "{lines:#?}");
     assert_eq!(lines[lines.len() - 3..], ["(and 20 more nodes)", "", "30 nodes: 30 failed"]);

@@ -3,12 +3,12 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_api::NodeStatus;
 use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
 use ecconfigd_fleet::WaitState;
 
-use super::listed_node::ListedNode;
 use super::table::node_table;
 use super::{details_hint, warn_unresponsive_members};
 use crate::Error;
@@ -104,15 +104,15 @@ impl Target {
         has_timed_out: bool,
     ) -> Option<Result<(), Error>> {
         let Self { subcluster, revision } = self;
-        let state = |node: &ListedNode<'_>| WaitState::of(node.own, *revision);
-        let all = ListedNode::all(&list.rows);
+        let state = |node: &NodeStatus| WaitState::of(node, subcluster, *revision);
+        let all = &list.rows;
         let nodes: Vec<_> = all.iter().filter(|node| state(node) != WaitState::Skipped).collect();
         let late: Vec<_> =
             nodes.iter().copied().filter(|node| state(node) != WaitState::Runs).collect();
         let rejections = late.iter().filter(|node| state(node) == WaitState::Rejected).count();
         let total = nodes.len();
         json::set("running", total - late.len());
-        json::set("late", Vec::from_iter(late.iter().map(|node| &node.own.node)));
+        json::set("late", Vec::from_iter(late.iter().map(|node| &node.node)));
         let message = match (total, rejections) {
             (1.., _) if late.is_empty() => {
                 warn_unresponsive_members(session, &list.silent);
@@ -138,10 +138,10 @@ impl Target {
             ),
         };
         if !late.is_empty() {
-            session.output.print(node_table(&late, &all).join("\n"));
+            session.output.print(node_table(&late, all).join("\n"));
         }
         warn_unresponsive_members(session, &list.silent);
-        Some(Err(match late.iter().min_by_key(|node| node.state()) {
+        Some(Err(match late.iter().min_by_key(|node| node.state) {
             Some(worst) => Error::refused(message, [&details_hint(worst)]),
             None => Error::refused(message, []),
         }))

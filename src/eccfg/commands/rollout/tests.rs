@@ -2,9 +2,9 @@
 
 use ecconfigd_api::{
     FailedNode, FailureStage, GateFigures, GateMetric, GateResult, GateVerdict, IncludedRevision,
-    NodeFailure, NodeSample, NodeState, NodeStatus, NumberedCommit, Release, RolloutOutcome,
-    RolloutPhase, RolloutRecord, RolloutStatus, RolloutStop, RolloutWait, WaitReason, WaveState,
-    WaveStatus, WaveVerdict,
+    NodeFailure, NodeRevision, NodeSample, NodeState, NodeStatus, NumberedCommit, Release,
+    RolloutOutcome, RolloutPhase, RolloutRecord, RolloutStatus, RolloutStop, RolloutWait,
+    WaitReason, WaveState, WaveStatus, WaveVerdict,
 };
 
 use super::status::{StatusContext, render};
@@ -493,40 +493,36 @@ fn wait_covers_both_halves_and_ignores_a_status_that_predates_the_change() {
 
 #[test]
 fn node_runs_a_change_only_with_both_halves() {
-    let node = |name: &str, revisions: [u64; 2], own: NodeStatus| {
-        let global = NodeStatus { rejected: None, assigned: Some(4), ..own.clone() };
-        let row = |row, subcluster: &str, revision| NodeStatus {
-            node: name.into(),
-            subcluster: subcluster.into(),
-            revision: Some(revision),
-            ..row
-        };
-        [row(own, "default", revisions[0]), row(global, "global", revisions[1])]
+    let node = |name: &str, [own, global]: [u64; 2], status: NodeStatus| NodeStatus {
+        node: name.into(),
+        subcluster: "default".into(),
+        own: NodeRevision { revision: Some(own), assigned: Some(15), ..status.own },
+        global: NodeRevision { revision: Some(global), assigned: Some(4), ..status.global },
+        ..status
     };
-    let ok = || NodeStatus {
-        state: NodeState::Ok,
-        running: true,
-        assigned: Some(15),
-        ..NodeStatus::default()
+    let ok = || NodeStatus { state: NodeState::Ok, running: true, ..NodeStatus::default() };
+    let rejected = |revision| NodeStatus {
+        state: NodeState::Failed,
+        own: NodeRevision { rejected: Some(revision), ..NodeRevision::default() },
+        ..ok()
     };
-    let rejected =
-        |revision| NodeStatus { state: NodeState::Failed, rejected: Some(revision), ..ok() };
     let rows = [
         node("both", [15, 4], ok()),
         node("half", [15, 3], ok()),
         node("unconfirmed", [15, 4], NodeStatus { running: false, ..ok() }),
-        node("failed", [13, 3], NodeStatus { update_failed: Some(true), ..rejected(15) }),
+        node("failed", [13, 3], NodeStatus { update_failed: true, ..rejected(15) }),
         node("failed-earlier", [13, 3], rejected(14)),
-        node("blocked", [13, 3], NodeStatus { update_failed: Some(true), ..rejected(12) }),
-        node("fix-untried", [13, 3], NodeStatus { update_failed: Some(false), ..rejected(15) }),
+        node("blocked", [13, 3], NodeStatus { update_failed: true, ..rejected(12) }),
+        node("fix-untried", [13, 3], NodeStatus { update_failed: false, ..rejected(15) }),
+        node("hook", [15, 4], NodeStatus { state: NodeState::Failed, running: false, ..ok() }),
         node("undone", [16, 4], ok()),
         node("held", [13, 3], NodeStatus { held: true, ..ok() }),
         node("offline", [13, 3], NodeStatus { state: NodeState::Offline, ..ok() }),
     ];
-    let is_undone = |row: &NodeStatus| row.revision == Some(16);
-    let tally = NodeTally::of(rows.as_flattened(), &change(14, Some(4)), is_undone);
+    let is_undone = |row: &NodeRevision| row.revision == Some(16);
+    let tally = NodeTally::of(&rows, &change(14, Some(4)), is_undone);
     let late = nodes("failed-earlier fix-untried half unconfirmed undone");
     assert_eq!((tally.running, tally.late), (1, late));
-    let others = ["blocked failed", "held", "offline"].map(nodes);
+    let others = ["blocked failed hook", "held", "offline"].map(nodes);
     assert_eq!([tally.failed, tally.held, tally.offline], others);
 }

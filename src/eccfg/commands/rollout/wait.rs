@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{
-    ChangeSelector, NodeSample, NodeState, NodeStatus, NumberedCommit, Release, ReloadResult,
+    ChangeSelector, NodeRevision, NodeSample, NodeState, NodeStatus, NumberedCommit, Release,
     RolloutPhase, RolloutStatus,
 };
 use ecconfigd_client as client;
@@ -18,7 +18,7 @@ use super::undone::is_undone;
 use super::{gates, request_status, stop};
 use crate::Error;
 use crate::cli::args::CommitWaitOptions;
-use crate::commands::nodes::{ListedNode, awaited_revision, warn_unresponsive_members};
+use crate::commands::nodes::{awaited_revision, warn_unresponsive_members};
 use crate::commit::undo::request_selection;
 use crate::login::LoginAs;
 use crate::output::ProgressDisplay;
@@ -77,7 +77,7 @@ impl AwaitedChange {
 
     /// Requests the rows that [`NodeTally::of`] needs.
     pub fn request_nodes(&self, remote: &mut Remote) -> Result<NodeList, client::Error> {
-        remote.nodes(self.global.is_none().then_some(&self.subcluster))
+        remote.nodes(Some(&self.subcluster))
     }
 
     /// Whether the whole change is stable, in itself or as part of a later release.
@@ -109,35 +109,30 @@ impl AwaitedChange {
 }
 
 impl NodeTally {
-    /// `is_undone` is true for a row whose revision has undone the change.
+    /// `is_undone` is true for a revision that has undone the change.
     pub fn of(
         rows: &[NodeStatus],
         change: &AwaitedChange,
-        is_undone: impl Fn(&NodeStatus) -> bool,
+        is_undone: impl Fn(&NodeRevision) -> bool,
     ) -> Self {
         let mut tally = Self::default();
-        for node in ListedNode::all(rows) {
-            let Some(own) = node.rows().find(|row| row.subcluster == change.subcluster) else {
-                continue;
-            };
-            let halves =
-                || [(own, change.revision)].into_iter().chain(node.global.zip(change.global));
+        for node in rows.iter().filter(|node| node.pulls(&change.subcluster)) {
+            let halves = || change.halves().map(|(name, revision)| (node.half(name), revision));
             // An earlier failure stays in the report until the node has tried its assigned release.
-            let has_rejected = own.update_failed == Some(true)
+            let has_rejected = node.update_failed
                 && halves().all(|(row, revision)| row.assigned >= Some(revision));
             let has_files =
                 halves().all(|(row, revision)| row.revision >= Some(revision) && !is_undone(row));
-            let is_down = has_files && own.reload == Some(ReloadResult::Failed);
-            let has_failed = node.state() == NodeState::Failed && (has_rejected || is_down);
+            let has_failed = node.state == NodeState::Failed && (has_rejected || has_files);
             match () {
-                () if own.state == NodeState::Offline => tally.offline.add(&own.node),
-                () if has_files && own.running => {
+                () if node.state == NodeState::Offline => tally.offline.add(&node.node),
+                () if has_files && node.running => {
                     tally.running += 1;
-                    own.restart.iter().for_each(|_| tally.needs_restart.add(&own.node));
+                    node.restart.iter().for_each(|_| tally.needs_restart.add(&node.node));
                 }
-                () if own.held => tally.held.add(&own.node),
-                () if has_failed => tally.failed.add(&own.node),
-                () => tally.late.add(&own.node),
+                () if node.held => tally.held.add(&node.node),
+                () if has_failed => tally.failed.add(&node.node),
+                () => tally.late.add(&node.node),
             }
         }
         tally
@@ -186,7 +181,7 @@ pub fn run(
         return Err(waiter.stopped(&global, &status));
     }
     let mut rows = global.request_nodes(&mut waiter.remote)?.rows;
-    rows.retain(|row| row.revision < Some(revision));
+    rows.retain(|row| row.global.revision < Some(revision));
     let lacking = NodeTally::of(&rows, &global, |_| false);
     if lacking.failed.count > 0 {
         let summary = format!("global revision {revision} failed in another subcluster");
@@ -409,13 +404,14 @@ impl<'a> Waiter<'a> {
         for half in change.halves() {
             let rows = rows
                 .iter()
-                .filter(|row| row.subcluster == half.0 && row.state != NodeState::Offline);
+                .filter(|row| row.state != NodeState::Offline)
+                .map(|row| row.half(half.0));
             for (commit, revision) in rows.filter_map(|row| row.commit.zip(row.revision)) {
                 self.is_undone(half, NumberedCommit { commit, revision })?;
             }
         }
         let is_undone =
-            |row: &NodeStatus| row.commit.is_some_and(|id| self.undone.get(&id) == Some(&true));
+            |row: &NodeRevision| row.commit.is_some_and(|id| self.undone.get(&id) == Some(&true));
         Ok(NodeTally::of(rows, change, is_undone))
     }
 

@@ -76,6 +76,7 @@ fn report_success(servers: &mut Servers, history: &CommitGraph, now: Millis) {
         let agent = AgentReport {
             handled: Some(HandledAssignment { epoch, generation, release, obstacle: None }),
             current: release,
+            loaded: Some(release),
             health: NodeHealth::Healthy,
             was_unhealthy: false,
             failed: None,
@@ -88,8 +89,7 @@ fn report_success(servers: &mut Servers, history: &CommitGraph, now: Millis) {
             seen: timestamp(now),
             has_key: true,
             fetched: None,
-            agent: Some(agent),
-            has_mail_server: true,
+            agent,
             needs_restart: false,
             error: None,
             failure: None,

@@ -41,10 +41,7 @@ pub(crate) async fn handle(
     request: Box<Request<RequestBody>>,
 ) -> Result<Response<Body>, Error> {
     match route {
-        SubclustersRoute::Status(query) => {
-            query.check(&request)?;
-            query.handle(app, caller, request).await
-        }
+        SubclustersRoute::Status(query) => query.handle(app, caller, request).await,
         // Boxed to keep the future of every poll small.
         SubclustersRoute::One(name, resource) => {
             Box::pin(handle_one(app, name, resource, caller, *request)).await

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::NodeReport;
 use ecconfigd_api::query::{parameter, parameters};
 use ecconfigd_control::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
 use ecconfigd_control::{App, Caller, Error, node_identity, rollouts};
@@ -17,7 +16,7 @@ use hyper::{Method, Request, Response};
 
 use super::event_stream;
 use super::status::{PollingNode, status_list, wait_for_change};
-use crate::auth::cross_site::is_not_from_browser;
+use crate::request::report;
 use crate::routes::members;
 use crate::service::CONSISTENT;
 
@@ -30,8 +29,6 @@ pub(crate) struct StatusQuery {
     pub(crate) names: Vec<String>,
     /// How long to wait for a change.
     wait: Duration,
-    /// The polling node's report. Boxed, so that its memory is freed during the long poll.
-    report: Option<Box<NodeReport>>,
     /// If set, the revisions assigned to this node are returned instead of the newest ones.
     node: Option<PollingNode>,
     /// Whether the client takes the response as proof that there is nothing newer.
@@ -39,34 +36,22 @@ pub(crate) struct StatusQuery {
 }
 
 impl StatusQuery {
-    /// Parses `name=`, `wait=`, `rollouts=`, `newest=` and the parameters of [`NodeReport::parse`].
+    /// Parses `name=`, `wait=`, `rollouts=` and `newest=`.
     ///
     /// # Errors
     /// [`Error::BadRequest`] if a value is malformed or there are too many subclusters.
     pub(super) fn parse(query: Option<&str>) -> Result<Self, Error> {
         let names: Vec<String> = parameters(query, "name").collect::<Result<_, _>>()?;
         let wait = parameter(query, "wait")?.map_or(Ok(Duration::ZERO), |text| seconds(&text))?;
-        let report = NodeReport::parse(query, &names)?.map(Box::new);
         let wants_newest = parameter(query, "newest")?.is_some_and(|value| value == "1");
-        let current = report.as_ref().and_then(|report| Some(report.agent.as_ref()?.current));
-        let node =
-            parameter(query, "rollouts")?.map(|name| PollingNode { name, wants_newest, current });
+        let node = parameter(query, "rollouts")?.map(|name| PollingNode {
+            name,
+            wants_newest,
+            current: None,
+        });
         let is_consistent =
             query.is_some_and(|query| query.split('&').any(|word| word == CONSISTENT));
-        Ok(Self { names: distinct(names)?, wait, report, node, is_consistent })
-    }
-
-    /// Rejects node reports that a web page could have forged.
-    ///
-    /// # Errors
-    /// [`Error::Forbidden`].
-    pub(super) fn check<B>(&self, request: &Request<B>) -> Result<(), Error> {
-        match *request.method() {
-            Method::GET if self.report.is_some() && !is_not_from_browser(request.headers()) => {
-                Err(Error::Forbidden("browsers may not send node reports with GET".into()))
-            }
-            _ => Ok(()),
-        }
+        Ok(Self { names: distinct(names)?, wait, node, is_consistent })
     }
 
     /// Responds immediately, as a long poll, or with an event stream.
@@ -77,15 +62,25 @@ impl StatusQuery {
         self,
         app: &Arc<App>,
         caller: &Caller,
-        request: Box<Request<RequestBody>>,
+        mut request: Box<Request<RequestBody>>,
     ) -> Result<Response<Body>, Error> {
-        let (mut names, headers) = (self.names, request.headers());
+        let mut report = None;
+        if report::is_attached(&request) {
+            // Boxed to keep the future of every connection small.
+            report = Box::pin(report::read(app, caller, request.body_mut())).await;
+            caller.check_revocation(app)?;
+        }
+        let mut names = self.names;
+        // Only the named subclusters have been authorized.
+        let report = report.filter(|report| names.contains(&report.subcluster));
+        let headers = request.headers();
         if names.is_empty() && caller.actor().is_confined() {
             let visible = app.store.names().into_iter().filter(|name| caller.sees(name.as_str()));
             // Naming `global` keeps the list from being empty, which would mean all.
             names = visible.map(|name| name.to_string()).chain([GLOBAL.to_owned()]).collect();
         }
-        let node = self.node;
+        let current = report.as_ref().map(|report| report.agent.current);
+        let node = self.node.map(|node| PollingNode { current, ..node });
         if self.is_consistent && node.is_some() {
             Box::pin(require_planned(app, &names)).await?;
         }
@@ -93,7 +88,7 @@ impl StatusQuery {
         let is_known = status.is_known(headers.typed_get().as_ref());
         let is_head = *request.method() == Method::HEAD;
         let machine = || headers.get(MACHINE)?.to_str().ok();
-        if let Some(report) = self.report.filter(|_| !is_head && caller.may(app, Action::Report)) {
+        if let Some(report) = report.filter(|_| caller.may(app, Action::Report)) {
             node_identity::receive_report(app, caller, *report, machine())?;
         }
         if *request.method() == Method::GET && event_stream::is_wanted(headers) {
