@@ -21,7 +21,7 @@ use crate::OFFLINE_AFTER;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answer {
     Confirmed,
-    /// Its check, reload or health check has failed.
+    /// Its check, reload, health check or hook has failed.
     Failed,
     /// It has until this time to answer.
     Awaited(Timestamp),
@@ -106,8 +106,7 @@ impl<'a> Tally<'a> {
     /// come faster than the nodes poll would keep the stable release ever further behind.
     fn confirmed_predecessor(&self, rollout: &Rollout) -> Option<ReleaseHeads> {
         let position = |vote: &Vote<'_>| {
-            let agent =
-                Some(vote.node.agent).filter(|agent| agent.health == NodeHealth::Healthy)?;
+            let agent = vote.node.is_healthy().then_some(vote.node.agent)?;
             // After a revert, an early release has the candidate's files, but says nothing about those in between.
             let own = rollout.superseded.iter().position(|release| release.id() == agent.current);
             let last = rollout.superseded.len().checked_sub(1);
@@ -146,7 +145,10 @@ fn answer(
     let is_silent = input.now > deadline;
     let is_unhealthy = agent.health == NodeHealth::Unhealthy;
 
-    if is_candidate(agent.current) && agent.health == NodeHealth::Healthy {
+    if is_candidate(agent.current) && agent.health == NodeHealth::Healthy && node.error.is_some() {
+        return Some(Answer::Failed);
+    }
+    if is_candidate(agent.current) && node.is_healthy() {
         return Some(Answer::Confirmed);
     }
     let failed = agent.failed.filter(|failed| {

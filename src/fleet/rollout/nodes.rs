@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use ecconfigd_api::{AgentReport, NodeFailure, NodeReport, Timestamp, TrafficReport};
+use ecconfigd_api::{AgentReport, NodeFailure, NodeHealth, NodeReport, Timestamp, TrafficReport};
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::plan::bucket_of;
+use crate::node_state::MailServerState;
 
 /// Maximum length of [`NodeTable::removed`].
 const MAX_REMOVED: usize = 1024;
@@ -58,6 +59,14 @@ impl NodeObservation {
             failure: report.failure.as_ref().map(|failure| Box::new(failure.excerpt())),
             traffic: report.traffic.clone(),
         }
+    }
+
+    /// Whether the node vouches for its checked-out release.
+    pub(super) fn is_healthy(&self) -> bool {
+        // Without a mail server, `health` says whether the files have passed the node's check.
+        self.agent.health == NodeHealth::Healthy
+            && MailServerState::of(&self.agent) == MailServerState::Running
+            && self.error.is_none()
     }
 
     /// The traffic, if it is more than one total.

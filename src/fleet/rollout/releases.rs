@@ -462,7 +462,7 @@ fn prove_global(draft: &mut Draft<'_>) {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_api::{AgentReport, UpdateMethod};
+    use ecconfigd_api::{AgentReport, HandledAssignment, NodeReport, UpdateMethod};
 
     use ecconfigd_api::{RolloutAction, Timestamp};
     use ecconfigd_git::protocol::Id;
@@ -536,6 +536,45 @@ mod tests {
         let west = &states["west"];
         assert!(!west.is_rolling_out() && west.reverted_at > 0);
         assert_eq!(west.history()[0].stopped_by(), Some("east"));
+    }
+
+    #[test]
+    fn error_with_the_candidate_stops_the_rollout_although_the_mail_server_is_healthy() {
+        for (is_promoted, error) in
+            [(false, None), (false, Some("hook")), (true, None), (true, Some("hook"))]
+        {
+            let mut states = RolloutStates::new();
+            let mut nodes = NodeTable::default();
+            let mut report = NodeReport {
+                node: "mta1".into(),
+                subcluster: "east".into(),
+                ..NodeReport::default()
+            };
+            nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
+            for global in 1..=2 {
+                step_with_nodes(&mut states, global, &["east"], None, (&nodes, &["east"]));
+            }
+            let candidate = states["east"].last_planned().unwrap();
+            let release = candidate.id();
+            // After a promotion the majority decides, as it does without waves.
+            let promote = is_promoted.then(|| PlannerCommand::Control {
+                subcluster: "east".into(),
+                action: RolloutAction::Promote,
+                release,
+                stop_time: None,
+                by: "admin".into(),
+            });
+            step_with_nodes(&mut states, 2, &["east"], promote, (&nodes, &["east"]));
+
+            let generation = states["east"].assignment("mta1", candidate).generation;
+            let handled = Some(HandledAssignment { epoch: 0, generation, release, obstacle: None });
+            report.agent = AgentReport { handled, ..AgentReport::running(release) };
+            report.error = error.map(str::to_owned);
+            nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
+            step_with_nodes(&mut states, 2, &["east"], None, (&nodes, &["east"]));
+            let reason = states["east"].stop(&states[GLOBAL]).map(|stop| &*stop.nodes[0].reason);
+            assert_eq!(reason, error, "promoted: {is_promoted}");
+        }
     }
 
     #[test]

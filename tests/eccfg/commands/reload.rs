@@ -133,6 +133,7 @@ fn hook_receives_the_changed_paths_after_the_reload() {
 #[test]
 fn failed_hook_is_retried() {
     let server = Server::start();
+    let _peer = HealthyPeer::of(&server);
     let machine = Machine::of(&server);
     machine.write_etc("environment", "ECCFG_HOOK='echo no route >&2; exit 3'\n");
     server.git().clone_of("default").push_file("a.conf", "1\n");
