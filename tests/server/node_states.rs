@@ -37,4 +37,9 @@ fn every_interface_shows_one_row_with_the_same_state() {
             Vec::from_iter(page.split("<tr").skip(1).filter(|row| row.contains("node?name=mta1")));
         assert!(rows.len() == 1 && rows[0].contains(&format!(">{state}<")), "{report}: {page}");
     }
+
+    let badges = |word: &str| server.curl("/").send().text().matches(&format!(">{word}<")).count();
+    assert_eq!(badges("restart"), 1, "the card of the subcluster has the state of its node");
+    server.curl("/subclusters/default/conflict").method("PUT").json();
+    assert_eq!([badges("restart"), badges("CONFLICT")], [0, 2], "the card and the incident");
 }

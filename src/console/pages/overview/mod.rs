@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{NodeState, RolloutPhase, RolloutStatus};
+use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::Error;
 use ecconfigd_control::rollouts::{local_statuses, status};
 use ecconfigd_momentum::GLOBAL;
@@ -20,9 +21,9 @@ use ecconfigd_validation::counted;
 use tokio::runtime::Handle;
 
 use self::census::{ByState, CountedNodes, NodeCensus};
-use super::phrases::{ago, node_tone, outcome, revision_link, rollout_badge};
+use super::phrases::{ago, node_badge, node_tone, outcome, revision_link, rollout_badge};
 use super::rollouts::next_step;
-use crate::html::{Card, CardGrid, HtmlTable, MappedNodes, NodeMap, Page, Paragraph, Phrase};
+use crate::html::{Card, CardGrid, HtmlTable, MappedNodes, NodeMap, Page, Paragraph, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
 
@@ -49,7 +50,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     page.subtitle = summary(visit, &census, &statuses);
     incident::add_cards(&mut page, incidents);
     let newest = newest_revisions(visit);
-    add_subclusters(&mut page, &newest, &census, &statuses);
+    add_subclusters(visit, &mut page, &newest, &census, &statuses);
     let all = Phrase::link("All changes", url("history", &[]));
     page.add(Card::new("Recent changes").action(all).with(recent_changes(visit, newest)));
     Ok(page)
@@ -111,6 +112,7 @@ fn newest_revisions(visit: &Visit) -> Vec<(String, RevisionInfo)> {
 }
 
 fn add_subclusters(
+    visit: &Visit,
     page: &mut Page,
     newest: &[(String, RevisionInfo)],
     census: &NodeCensus<'_>,
@@ -129,7 +131,9 @@ fn add_subclusters(
     });
     shown.truncate(MAX_SUBCLUSTERS);
     shown.sort_by_key(|(status, ..)| (status.subcluster == GLOBAL, &status.subcluster));
-    page.add(CardGrid::new(shown.iter().map(|(status, info, nodes)| card(status, info, *nodes))));
+    page.add(CardGrid::new(
+        shown.iter().map(|(status, info, nodes)| card(visit, status, info, *nodes)),
+    ));
     if all > shown.len() {
         let more = counted(all - shown.len(), "more subcluster");
         page.add(Paragraph::links([Phrase::link(more, url("files", &[]))]));
@@ -140,7 +144,29 @@ fn is_settled(status: &RolloutStatus) -> bool {
     matches!(status.state, RolloutPhase::None | RolloutPhase::Complete)
 }
 
+/// The worst that can be said about a subcluster. A complete rollout does not mean that its nodes are well.
+fn badge(
+    visit: &Visit,
+    status: &RolloutStatus,
+    nodes: Option<&ByState<CountedNodes<'_>>>,
+) -> Phrase {
+    let subcluster = visit.app.store.get(&status.subcluster);
+    if subcluster.is_ok_and(|subcluster| subcluster.snapshot().overrides().conflict.is_some()) {
+        return Phrase::badge(Tone::Bad, "CONFLICT");
+    }
+    let mut states = NodeState::ALL.into_iter().zip(nodes.into_iter().flatten());
+    let worst = states.find(|(state, nodes)| {
+        nodes.count > 0 && ![NodeState::Held, NodeState::Ok].contains(state)
+    });
+    match worst {
+        Some((state, _)) if is_settled(status) => node_badge(state),
+        _ if status.state == RolloutPhase::None => Phrase::default(),
+        _ => rollout_badge(status),
+    }
+}
+
 fn card(
+    visit: &Visit,
     status: &RolloutStatus,
     newest: &RevisionInfo,
     nodes: Option<&ByState<CountedNodes<'_>>>,
@@ -148,8 +174,7 @@ fn card(
     let name = &*status.subcluster;
     let page = if status.state == RolloutPhase::None { "history" } else { "rollout" };
     let card = Card::new(Phrase::link(name, url(page, &[("s", &name)])));
-    let badge = (status.state != RolloutPhase::None).then(|| rollout_badge(status));
-    let card = card.action(badge.unwrap_or_default());
+    let card = card.action(badge(visit, status, nodes));
     let card = match nodes {
         Some(nodes) => card.with(node_map(name, nodes)),
         None => card.with(Paragraph::of("No nodes yet")),
