@@ -21,11 +21,11 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is lagging behind the leader. Run `journalctl -u ecconfigd` on it."
       - alert: EcconfigdNodesBehind
-        expr: max by (job, subcluster) (ecconfigd_nodes{state=~"behind|offline"}) > 0
+        expr: max by (job, subcluster) (ecconfigd_nodes{state=~"behind|offline|conflict"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Nodes in {{ $labels.subcluster }} are behind or offline. Run `eccfg nodes`."
+          summary: "Nodes in {{ $labels.subcluster }} are behind, offline or in conflict. Run `eccfg nodes`."
       - alert: EcconfigdReloadFailed
         expr: max by (job, subcluster) (ecconfigd_nodes{state=~"failed|unhealthy"}) > 0
         labels: {severity: critical}

@@ -56,7 +56,9 @@ pub use members::{
     AdmitRequest, Admitted, Impairment, MAX_CLOCK_SKEW, MemberList, MemberRole, MemberStatus,
     PasswordRequest, SelfReportedStatus,
 };
-pub use nodes::{NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus, RegisteredKey};
+pub use nodes::{
+    NodeMachine, NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus, RegisteredKey,
+};
 pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
 pub use push::selection::{ChangeSelector, SelectedChanges, SelectedPart, SelectedSpan};

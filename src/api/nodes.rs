@@ -33,6 +33,8 @@ pub enum NodeState {
     Unhealthy,
     /// The node has not polled for 15 minutes.
     Offline,
+    /// Several machines are reporting under the node's name.
+    Conflict,
     /// The node does not have its assigned revision.
     Behind,
     /// The node's files or running configuration differ from its revision.
@@ -53,9 +55,9 @@ pub enum NodeState {
 
 impl NodeState {
     /// All states that this version computes, worst first.
-    pub const ALL: [Self; 9] = {
+    pub const ALL: [Self; 10] = {
         use NodeState::*;
-        [Failed, Unhealthy, Offline, Behind, Drift, Restart, Held, Pending, Ok]
+        [Failed, Unhealthy, Offline, Conflict, Behind, Drift, Restart, Held, Pending, Ok]
     };
 
     /// Whether `eccfg nodes --failed` matches the state, and `node_failed` reports it.
@@ -128,6 +130,9 @@ pub struct NodeStatus {
     /// The checks of the SMTP probe that are failing. They do not affect `state`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<String>,
+    /// If several machines are reporting under this name: each of them, starting with the one described here.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<NodeMachine>,
     /// The node's eccfg version.
     pub version: String,
     /// The mail server's `EC_CONF_SEARCH_PATH`, unless it is the default.
@@ -151,6 +156,18 @@ impl NodeStatus {
     pub fn half(&self, subcluster: &str) -> &NodeRevision {
         if subcluster == GLOBAL { &self.global } else { &self.own }
     }
+}
+
+/// One of several machines that report under one name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct NodeMachine {
+    /// The address that the machine polls from, or its network for IPv6.
+    pub from: Option<IpAddr>,
+    /// The state that the machine would have on its own.
+    pub state: NodeState,
+    /// When the machine last polled.
+    pub seen: u64,
 }
 
 /// One half of a node's release.

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use ecconfigd_api::{NodeReport, NodeState, Release, Timestamp};
-use ecconfigd_fleet::{NodeAssignment, NodeVerdict, node_state};
+use ecconfigd_api::{NodeMachine, NodeReport, NodeState, Release, Timestamp};
+use ecconfigd_fleet::{MachineClaim, NodeAssignment, NodeVerdict, node_state, resolve_name};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{RevisionInfo, browse};
@@ -19,7 +19,7 @@ pub type StateCounts = [usize; NodeState::ALL.len()];
 pub struct FleetRow<'a> {
     /// The node's latest report.
     pub received: &'a ReceivedReport,
-    /// The verdict on that report.
+    /// The verdict on the node.
     pub verdict: NodeVerdict,
     /// The release that the node should run. `None` if its subcluster has none, or has been deleted.
     pub assigned: Option<Release>,
@@ -27,6 +27,8 @@ pub struct FleetRow<'a> {
     pub newest: Option<Release>,
     /// Whether the node is held, even if a worse state hides that.
     pub is_held: bool,
+    /// See [`ecconfigd_api::NodeStatus::machines`].
+    pub machines: Vec<NodeMachine>,
 }
 
 /// One half of a node's checked-out release.
@@ -63,9 +65,29 @@ pub fn rows<'a>(
             assigned: assignment.target,
             newest: assignment.newest,
             is_held: assignment.is_held,
+            machines: Vec::new(),
         });
     }
-    rows
+    rows.chunk_by(|one, next| one.node() == next.node()).filter_map(merge_machines).collect()
+}
+
+/// Merges the rows of the machines that have reported under one name.
+fn merge_machines<'a>(rows: &[FleetRow<'a>]) -> Option<FleetRow<'a>> {
+    let claims = rows.iter().map(|row| MachineClaim {
+        verdict: &row.verdict,
+        current: row.received.report.agent.current,
+        has_key: row.received.has_key,
+        since: row.received.since,
+        seen: row.received.seen,
+    });
+    let (verdict, indexes) = resolve_name(&Vec::from_iter(claims))?;
+    let conflicting = indexes.iter().filter(|_| indexes.len() > 1).map(|&index| &rows[index]);
+    let machines = conflicting.map(|row| NodeMachine {
+        from: row.received.from,
+        state: row.state(),
+        seen: row.received.seen.seconds(),
+    });
+    Some(FleetRow { verdict, machines: machines.collect(), ..rows[*indexes.first()?] })
 }
 
 fn assignment<'a>(rollout: &'a SubclusterRollout, report: &NodeReport) -> NodeAssignment<'a> {
@@ -139,6 +161,7 @@ impl<'a> FleetRow<'a> {
         let NodeReport { edited, differs, restart, .. } = &self.received.report;
         let reason = match self.state() {
             NodeState::Failed => self.verdict.failure.as_deref(),
+            NodeState::Conflict => Some("several machines use this name"),
             NodeState::Drift => edited.as_deref().or(differs.as_deref()),
             NodeState::Restart => restart.as_deref(),
             state => state.mail_server_problem(self.verdict.is_running),

@@ -15,4 +15,6 @@ pub mod probe;
 pub mod rollout;
 pub mod traffic;
 
-pub use node_state::{NodeAssignment, NodeVerdict, OFFLINE_AFTER, WaitState, node_state};
+pub use node_state::{
+    MachineClaim, NodeAssignment, NodeVerdict, OFFLINE_AFTER, WaitState, node_state, resolve_name,
+};

@@ -2,10 +2,12 @@
 //!
 //! `eccfg nodes`, `nodes wait`, the console, metrics, notifications and rollouts all use this.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use ecconfigd_api::{
     AgentReport, FailureStage, NodeHealth, NodeReport, NodeState, NodeStatus, Obstacle, Release,
+    ReleaseId, Timestamp,
 };
 use ecconfigd_momentum::GLOBAL;
 
@@ -122,6 +124,45 @@ fn is_behind(report: &NodeReport, assignment: &NodeAssignment<'_>) -> bool {
         let is_ahead = current == newest || obstacle == Some(Obstacle::Ahead) && target != newest;
         current != target && (!is_ahead || assignment.is_stopped)
     })
+}
+
+/// What one machine has reported under a node's name.
+pub struct MachineClaim<'a> {
+    /// The verdict on the machine alone.
+    pub verdict: &'a NodeVerdict,
+    /// Its checked-out release.
+    pub current: ReleaseId,
+    /// Whether it has the node's key.
+    pub has_key: bool,
+    /// When it first reported.
+    pub since: Timestamp,
+    /// When it last reported.
+    pub seen: Timestamp,
+}
+
+/// The verdict on a name, and the indexes of the machines that use it. The first of them stands for the node.
+pub fn resolve_name(claims: &[MachineClaim<'_>]) -> Option<(NodeVerdict, Vec<usize>)> {
+    // A key is one node. What has not reported since the key appeared elsewhere was reinstalled, moved or replaced.
+    let moved =
+        claims.iter().filter(|claim| claim.has_key).map(|claim| claim.since.min(claim.seen)).max();
+    let mut machines =
+        Vec::from_iter((0..claims.len()).filter(|&index| Some(claims[index].seen) >= moved));
+    let is_offline = |index: usize| claims[index].verdict.state == NodeState::Offline;
+    // A password cannot speak for a key, and a healthy clone must not hide a failure.
+    machines.sort_by_key(|&index| {
+        let claim = &claims[index];
+        (!claim.has_key, is_offline(index), claim.verdict.state, Reverse(claim.seen))
+    });
+    let first = *machines.first()?;
+    machines.retain(|&index| index == first || !is_offline(index));
+
+    let mut verdict = claims[first].verdict.clone();
+    for &other in &machines[1..] {
+        verdict.state = verdict.state.min(NodeState::Conflict);
+        verdict.is_running &=
+            claims[other].verdict.is_running && claims[other].current == claims[first].current;
+    }
+    Some((verdict, machines))
 }
 
 /// A node's progress, for a command that waits until all nodes run a revision.
@@ -304,6 +345,43 @@ mod tests {
             };
             assert_eq!(at(900), expected, "{words}");
             assert_eq!(at(901), [Offline; 5], "{words}");
+        }
+    }
+
+    #[test]
+    fn name_has_one_verdict_and_only_live_machines_conflict() {
+        // Each machine has its report, whether it has the key, and the seconds in which it has reported.
+        for (machines, state, is_running, listed) in [
+            ([("", true, 0..990), ("", true, 900..999)], Conflict, true, vec![1, 0]),
+            ([("", true, 0..999), ("old", true, 900..990)], Conflict, false, vec![1, 0]),
+            ([("", true, 0..999), ("error", true, 900..990)], Failed, false, vec![1, 0]),
+            ([("", true, 0..990), ("error", false, 995..999)], Conflict, false, vec![0, 1]),
+            ([("", false, 0..990), ("", false, 995..999)], Conflict, true, vec![1, 0]),
+            ([("", true, 0..9), ("", false, 995..999)], Offline, true, vec![0, 1]),
+            ([("error", true, 0..990), ("", true, 995..999)], Ok, true, vec![1]),
+            ([("error", false, 0..990), ("", true, 995..999)], Ok, true, vec![1]),
+            ([("error", true, 0..9), ("", true, 0..999)], Ok, true, vec![1]),
+        ] {
+            let time = |seconds| Timestamp::default().plus(Duration::from_secs(seconds));
+            let verdicts = machines.each_ref().map(|(words, _, period)| {
+                node_state(&report(words), time(1000).after(time(period.end)), &UNMANAGED)
+            });
+            let claims =
+                machines.iter().zip(&verdicts).map(|((words, has_key, period), verdict)| {
+                    MachineClaim {
+                        verdict,
+                        current: report(words).agent.current,
+                        has_key: *has_key,
+                        since: time(period.start),
+                        seen: time(period.end),
+                    }
+                });
+            let (verdict, indexes) = resolve_name(&Vec::from_iter(claims)).unwrap();
+            assert_eq!(
+                (verdict.state, verdict.is_running, indexes),
+                (state, is_running, listed),
+                "{machines:?}"
+            );
         }
     }
 

@@ -233,7 +233,7 @@ fn second_machine_cannot_silently_take_a_registered_name() {
     assert!(printed.contains("node mta1 is already registered (by admin)"), "{printed}");
     server.git().clone_of("default").push_file("default/new.txt", "new\n");
     one.ok("pull --auto");
-    assert!(one.fails(1, "nodes").contains("2 nodes: 1 behind, 1 ok"));
+    assert!(one.fails(1, "nodes").contains("127.0.0.1 (ok), 127.0.0.1 (behind)"));
 }
 
 #[test]

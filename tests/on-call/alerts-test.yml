@@ -41,7 +41,7 @@ tests:
         alertname: EcconfigdNodesBehind
         exp_alerts:
           - exp_labels: {severity: warning, subcluster: west}
-            exp_annotations: {summary: "Nodes in west are behind or offline. Run `eccfg nodes`."}
+            exp_annotations: {summary: "Nodes in west are behind, offline or in conflict. Run `eccfg nodes`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_nodes{subcluster="west",state="failed"}', values: 0x9 1x30}

@@ -19,7 +19,9 @@ pub(super) fn revision_link(subcluster: &str, number: u64) -> Phrase {
 pub(super) fn node_tone(state: NodeState) -> Tone {
     match state {
         NodeState::Failed | NodeState::Unhealthy => Tone::Bad,
-        NodeState::Offline | NodeState::Drift | NodeState::Restart => Tone::Warning,
+        NodeState::Offline | NodeState::Conflict | NodeState::Drift | NodeState::Restart => {
+            Tone::Warning
+        }
         NodeState::Behind => Tone::Active,
         NodeState::Pending => Tone::Pending,
         NodeState::Held | NodeState::Unknown => Tone::Neutral,

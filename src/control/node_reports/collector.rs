@@ -121,7 +121,7 @@ fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
     let mut is_current = Vec::with_capacity(reports.len());
     for same_name in reports.chunk_by(|a, b| a.report.node == b.report.node) {
         // As in the local registry, an active node replaces offline nodes with the same name.
-        let last = last_seen(same_name.iter());
+        let last = last_seen(same_name.iter().filter(|received| !received.is_namesake));
         for addresses in same_name.chunk_by(|a, b| a.report.instance == b.report.instance) {
             let last_anywhere = last_seen(addresses.iter());
             let last_local = last_seen(addresses.iter().filter(|received| is_local(received)));

@@ -30,7 +30,7 @@ pub struct ReceivedReport {
     /// When the report was received.
     pub seen: Timestamp,
     /// When the node was first seen.
-    pub(super) since: Timestamp,
+    pub(crate) since: Timestamp,
     /// When the node first reported its commit of its own subcluster.
     pub(crate) own_since: Timestamp,
     /// Likewise for `global`.

@@ -20,10 +20,8 @@ pub fn mail_servers(session: &Session, working_copy: &WorkingCopy) -> Vec<NodePr
     profiles(rows)
 }
 
-/// One profile for each node, from its latest report.
-pub fn profiles(mut rows: Vec<NodeStatus>) -> Vec<NodeProfile> {
-    rows.sort_by(|one, other| (&one.node, one.age).cmp(&(&other.node, other.age)));
-    rows.dedup_by(|one, other| one.node == other.node);
+/// One profile for each node.
+pub fn profiles(rows: Vec<NodeStatus>) -> Vec<NodeProfile> {
     let profile = |row: &NodeStatus| {
         NodeProfile::new(&row.node, row.search_path.as_deref(), row.main_file.as_deref())
     };

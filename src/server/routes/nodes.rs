@@ -129,6 +129,7 @@ fn write_list(
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),
             probe: report.probe.clone().filter(|_| restricted.is_none()),
+            machines: row.machines.clone(),
             version: report.version.clone(),
             search_path: report.search_path.clone().filter(|_| restricted.is_none()),
             main_file: report.main_file.clone().filter(|_| restricted.is_none()),

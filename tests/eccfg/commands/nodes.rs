@@ -152,18 +152,19 @@ fn failed_reload_is_shown_until_it_succeeds() {
 }
 
 #[test]
-fn nodes_with_the_same_name_are_listed_separately() {
+fn machines_with_the_same_name_are_a_conflict_in_one_row() {
     let server = Server::start();
     let (one, two) = (Machine::named(&server, "mta"), Machine::named(&server, "mta"));
     // A clone of a machine has its key.
     std::fs::copy(one.etc(".eccfg/key"), two.etc(".eccfg/key")).unwrap();
     two.ok("pull");
-    one.commit_file("new.conf", "new\n");
+    server.git().clone_of("default").push_file("new.conf", "new\n");
     one.ok("pull");
+    assert_eq!(one.node_states("nodes"), ["conflict"]);
     let printed = one.fails(1, "nodes default");
-    let lines: Vec<&str> = printed.lines().filter(|line| line.starts_with("mta ")).collect();
-    assert_eq!(lines.len(), 2, "{printed}");
-    assert_eq!(lines.iter().filter(|line| line.ends_with("  behind")).count(), 1, "{printed}");
+    let machines = "mta: 2 machines use this name: 127.0.0.1 (behind), 127.0.0.1 (ok)\n";
+    assert!(printed.contains(machines), "{printed}");
+    checked_json("eccfg nodes", &server.curl("/nodes").send().text());
 }
 
 #[test]

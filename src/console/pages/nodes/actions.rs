@@ -75,8 +75,7 @@ pub(crate) fn change_hold(visit: &Visit) -> Result<Response<Body>, Error> {
 
 /// Shows what removing a node does, and asks for confirmation.
 pub(crate) fn confirm_removal(visit: &Visit) -> Result<Page, Error> {
-    let machines = super::named_node(visit)?;
-    let row = &machines[0];
+    let row = super::named_node(visit)?;
     let caller = &visit.visitor.caller;
     let name = row.node();
     Handle::current()

@@ -1,6 +1,8 @@
 //! The page of one node: its state, and what explains it.
 
-use ecconfigd_api::{NodeFailure, NodeState, ReleaseId};
+use std::net::IpAddr;
+
+use ecconfigd_api::{NodeFailure, NodeMachine, NodeState, ReleaseId};
 use ecconfigd_base::time::unix_now;
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::{FleetRow, InstalledCommit};
@@ -16,13 +18,11 @@ use crate::pages::undo;
 use crate::parameters::url;
 use crate::visit::Visit;
 
-/// Maximum number of other machines shown for one name.
-const MAX_NAMESAKES: usize = 10;
-
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
-    let machines = super::named_node(visit)?;
-    let (row, namesakes) = (&machines[0], &machines[1..]);
-    let (name, subcluster, state) = (row.node(), row.subcluster(), row.state());
+    let row = &super::named_node(visit)?;
+    let name = row.node();
+    let subcluster = row.subcluster();
+    let state = row.state();
     let mut page = Page::live(name);
     page.breadcrumbs =
         vec![Phrase::link(subcluster, url("nodes", &[("s", &subcluster)])), name.into()];
@@ -45,8 +45,8 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
         }
     }
     drift::add(visit, row, &mut page);
-    if !namesakes.is_empty() {
-        page.add(namesake_card(visit, namesakes));
+    if !row.machines.is_empty() {
+        page.add(conflict_card(&row.machines));
     }
     page.add(CardGrid::wide([status(visit, row), traffic(row)]));
     page.add(configuration::recent_revisions(visit, row));
@@ -58,6 +58,7 @@ fn meaning(state: NodeState) -> &'static str {
     match state {
         NodeState::Failed => "The last update or reload failed.",
         NodeState::Offline => "The node has stopped polling. This is its last report.",
+        NodeState::Conflict => "Several machines are reporting under this name.",
         NodeState::Behind => "The node does not have its assigned release yet.",
         NodeState::Unhealthy => "The mail server failed its last health check.",
         NodeState::Drift => "The node's configuration differs from its release.",
@@ -137,14 +138,14 @@ fn status(visit: &Visit, row: &FleetRow<'_>) -> Card {
         ("Assigned", assigned.unwrap_or_default()),
         ("Last health check", checked.unwrap_or_default()),
         ("Last seen", ago(received.seen.seconds().cast_signed())),
-        ("Address", address(row)),
+        ("Address", address(received.from)),
         ("Authentication", if has_key { "Node key" } else { "Password" }.into()),
         ("eccfg version", report.version.as_str().into()),
     ]))
 }
 
-fn address(row: &FleetRow<'_>) -> Phrase {
-    row.received.from.map(|from| from.to_string()).unwrap_or_default().into()
+fn address(from: Option<IpAddr>) -> Phrase {
+    from.map(|from| from.to_string()).unwrap_or_default().into()
 }
 
 fn traffic(row: &FleetRow<'_>) -> Card {
@@ -157,19 +158,12 @@ fn traffic(row: &FleetRow<'_>) -> Card {
     card.with(FactList::new(traffic.facts(age).into_iter().map(|(label, it)| (label, it.into()))))
 }
 
-fn namesake_card(visit: &Visit, machines: &[FleetRow<'_>]) -> Card {
-    let rows = machines.iter().take(MAX_NAMESAKES).map(|row| {
-        let seen = ago(row.received.seen.seconds().cast_signed());
-        [
-            address(row),
-            node_badge(row.state()),
-            phrases::runs(visit, row.own()),
-            seen,
-            row.reason().into(),
-        ]
+fn conflict_card(machines: &[NodeMachine]) -> Card {
+    let rows = machines.iter().map(|machine| {
+        [address(machine.from), node_badge(machine.state), ago(machine.seen.cast_signed())]
     });
-    Card::new("Other machines use this name")
+    Card::new("Several machines use this name")
         .toned(Tone::Warning)
-        .with(HtmlTable::new(["Address", "State", "Revision", "Last seen", "Details"], rows))
+        .with(HtmlTable::new(["Address", "State", "Last seen"], rows))
         .with(Paragraph::muted("Give each machine its own node name."))
 }

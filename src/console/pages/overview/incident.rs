@@ -52,6 +52,7 @@ impl IncidentKind {
             Self::Subcluster => ("subcluster", IS, "unavailable"),
             Self::BlockedRollout => ("rollout", IS, "blocked"),
             Self::Settings => return "The settings are invalid".to_owned(),
+            Self::Nodes(NodeState::Conflict) => ("node name", IS, "used by several machines"),
             Self::Nodes(NodeState::Drift) => ("node", HAS, "drifted"),
             Self::Nodes(NodeState::Restart) => ("node", NEEDS, "a restart"),
             Self::Nodes(state) => ("node", IS, state.word()),

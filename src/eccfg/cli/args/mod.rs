@@ -200,8 +200,8 @@ pub enum EccfgCommand {
     /// its revision.
     ///
     /// The states are ok, no-reload (up to date, but no mail server was reloaded), pending (waiting for its wave
-    /// or its mail server), held, restart (the mail server needs a restart), drift, behind, offline, unhealthy and
-    /// failed.
+    /// or its mail server), held, restart (the mail server needs a restart), drift, behind, conflict (several machines
+    /// use the name), offline, unhealthy and failed.
     #[command(after_help = examples(&["eccfg nodes", "eccfg nodes --failed", "eccfg nodes mta1"]))]
     #[command(args_conflicts_with_subcommands = true)]
     Nodes {

@@ -5,7 +5,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_client::sanitize;
 
 use super::duration;
-use super::table::state_word;
+use super::table::{name_conflict, state_word};
 use crate::history::with_account;
 
 const LABEL_WIDTH: usize = 13;
@@ -17,6 +17,7 @@ pub fn details(node: &NodeStatus) -> Vec<String> {
         ("Node", Some(node.node.clone())),
         ("State", Some(state_word(node).to_owned())),
         ("Health", node.has_mail_server.then(|| health(node))),
+        ("Conflict", name_conflict(node)),
         ("Subcluster", Some(node.subcluster.clone())),
         ("Revision", Some(revision(node, &node.own))),
         ("Global", Some(revision(node, &node.global))),

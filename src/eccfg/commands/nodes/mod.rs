@@ -48,8 +48,7 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
         OutputFormat::Text if all.is_empty() => session.output.info("No nodes have reported yet."),
         OutputFormat::Text if selected.is_empty() => session.output.info("No nodes match."),
         OutputFormat::Text if is_one_node => {
-            let blocks: Vec<_> = selected.iter().map(|node| details(node).join("\n")).collect();
-            session.output.print(blocks.join("\n\n"));
+            session.output.print(details(selected[0]).join("\n"));
         }
         OutputFormat::Text => session.output.print(node_table(&selected, all).join("\n")),
     }

@@ -97,9 +97,19 @@ fn problems(node: &NodeStatus) -> Vec<String> {
         node.restart.as_ref().map(|changes| format!("restart needed: {changes}")),
         node.probe.as_ref().map(|failures| format!("SMTP probe: {failures}")),
         is_hold_hidden.then(|| "held at its current revisions".to_owned()),
+        name_conflict(node),
     ];
     lines.extend(others.iter().flatten().map(|text| named(text)));
     lines
+}
+
+pub fn name_conflict(node: &NodeStatus) -> Option<String> {
+    let machines = Vec::from_iter(node.machines.iter().map(|machine| {
+        let address = machine.from.map_or("?".to_owned(), |address| address.to_string());
+        format!("{address} ({})", machine.state.word())
+    }));
+    (!machines.is_empty())
+        .then(|| format!("{} machines use this name: {}", machines.len(), machines.join(", ")))
 }
 
 /// Formats a summary such as `12 nodes: 1 failed, 11 ok`, wrapping it if it is too long.
