@@ -32,8 +32,8 @@ use crate::limits::{
     MAX_CONCURRENT_HASHES, MAX_CONCURRENT_LARGE_READS, MAX_CONCURRENT_PACKS, MAX_CONCURRENT_PUSHES,
     MAX_CONCURRENT_READS, MAX_CONCURRENT_VIEWS, MAX_CONCURRENT_WRITES, MAX_LONG_POLLS,
     MAX_LONG_POLLS_PER_ADDRESS, MAX_PROPOSED_PUSHES, MAX_REQUESTS_IN_MEMORY,
-    MAX_REQUESTS_IN_MEMORY_PER_ADDRESS, RESERVED_BODIES, RESERVED_LARGE_READS, RESERVED_PACKS,
-    RESERVED_PUSHES, RESERVED_READS, RESERVED_VIEWS,
+    MAX_REQUESTS_IN_MEMORY_PER_ADDRESS, REPLACED_KEYS_INTERVAL, RESERVED_BODIES,
+    RESERVED_LARGE_READS, RESERVED_PACKS, RESERVED_PUSHES, RESERVED_READS, RESERVED_VIEWS,
 };
 use crate::login::{AccountStore, Logins};
 use crate::members::MemberListWatch;
@@ -160,7 +160,7 @@ impl ClusterFacts for App {
 
     fn reported_profiles(&self, subcluster: &str) -> HashMap<String, Option<NodeProfile>> {
         let all = Handle::current().block_on(self.nodes.recent());
-        let with_key = all.reports.iter().filter(|received| received.has_key);
+        let with_key = all.reports.iter().filter(|received| received.has_key());
         let reports = with_key.map(|received| &received.report);
         let profiles = known_nodes(reports.clone(), subcluster).into_iter();
         let profiles = profiles.map(|profile| (profile.name.clone(), Some(profile)));
@@ -218,6 +218,7 @@ impl App {
         tokio::spawn(supervisor::task("node report file", self.nodes.local.clone().save_changes()));
         tokio::spawn(supervisor::task("login file", self.clone().save_logins_continuously()));
         tokio::spawn(supervisor::task("node removals", self.clone().apply_node_removals()));
+        tokio::spawn(supervisor::task("replaced keys", self.clone().remove_replaced_reports()));
         tokio::spawn(supervisor::task("settings", self.clone().follow_settings()));
         tokio::spawn(supervisor::task("member list", self.member_list.follow()));
         tokio::spawn(supervisor::task("rollouts", rollouts::drive(self.clone())));
@@ -296,6 +297,17 @@ impl App {
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
             }
+        }
+    }
+
+    /// Drops the reports of replaced keys. The keys are replicated, so a member that was down drops them too.
+    async fn remove_replaced_reports(self: Arc<Self>) {
+        let mut changes = self.log.watch_node_keys();
+        changes.mark_changed();
+        while changes.changed().await.is_ok() {
+            self.nodes.local.remove_keys(&self.log.state().node_keys.replaced());
+            // Each pass reads all keys and reports, and a whole fleet may be registering.
+            sleep(REPLACED_KEYS_INTERVAL).await;
         }
     }
 

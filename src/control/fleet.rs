@@ -76,7 +76,7 @@ fn merge_machines<'a>(rows: &[FleetRow<'a>]) -> Option<FleetRow<'a>> {
     let claims = rows.iter().map(|row| MachineClaim {
         verdict: &row.verdict,
         current: row.received.report.agent.current,
-        has_key: row.received.has_key,
+        has_key: row.received.has_key(),
         since: row.received.since,
         seen: row.received.seen,
     });

@@ -59,6 +59,8 @@ pub const MAX_REPORT_BATCH: usize = 500;
 pub const MAX_PLANNER_REQUESTS: usize = 512;
 /// Maximum number of time series that wait to be stored.
 pub const MAX_UNSTORED_SERIES: usize = 200;
+/// The minimum time between two searches for the reports of replaced keys.
+pub const REPLACED_KEYS_INTERVAL: Duration = Duration::from_secs(1);
 /// A node's report expires after this long without a poll.
 pub const NODE_REPORT_TTL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// The delay between the first unsaved report and writing the reports to disk.

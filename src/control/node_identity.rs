@@ -123,7 +123,8 @@ pub fn receive_report(
         None => !app.log.state().node_keys.is_registered(node),
     };
     if is_entitled {
-        app.nodes.local.receive(report, caller.client, caller.node.is_some());
+        let key_id = caller.node.as_ref().map(|node| node.key.to_string());
+        app.nodes.local.receive(report, caller.client, key_id);
     } else if caller.is_administrator() {
         app.nodes.local.receive_from_namesake(report, caller.client);
     }

@@ -53,5 +53,5 @@ fn report(node: usize, member: usize, commit: &str) -> Value {
     for time in ["seen", "since", "own_since", "global_since"] {
         report = report.with(time, seen);
     }
-    report.with("from", format!("192.0.2.{}", node % 250)).with("has_key", false).0
+    report.with("from", format!("192.0.2.{}", node % 250)).0
 }

@@ -48,7 +48,7 @@ impl Node {
 }
 
 #[test]
-fn key_registration_and_revocation_take_effect_on_all_members() {
+fn key_registration_revocation_and_replacement_take_effect_on_all_members() {
     let mut machines = Machines::cluster(3);
     let node = Node::bootstrap(&machines, 0);
     for number in 1..3 {
@@ -68,6 +68,18 @@ fn key_registration_and_revocation_take_effect_on_all_members() {
     for number in 0..3 {
         eventually("the key is revoked", || !node.is_known(&machines, number));
     }
+
+    // A replacement removes the old reports, also from a member that is down at the time.
+    assert_eq!(machines.curl(2, "/nodes?local").send().json()[0]["node"], "mta1");
+    machines.stop(2);
+    let _replacement = Node::bootstrap(&machines, 0);
+    machines.start(2);
+    for number in 1..3 {
+        eventually("the old report is gone", || {
+            machines.curl(number, "/nodes?local").send().text().trim() == "[]"
+        });
+    }
+    assert_eq!(machines.curl(0, "/nodes").send().json()[0]["state"], "pending");
 }
 
 #[test]

@@ -65,6 +65,7 @@ fn existing_node_gets_a_key_without_a_new_checkout() {
     assert!(printed.contains("node mta7 is already registered"), "{printed}");
     assert!(printed.contains("eccfg register --replace"), "{printed}");
     assert_eq!(machine.ok("register --replace"), "This node is registered as mta7.\n");
+    assert_eq!(machine.node_states("nodes"), ["pending"], "the new key has reported");
     machine.password = String::new();
     machine.ok("pull --auto");
 }

@@ -39,7 +39,7 @@ pub(super) fn fit(mut reports: Vec<ReceivedReport>, max_bytes: usize) -> Vec<Rec
         return reports;
     }
     let (with_key, mut others): (Vec<usize>, Vec<usize>) =
-        (0..reports.len()).partition(|&index| reports[index].has_key);
+        (0..reports.len()).partition(|&index| reports[index].has_key());
     others.sort_by_key(|&index| reports[index].since);
     let available = max_bytes.saturating_sub(with_key.iter().map(|&index| sizes[index]).sum());
     let mut for_texts = available / 4;
@@ -75,7 +75,7 @@ pub(super) fn fit(mut reports: Vec<ReceivedReport>, max_bytes: usize) -> Vec<Rec
 fn limit_failures(reports: &mut [ReceivedReport]) {
     let mut failed =
         Vec::from_iter(reports.iter_mut().filter(|received| received.report.failure.is_some()));
-    failed.sort_by_key(|received| (!received.has_key, received.since));
+    failed.sort_by_key(|received| (!received.has_key(), received.since));
     for received in failed.into_iter().skip(MAX_DETAILED_FAILURES) {
         received.report.failure = None;
     }
@@ -124,7 +124,7 @@ mod tests {
         let error = Some("\"".repeat(300));
         let since = Timestamp::default().plus(Duration::from_secs(since));
         let report = NodeReport { node: node.into(), error, ..NodeReport::default() };
-        ReceivedReport { has_key, ..ReceivedReport::new(report, since, None) }
+        ReceivedReport::new(report, since, None).with_key(has_key)
     }
 
     #[test]

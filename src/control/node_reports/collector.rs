@@ -1,5 +1,6 @@
 //! Merges the node reports of all members into one list.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -35,7 +36,7 @@ impl AllReports {
     /// The reports of nodes with keys and then the others, each starting with the node that has been known longest.
     pub fn most_trusted_first(&self) -> impl Iterator<Item = &NodeReport> {
         let mut reports = Vec::from_iter(&self.reports);
-        reports.sort_by_key(|received| (!received.has_key, received.since));
+        reports.sort_by_key(|received| (!received.has_key(), received.since));
         reports.into_iter().map(|received| &received.report)
     }
 }
@@ -83,7 +84,9 @@ impl NodeReports {
         let started = Instant::now();
         let responses = self.log.node_reports(&json!(ReportRequest::Reports)).await;
         let nodes = self.local.clone();
-        let all = task::spawn_blocking(move || merge(nodes.all(), responses)).await;
+        let keys = self.log.state().node_keys.clone();
+        let all =
+            task::spawn_blocking(move || merge(nodes.all(), responses, &keys.replaced())).await;
         let all = Arc::new(all.expect("merging lists does not panic"));
         *last = Some((started..Instant::now(), Arc::downgrade(&all)));
         let retained = all.clone();
@@ -97,11 +100,17 @@ impl NodeReports {
 }
 
 /// Merges this server's reports with the other members' reports.
-fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportResponses) -> AllReports {
+fn merge(
+    mut reports: Vec<ReceivedReport>,
+    others: NodeReportResponses,
+    replaced_keys: &BTreeSet<&str>,
+) -> AllReports {
     let has_only_local_reports = others.responses.is_empty();
     for (received_at, response) in &others.responses {
         reports.extend(read_reports(*received_at, response));
     }
+    // A member may not have learned of a replacement yet.
+    reports.retain(|received| !received.has_key_among(replaced_keys));
     if !has_only_local_reports {
         reports = newest_of_each(reports);
     }

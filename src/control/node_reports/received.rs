@@ -1,5 +1,6 @@
 //! A report as it is stored in memory and on disk.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ecconfigd_api::{NodeReport, Timestamp};
@@ -37,8 +38,8 @@ pub struct ReceivedReport {
     pub(crate) global_since: Timestamp,
     /// The sender's network.
     pub from: Option<IpAddr>,
-    /// Whether the node authenticated with its key.
-    pub has_key: bool,
+    /// The ID of the key that the node authenticated with, if any.
+    pub(super) key_id: Option<String>,
     /// Whether the name is registered, and an administrator's password was used instead of its key. That is usually a
     /// second machine with the same name, which must be listed, but cannot speak for the node in a rollout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -58,10 +59,24 @@ impl ReceivedReport {
             own_since: seen,
             global_since: seen,
             from,
-            has_key: false,
+            key_id: None,
             is_namesake: false,
             fetched: None,
         }
+    }
+
+    /// Whether the node authenticated with its key.
+    pub fn has_key(&self) -> bool {
+        self.key_id.is_some()
+    }
+
+    pub(super) fn has_key_among(&self, keys: &BTreeSet<&str>) -> bool {
+        self.key_id.as_deref().is_some_and(|id| keys.contains(id))
+    }
+
+    #[cfg(test)]
+    pub(super) fn with_key(self, has_key: bool) -> Self {
+        Self { key_id: has_key.then(|| "key".to_owned()), ..self }
     }
 
     /// When the node last checked the health of its mail server, in Unix seconds.

@@ -9,7 +9,7 @@
 //! names, the forged entries therefore displace each other instead of real nodes.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -77,18 +77,18 @@ impl NodeRegistry {
     }
 
     /// Stores a report, replacing the node's previous one.
-    pub fn receive(&self, report: NodeReport, client: IpAddr, has_key: bool) {
-        self.store(report, client, has_key, false);
+    pub fn receive(&self, report: NodeReport, client: IpAddr, key_id: Option<String>) {
+        self.store(report, client, key_id, false);
     }
 
     /// Stores a report from another working copy with the name of a registered node. It never replaces that node's.
     pub fn receive_from_namesake(&self, report: NodeReport, client: IpAddr) {
-        self.store(report, client, false, true);
+        self.store(report, client, None, true);
     }
 
-    fn store(&self, report: NodeReport, client: IpAddr, has_key: bool, is_namesake: bool) {
+    fn store(&self, report: NodeReport, client: IpAddr, key_id: Option<String>, is_namesake: bool) {
         let received = ReceivedReport::new(report, clock::now(), Some(network(client)));
-        let received = ReceivedReport { has_key, is_namesake, ..received };
+        let received = ReceivedReport { key_id, is_namesake, ..received };
         let mut reports = self.lock();
         let before = reports.by_sender.get(&received.sender());
         if is_namesake && before.is_some_and(|before| !before.is_namesake) {
@@ -141,6 +141,17 @@ impl NodeRegistry {
         let is_known = !senders.is_empty();
         self.is_unsaved.fetch_or(is_known, Ordering::Relaxed);
         is_known
+    }
+
+    /// Removes the reports that were sent with these keys.
+    pub(crate) fn remove_keys(&self, keys: &BTreeSet<&str>) {
+        let mut reports = self.lock();
+        let matching = reports.by_sender.values().filter(|received| received.has_key_among(keys));
+        for sender in Vec::from_iter(matching.map(ReceivedReport::sender)) {
+            reports.remove(&sender);
+            self.is_unsaved.store(true, Ordering::Relaxed);
+            self.changed.notify_one();
+        }
     }
 
     /// All reports that have not expired, sorted by node name. They have a traffic total instead of a series.
@@ -211,7 +222,7 @@ fn observe(reports: &BTreeMap<Sender, ReceivedReport>, node: &str) -> Option<Nod
     let same_name = same_name.take_while(|(sender, _)| sender.node == node);
     let same_name = same_name.filter(|(_, received)| !received.is_namesake);
     let (_, latest) = same_name.max_by_key(|(_, received)| received.seen)?;
-    let observation = NodeObservation::new(&latest.report, latest.seen, latest.has_key);
+    let observation = NodeObservation::new(&latest.report, latest.seen, latest.has_key());
     Some(NodeObservation { fetched: latest.fetched, ..observation })
 }
 
@@ -243,10 +254,10 @@ impl Reports {
         if !self.make_room(&received, max, max_per_address) {
             return;
         }
-        if !received.has_key {
+        if !received.has_key() {
             *self.nodes_of.entry(received.from).or_default() += 1;
         }
-        let failures = self.failures.entry(received.has_key).or_default();
+        let failures = self.failures.entry(received.has_key()).or_default();
         if *failures == MAX_DETAILED_FAILURES {
             received.report.failure = None;
         }
@@ -265,7 +276,7 @@ impl Reports {
         let (limit, scope) = if let Some(surplus) = self.surplus_machine(received) {
             self.remove(&surplus);
             (MAX_MACHINES_PER_NAME, "with this name")
-        } else if !received.has_key && from_address >= max_per_address {
+        } else if !received.has_key() && from_address >= max_per_address {
             self.evict(received.from);
             (max_per_address, "without a key from this address")
         } else if self.by_sender.len() >= max {
@@ -293,7 +304,7 @@ impl Reports {
         let node = &received.report.node;
         let same_name = self.by_sender.range(Sender::first_of(node)..);
         let same_name = same_name.take_while(|(sender, _)| sender.node == *node);
-        let machines = same_name.filter(|(_, other)| other.has_key == received.has_key);
+        let machines = same_name.filter(|(_, other)| other.has_key() == received.has_key());
         if machines.clone().count() < MAX_MACHINES_PER_NAME {
             return None;
         }
@@ -327,12 +338,12 @@ impl Reports {
     fn remove(&mut self, sender: &Sender) -> Option<ReceivedReport> {
         let received = self.by_sender.remove(sender)?;
         if received.report.failure.is_some() {
-            self.failures.entry(received.has_key).and_modify(|failures| *failures -= 1);
+            self.failures.entry(received.has_key()).and_modify(|failures| *failures -= 1);
         }
         if let Some(unsent) = &mut self.unsent {
             unsent.add(&sender.node, false);
         }
-        if !received.has_key
+        if !received.has_key()
             && let Some(nodes) = self.nodes_of.get_mut(&received.from)
         {
             *nodes -= 1;
@@ -347,7 +358,7 @@ impl Reports {
     fn evict(&mut self, from: Option<IpAddr>) {
         let offline = clock::now().minus(OFFLINE_AFTER);
         let candidates =
-            self.by_sender.values().filter(|received| received.from == from && !received.has_key);
+            self.by_sender.values().filter(|received| received.from == from && !received.has_key());
         let mut candidates: Vec<_> = candidates
             .map(|received| {
                 if received.seen < offline {
@@ -468,7 +479,7 @@ mod tests {
             names.for_each(|number| insert(&nodes, received(&format!("f{number}"), ago(50), 1)));
         };
         flood(0..100);
-        insert(&nodes, ReceivedReport { has_key: true, ..received("mta", ago(0), 1) });
+        insert(&nodes, received("mta", ago(0), 1).with_key(true));
         flood(100..200);
         assert_eq!(count(&nodes, "mta"), 1);
     }
@@ -477,7 +488,7 @@ mod tests {
     fn flood_does_not_evict_an_offline_node_that_has_a_key() {
         let nodes = registry();
         let offline = ago(OFFLINE_AFTER.as_secs() + 10);
-        insert(&nodes, ReceivedReport { has_key: true, ..received("mta", offline, 1) });
+        insert(&nodes, received("mta", offline, 1).with_key(true));
         for number in 0..200 {
             insert(&nodes, received(&format!("forged{number}"), ago(0), 1));
         }
@@ -487,7 +498,7 @@ mod tests {
     #[test]
     fn registry_that_is_full_of_keys_evicts_nothing() {
         let nodes = registry();
-        let keyed = |name: &str| ReceivedReport { has_key: true, ..received(name, ago(0), 1) };
+        let keyed = |name: &str| received(name, ago(0), 1).with_key(true);
         for number in 0..MAX {
             insert(&nodes, keyed(&format!("mta{number}")));
         }
@@ -501,16 +512,16 @@ mod tests {
     fn one_name_has_a_few_entries_for_its_key_and_a_few_for_passwords() {
         let nodes = registry();
         for has_key in [true, false] {
-            insert(&nodes, ReceivedReport { has_key, ..received("mta", ago(9), has_key.into()) });
+            insert(&nodes, received("mta", ago(9), has_key.into()).with_key(has_key));
         }
         for number in 2..200 {
             let has_key = number % 2 == 0;
-            let mut forged = ReceivedReport { has_key, ..received("mta", ago(0), number) };
+            let mut forged = received("mta", ago(0), number).with_key(has_key);
             forged.report.instance = number.into();
             insert(&nodes, forged);
         }
         let all = nodes.all();
-        let with_key = all.iter().filter(|received| received.has_key).count();
+        let with_key = all.iter().filter(|received| received.has_key()).count();
         assert_eq!([with_key, all.len() - with_key], [MAX_MACHINES_PER_NAME; 2]);
         assert_eq!(all.iter().filter(|received| received.report.instance == 0).count(), 2);
     }
@@ -580,7 +591,7 @@ mod tests {
             error: error.map(str::to_owned),
             ..received("mta1", ago(0), 1).report
         };
-        nodes.receive(report(1, None), address, true);
+        nodes.receive(report(1, None), address, Some("key".into()));
         [1, 2].iter().for_each(|&it| nodes.receive_from_namesake(report(it, Some("x")), address));
         assert_eq!(names(&nodes), ["mta1", "mta1"]);
         let observed = observe(&nodes.lock().by_sender, "mta1").unwrap();
@@ -599,7 +610,7 @@ mod tests {
             };
             NodeReport { node: node.into(), traffic: Some(traffic.into()), ..NodeReport::default() }
         };
-        let send = |node| nodes.receive(report(node), Ipv4Addr::LOCALHOST.into(), false);
+        let send = |node| nodes.receive(report(node), Ipv4Addr::LOCALHOST.into(), None);
         let observed = |node| observe(&nodes.lock().by_sender, node).unwrap().traffic.unwrap();
         send("a");
         assert_eq!(observed("a").intervals.len(), 2);
@@ -645,7 +656,7 @@ mod tests {
     fn flood_of_failures_is_bounded_and_leaves_room_for_nodes_with_keys() {
         let nodes = registry();
         let fail = |node: &str, has_key| {
-            let mut received = ReceivedReport { has_key, ..received(node, ago(0), 1) };
+            let mut received = received(node, ago(0), 1).with_key(has_key);
             received.report.failure = Some(Box::default());
             let sender = received.sender();
             let mut reports = nodes.lock();

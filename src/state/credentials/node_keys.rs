@@ -143,6 +143,16 @@ impl NodeKeys {
         nodes
     }
 
+    /// The IDs of the revoked keys whose nodes have a new one.
+    pub fn replaced(&self) -> BTreeSet<&str> {
+        let without_key = self.revoked_nodes();
+        let revoked = self.iter().filter(|(_, key)| key.revoked.is_some());
+        revoked
+            .filter(|(_, key)| !without_key.contains(&*key.node))
+            .map(|(id, _)| id.as_str())
+            .collect()
+    }
+
     /// The registration of a key, even if it was revoked.
     pub fn get(&self, key: &str) -> Option<&NodeKey> {
         self.0.get(key)
@@ -326,6 +336,7 @@ mod tests {
         as_root(state, register("c", "mta1")).unwrap_err();
         as_root(state, replace("c", "mta1", "b")).unwrap_err();
         as_root(state, replace("c", "mta1", "a")).unwrap();
+        assert_eq!(state.node_keys.replaced(), ["a"].into());
         assert_eq!(valid(state), [("b", "mta2"), ("c", "mta1")]);
         as_root(state, register("b", "mta1")).unwrap_err();
         as_root(state, revoke("mta2", Some(ANY_KEY))).unwrap();

@@ -1,6 +1,6 @@
 //! `eccfg register`: creates the key that identifies this node to the servers.
 
-use ecconfigd_agent::{NodeIdentity, configured_name};
+use ecconfigd_agent::{NodeIdentity, configured_name, send_report};
 use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, Remote};
@@ -53,6 +53,8 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
         }
         registration.submit_replacing(&mut remote)?;
     }
+    // The reports of the previous key are gone, and the next poll may be minutes away.
+    send_report(session.agent(), &mut remote, &working_copy, false);
     json::changed(true);
     json::set("node", &registration.name);
     session.output.info(format_args!("This node is registered as {}.", registration.name));
