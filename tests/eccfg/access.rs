@@ -76,7 +76,7 @@ fn writer_of_one_subcluster_has_no_control_over_the_others() {
     let printed = own.fails(3, &format!("{WESTERNER} register --replace --node-name mta1"));
     assert!(printed.contains("change their keys in subcluster default"), "{printed}");
     own.ok(&format!("{WESTERNER} register --node-name mta3"));
-    own.ok(&format!("{WESTERNER} nodes remove mta3"));
+    own.ok(&format!("{WESTERNER} nodes remove --yes mta3"));
 
     // A node of a made-up subcluster, which no rule covers, would get the secrets of `global`.
     let rules = "writers \"global/*\" { accounts = ( admin ) }\n";

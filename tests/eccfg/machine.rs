@@ -53,7 +53,7 @@ impl HealthyPeer {
     /// Leaves the node under test as the only one.
     #[track_caller]
     pub fn remove(self) {
-        self.0.ok("nodes remove zone2-mta");
+        self.0.ok("nodes remove --yes zone2-mta");
     }
 }
 

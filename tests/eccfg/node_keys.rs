@@ -90,7 +90,7 @@ fn revoked_key_is_rejected_and_a_new_one_works() {
     one.ok("pull --auto");
     fs::write(key(&one), old).unwrap();
     assert!(one.fails(3, "pull --auto").contains("was revoked"));
-    admin.ok("nodes remove mta1");
+    admin.ok("nodes remove --yes mta1");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn revoking_a_key_ends_its_long_poll() {
     let (one, admin) = (node(&server, "mta1"), Machine::of(&server));
     let watch = one.eccfg(&["watch"]).stderr(Stdio::piped()).spawn().unwrap();
     eventually("the long poll starts", || server.log().contains("waiting for a change"));
-    admin.ok("nodes remove mta1");
+    admin.ok("nodes remove --yes mta1");
     let ended = watch.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&ended.stderr).contains("was revoked"));

@@ -602,7 +602,7 @@ fn held_node_is_neither_updated_nor_awaited() {
     site.pull(2);
     assert_eq!(site.files()[2], "second");
     site.nodes[1].ok("nodes hold mta3");
-    site.nodes[1].ok("nodes remove mta3");
+    site.nodes[1].ok("nodes remove --yes mta3");
     site.nodes[2].ok("register");
     site.pull(2);
     assert_eq!(site.nodes[1].node_states("nodes default"), ["ok"; 3], "removal ends the hold");

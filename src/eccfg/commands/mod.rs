@@ -151,7 +151,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Passwd => password::change(session),
         EccfgCommand::Nodes { command, options } => match command {
             None => nodes::run(session, &options),
-            Some(NodesCommand::Remove { node }) => nodes::remove(session, &node),
+            Some(NodesCommand::Remove { node, yes }) => nodes::remove(session, &node, yes),
             Some(NodesCommand::Revoke { node }) => nodes::revoke(session, &node),
             Some(NodesCommand::Hold { node }) => nodes::hold(session, &node, true),
             Some(NodesCommand::Unhold { node }) => nodes::hold(session, &node, false),

@@ -88,7 +88,7 @@ def key_is_copied_to_another_machine_and_both_are_renamed(fleet):
     assert "cannot be used to report for node mta0" in thief.eccfg("pull", "--auto", code=3)
     victim.kill()
     for node in (victim, thief):
-        node.admin("nodes", "remove", node.name)
+        node.admin("nodes", "remove", "--yes", node.name)
         node.name += "-renamed"
         node.admin("register", "--node-name", node.name)
     fleet.start()

@@ -34,6 +34,9 @@ pub enum NodesCommand {
     /// A node that still polls with the shared password will reappear.
     #[command(alias = "forget", after_help = examples(&["eccfg nodes remove mta7"]))]
     Remove {
+        /// Do not ask for confirmation if the node is still reporting.
+        #[arg(short, long)]
+        yes: bool,
         /// Name of the node.
         node: String,
     },

@@ -11,6 +11,7 @@ mod wait;
 use ecconfigd_api::{NodeRemoval, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus};
 use ecconfigd_base::json;
 use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
+use ecconfigd_fleet::OFFLINE_AFTER;
 use hyper::Method;
 
 use self::details::details;
@@ -112,8 +113,11 @@ pub fn warn_unresponsive_members(session: &Session, silent: &[String]) {
 }
 
 /// Removes a node and its key from all servers.
-pub fn remove(session: &Session, node: &str) -> Result<(), Error> {
+pub fn remove(session: &Session, node: &str, is_confirmed: bool) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    if !is_confirmed {
+        confirm_removal(session, &remote.nodes(None)?, node)?;
+    }
     let path = format!("/nodes/{}", percent_encode(node));
     let NodeRemoval { known, missed } = remote.call(Method::DELETE, &path)?;
     json::changed(known);
@@ -127,6 +131,18 @@ pub fn remove(session: &Session, node: &str) -> Result<(), Error> {
             format!("cannot reach {}, which may still list node {node}", missed.join(", ")),
             [&format!("when all servers are back, run `eccfg nodes remove {node}` again")],
         )),
+    }
+}
+
+/// Asks if the node is still reporting, because a mistyped name would cut off a working mail server.
+fn confirm_removal(session: &Session, list: &NodeList, node: &str) -> Result<(), Error> {
+    let row = list.rows.iter().find(|row| row.node.eq_ignore_ascii_case(node));
+    let Some(row) = row.filter(|row| row.age <= OFFLINE_AFTER.as_secs()) else { return Ok(()) };
+    session.output.warn(format_args!("node {node} last reported {} ago", duration(row.age)));
+    match session.output.confirm("Remove it and revoke its key?") {
+        Some(true) => Ok(()),
+        Some(false) => Err(Error::refused("canceled\nnote: nothing was removed", [])),
+        None => Err(Error::Unconfirmed("nothing was removed")),
     }
 }
 
