@@ -13,7 +13,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 use crate::fixture::secrets::{create_key, encrypt};
-use crate::fixture::{BINARY, Server, scratch_dir, succeeds};
+use crate::fixture::{BINARY, Report, Server, scratch_dir, succeeds};
 use crate::node::{Node, address};
 
 const GUIDE: &str = include_str!("../../docs/security.md");
@@ -273,4 +273,25 @@ fn check_row(cells: &[&str]) {
         site.apply(&theft.remedy);
         assert_eq!(site.abilities(&theft, &mut nodes), NOTHING, "{} after its end", cells[0]);
     }
+}
+
+#[test]
+fn key_reports_for_one_node_in_its_own_subcluster() {
+    let site = Site::new();
+    let theft = site.node(&site.as_root("token --node mta7 --subcluster west"), "mta7", "west");
+    let mut thief = site.connect(&theft.credentials, theft.key.as_ref());
+    for instance in 0..20 {
+        for subcluster in SUBCLUSTERS {
+            let report = Report::of("mta7")
+                .with("subcluster", subcluster)
+                .with("instance", instance)
+                .with("error", "forged");
+            let path = format!("/subclusters?name={subcluster}");
+            thief.send::<Value>(Method::POST, &path, &report.0).unwrap();
+        }
+    }
+    let rows = site.as_admin().nodes(None).unwrap().rows;
+    let [row] = &rows[..] else { panic!("{rows:?}") };
+    assert_eq!(row.subcluster, "west");
+    assert_eq!(row.error.as_deref(), Some("forged"));
 }
