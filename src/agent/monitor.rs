@@ -97,7 +97,7 @@ impl Finding {
 
         update.known_failure.set(failure);
         let response = ServerAssignment::remembered(*assignment);
-        let state = AgentState::load(&paths.state);
+        let state = AgentState::load_for_update(&paths.state)?;
         let result = run::execute(
             &update,
             None,

@@ -110,8 +110,18 @@ impl AgentState {
     /// If it is damaged or unreadable, the files have to be checked and the mail server has to reload. A rejected
     /// revision is then tested again.
     pub fn load(directory: &Path) -> Self {
+        Self::load_for_update(directory).unwrap_or_else(|_| Self::after_damage())
+    }
+
+    /// Like [`Self::load`], but fails if the file cannot be read, because the update would overwrite it.
+    pub(crate) fn load_for_update(directory: &Path) -> Result<Self, Error> {
         let _lock = lock(directory);
-        Self::read(directory).unwrap_or_else(|_| Self::after_damage())
+        match Self::read(directory) {
+            Err(error) if error.raw_os_error().is_some() => {
+                Err(Error::file(&directory.join(FILE))(error))
+            }
+            read => Ok(read.unwrap_or_else(|_| Self::after_damage())),
+        }
     }
 
     /// The format of the record, if it is intact and this version cannot read it.
@@ -197,7 +207,13 @@ impl AgentState {
     /// [`Error::File`] if it cannot be written. Only this process then knows the change.
     pub fn update(directory: &Path, change: impl FnOnce(&mut Self)) -> Result<(), Error> {
         let _lock = lock(directory).map_err(Error::file(directory))?;
-        let read = Self::read(directory);
+        let read = match Self::read(directory) {
+            // The file may be intact, and it knows the way back.
+            Err(error) if error.raw_os_error().is_some() => {
+                return Err(Error::file(&directory.join(FILE))(error));
+            }
+            read => read,
+        };
         let mut record = read.as_ref().map_or_else(|_| Self::after_damage(), Self::clone);
         if let Err(error) = read {
             record.write(directory)?;

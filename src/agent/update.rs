@@ -123,7 +123,7 @@ impl<'a> Update<'a> {
     ) -> Result<UpdateResult, Error> {
         let mut lock = None;
         loop {
-            let mut state = AgentState::load(&working_copy.paths.state);
+            let mut state = AgentState::load_for_update(&working_copy.paths.state)?;
             let is_confirmed = heads.is_none() && older == OlderRevision::AcceptedIfConfirmed;
             let heads = match heads.take() {
                 Some(heads) => heads,
