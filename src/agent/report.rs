@@ -14,6 +14,7 @@ use super::probe;
 use super::redaction::redactor;
 use super::rejection::failure_of;
 use super::state::{AgentState, ids};
+use crate::mail_server::confirm::health_age;
 use crate::mail_server::reload::reload_command;
 use crate::mail_server::restart::pending_restart;
 use crate::mail_server::traffic;
@@ -71,7 +72,7 @@ pub fn node_report(
         node: node.to_owned(),
         subcluster: working_copy.checkouts[0].subcluster.clone(),
         instance: paths.instance()?,
-        health_age: Some(0),
+        health_age: health_age(context).and_then(|age| age.as_secs().try_into().ok()),
         error,
         failure,
         restart: pending_restart(paths, &record),
