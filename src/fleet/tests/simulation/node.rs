@@ -157,6 +157,13 @@ impl Node {
             && !history.effects(*loaded, self.index).any(is_fatal)
     }
 
+    /// Whether the hook has run with the checked-out files, and has failed.
+    pub fn has_hook_failed(&self, history: &CommitGraph) -> bool {
+        self.memory.installed == Some(self.current)
+            && !self.memory.reload_pending
+            && history.has(self.current, self.index, Impact::FailsHook)
+    }
+
     pub fn is_dead(&self) -> bool {
         self.mail_server.dead_until.is_some()
     }

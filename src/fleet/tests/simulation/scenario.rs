@@ -76,6 +76,7 @@ pub enum Impact {
     /// The process dies, and stays down until it is started.
     KillsMailServer,
     FailsAfterRestart,
+    FailsHook,
     /// The mail server is healthy, but defers mail.
     Defers,
 }
@@ -291,9 +292,14 @@ impl Scenario {
         for position in (0..self.steps.len()).rev() {
             let (_, Step::Commit(commit)) = &mut self.steps[position] else { continue };
             if let Edit::File { effect: effect @ Impact::Good, .. } = &mut commit.edit
-                && random.percent(40)
+                && random.percent(50)
             {
-                *effect = random.pick(&[Impact::KillsMailServer, Impact::FailsLate(5)]);
+                *effect = random.pick(&[
+                    Impact::KillsMailServer,
+                    Impact::FailsLate(5),
+                    Impact::FailsLate(5),
+                    Impact::FailsHook,
+                ]);
             }
             if random.percent(70) {
                 let seconds = random.pick(&[60, 250]);

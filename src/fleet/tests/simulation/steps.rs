@@ -31,6 +31,7 @@ impl World {
             }
             self.oracle.trace(|| format!("{step:?}"));
             self.take(*step);
+            (0..self.hosts.len()).for_each(|index| self.check_verdict(index));
         }
     }
 
@@ -67,13 +68,16 @@ impl World {
         }
         self.wait_for_hosts();
         self.pass(POLL_TIME);
-        for index in 0..self.hosts.len() {
-            if self.specs[index].updates == UpdateMethod::Manual && self.is_idle(index) {
-                self.pull(index, Pull::Manual);
+        // The second pull finds the mail servers that had to be started after the first.
+        for _ in 0..2 {
+            for index in 0..self.hosts.len() {
+                if self.specs[index].updates == UpdateMethod::Manual && self.is_idle(index) {
+                    self.pull(index, Pull::Manual);
+                }
             }
+            self.wait_for_hosts();
+            self.pass(POLL_TIME / 3);
         }
-        self.wait_for_hosts();
-        self.pass(POLL_TIME / 3);
         for Host { node, .. } in self.hosts.iter().flatten() {
             self.oracle.on_end(&self.history, &self.servers.view, node);
         }

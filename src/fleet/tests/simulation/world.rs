@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use ecconfigd_api::{Assignment, UpdateMethod};
+use ecconfigd_api::{Assignment, FailureStage, NodeFailure, NodeReport, NodeState, UpdateMethod};
 use ecconfigd_fleet::agent::{AgentOutcome, AgentRequest};
 use ecconfigd_fleet::rollout::{
     NodeObservation, PlannerCommand, PlannerStep, RolloutState, awaits_window,
 };
+use ecconfigd_fleet::{NodeAssignment, node_state};
 use ecconfigd_git::protocol::Id;
 
 use super::history::CommitGraph;
@@ -404,8 +405,11 @@ impl World {
             fetched: None,
             agent,
             needs_restart: node.needs_restart(&self.history),
-            error: None,
-            failure: None,
+            error: (agent.failed.is_some() || node.has_hook_failed(&self.history))
+                .then(|| "update failed".to_owned()),
+            failure: node.has_hook_failed(&self.history).then(|| {
+                Box::new(NodeFailure { stage: FailureStage::Hook, ..NodeFailure::default() })
+            }),
             traffic: traffic_interval.map(|_| node.traffic.report(self.now).into()),
         };
         let report = SentReport {
@@ -426,6 +430,7 @@ impl World {
             return;
         }
         self.servers.sites[site].reports.insert(index, report.clone());
+        self.check_verdict(index);
         match self.servers.sites[site].cut_off {
             Some(_) => {}
             // Later reports overtake earlier ones.
@@ -436,6 +441,35 @@ impl World {
                 );
             }
             None => self.tell_leader(index, report),
+        }
+    }
+
+    /// Compares the verdict that all views show with the state of the node when it reported.
+    pub fn check_verdict(&mut self, index: usize) {
+        let Some(Host { node, .. }) = &self.hosts[index] else { return };
+        let Some(SentReport { observation, truth }) =
+            self.servers.sites[node.spec.site].reports.get(&index)
+        else {
+            return;
+        };
+        let view = &self.servers.view;
+        let assigned = view.assignment(&self.history, node.spec.subcluster, &node.name);
+        let assignment = NodeAssignment {
+            newest: Some(self.history.newest(&view.heads, node.spec.subcluster)),
+            target: Some(assigned.release),
+            is_stopped: assigned.is_stopped,
+            attempt: assigned.attempt,
+            ..NodeAssignment::default()
+        };
+        let report = NodeReport {
+            subcluster: observation.subcluster.clone(),
+            agent: observation.agent,
+            error: observation.error.clone(),
+            ..NodeReport::default()
+        };
+        let age = timestamp(self.now).after(observation.seen);
+        if node_state(&report, age, &assignment).state == NodeState::Ok {
+            self.oracle.on_ok(node, truth, self.history.files(assigned.release.id()));
         }
     }
 

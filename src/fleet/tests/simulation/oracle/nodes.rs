@@ -21,6 +21,9 @@ pub struct Load {
 /// The real state of a node when it sent a report.
 #[derive(Clone, Copy)]
 pub struct Truth {
+    /// The files that the mail server had loaded, or without one, those on disk.
+    loaded: ChangeSet,
+    has_hook_failed: bool,
     time: Millis,
     pub(super) is_unhealthy: bool,
     pub(super) needs_restart: bool,
@@ -84,6 +87,7 @@ pub(super) struct NodeFacts {
     /// Releases that the agent has had any reason to avoid.
     struggles: Vec<ReleaseId>,
     was_blocked: bool,
+    has_crashed: bool,
     /// The release with which the mail server has failed in this run, on trial or in its wave.
     harmful: Option<ReleaseId>,
     /// The last release with which a run has ended healthy while it was stable.
@@ -121,6 +125,7 @@ impl NodeFacts {
             unresolved: None,
             struggles: Vec::new(),
             was_blocked: false,
+            has_crashed: false,
             harmful: None,
             safe: None,
             heeded_retry: 0,
@@ -393,6 +398,7 @@ impl Oracle {
         record.struggle(release);
         (record.is_on_trial, record.blamed_at) = (false, self.now);
         record.disturbed_at = self.now;
+        record.has_crashed = true;
         // The agent cannot tell whether the trial reached the mail server, so it must not blame the previous release.
         if node.memory.trial.is_some() {
             record.struggles.extend(record.tried.take());
@@ -459,8 +465,21 @@ impl Oracle {
         if report.health == NodeHealth::Unhealthy {
             self.nodes[node.index].disturbed_at = self.now;
         }
+        let has_hook_failed = node.has_hook_failed(history);
+        if has_hook_failed {
+            self.count("failed hooks");
+            let record = &mut self.nodes[node.index];
+            record.struggle(node.current);
+            record.blamed_at = self.now;
+            if report.health == NodeHealth::Healthy && !report.was_unhealthy {
+                record.fail_wave(node.current, Rule::UnhealthyIsNotOk);
+            }
+        }
         let record = &self.nodes[node.index];
+        let loaded = if node.spec.has_mail_server { node.mail_server.loaded } else { node.current };
         let truth = Truth {
+            loaded: history.files(loaded),
+            has_hook_failed,
             time: self.now,
             is_unhealthy: record.is_unhealthy,
             needs_restart: node.needs_restart(history),
@@ -471,6 +490,17 @@ impl Oracle {
             self.check_outcome(history, node, report, outcome);
         }
         truth
+    }
+
+    /// The views call a node `ok` while it is assigned these files.
+    pub fn on_ok(&mut self, node: &Node, truth: &Truth, assigned: ChangeSet) {
+        self.count("nodes shown as ok");
+        let has_passed =
+            !truth.is_unhealthy && truth.confirmed.is_some_and(|(files, _)| files == assigned);
+        let is_true = truth.loaded == assigned
+            && !truth.has_hook_failed
+            && (has_passed || !node.spec.has_mail_server);
+        self.require(Rule::ReportsAreCurrent, is_true, || format!("{} is shown as ok", node.name));
     }
 
     /// The operators have repaired everything, and enough time has passed.
@@ -538,8 +568,15 @@ impl Oracle {
             .filter(|_| is_free && has_way_back)
             .and_then(|loaded| self.permission(history, node, loaded).err());
         let is_ahead = history.is_newer(node.current, assigned) || assignment.newest.is_some();
-        let is_delivered =
-            node.current == assigned || is_ahead || !is_free || record.has_struggled_with(assigned);
+        // A release with an interrupted change waits for a healthy mail server.
+        let is_deferred = outcome == AgentOutcome::Deferred(assigned)
+            && record.has_crashed
+            && !node.is_healthy(history, self.now);
+        let is_delivered = is_deferred
+            || node.current == assigned
+            || is_ahead
+            || !is_free
+            || record.has_struggled_with(assigned);
         let is_restart_undone = node.is_dead()
             || assignment.kind == AssignmentKind::Held
             || record.restarted_with & !history.files(loaded) == 0
