@@ -144,7 +144,7 @@ pub struct AgentRun {
     has_reload_failed: bool,
     /// The releases that could not be applied in this run.
     blocked: Vec<ReleaseId>,
-    /// Whether [`AgentAction::Restore`] has been attempted in this run.
+    /// Whether [`AgentAction::Restore`] has been attempted in this run, since the last failed trial.
     has_restored: bool,
     /// Likewise for [`AgentAction::Restart`].
     has_restarted: bool,
@@ -314,6 +314,8 @@ impl AgentRun {
             }
             ActionResult::Failed => {
                 self.record_mail_server_failure(memory, release);
+                self.has_restored = false;
+                self.has_restarted = false;
                 memory.health = NodeHealth::Unknown;
                 (self.is_healthy, self.has_reload_failed) = (None, false);
             }
