@@ -6,8 +6,8 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    AgentReport, FailureStage, NodeHealth, NodeReport, NodeState, NodeStatus, Obstacle, Release,
-    ReleaseId, Timestamp,
+    AgentReport, FailureStage, NodeFailure, NodeHealth, NodeReport, NodeState, NodeStatus,
+    Obstacle, Release, ReleaseId, Timestamp,
 };
 use ecconfigd_momentum::GLOBAL;
 
@@ -98,9 +98,7 @@ pub fn node_state(
         MailServerState::Running => NodeState::Ok,
     };
 
-    // A node that could not take another release still runs its own.
-    let is_about_other_release = (agent.failed.is_some() || blocked.is_some())
-        && report.failure.as_ref().is_none_or(|failure| failure.stage != FailureStage::Hook);
+    let is_about_other_release = is_about_other_release(agent, report.failure.as_deref());
     let has_error = report.error.is_some();
     NodeVerdict {
         state,
@@ -110,6 +108,16 @@ pub fn node_state(
             || has_error && blocked.is_some_and(|handled| Some(handled.release) == target),
         failure: failure.map(str::to_owned),
     }
+}
+
+/// Whether a reported error says only that the node could not take a release other than the checked-out one.
+pub(crate) fn is_about_other_release(agent: &AgentReport, failure: Option<&NodeFailure>) -> bool {
+    let has_rejected = agent.failed.is_some_and(|failed| failed.release != agent.current);
+    let is_blocked = agent.handled.is_some_and(|handled| {
+        handled.obstacle == Some(Obstacle::Blocked) && handled.release != agent.current
+    });
+    (has_rejected || is_blocked)
+        && failure.is_none_or(|failure| failure.stage != FailureStage::Hook)
 }
 
 /// Whether the node has to change either half of its checked-out release.

@@ -145,7 +145,7 @@ fn answer(
     let is_silent = input.now > deadline;
     let is_unhealthy = agent.health == NodeHealth::Unhealthy;
 
-    if is_candidate(agent.current) && agent.health == NodeHealth::Healthy && node.error.is_some() {
+    if is_candidate(agent.current) && agent.health == NodeHealth::Healthy && node.has_error() {
         return Some(Answer::Failed);
     }
     if is_candidate(agent.current) && node.is_healthy() {

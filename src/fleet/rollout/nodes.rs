@@ -8,7 +8,7 @@ use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::plan::bucket_of;
-use crate::node_state::MailServerState;
+use crate::node_state::{MailServerState, is_about_other_release};
 
 /// Maximum length of [`NodeTable::removed`].
 const MAX_REMOVED: usize = 1024;
@@ -66,7 +66,12 @@ impl NodeObservation {
         // Without a mail server, `health` says whether the files have passed the node's check.
         self.agent.health == NodeHealth::Healthy
             && MailServerState::of(&self.agent) == MailServerState::Running
-            && self.error.is_none()
+            && !self.has_error()
+    }
+
+    /// Whether the node reports an error with its checked-out release.
+    pub(super) fn has_error(&self) -> bool {
+        self.error.is_some() && !is_about_other_release(&self.agent, self.failure.as_deref())
     }
 
     /// The traffic, if it is more than one total.

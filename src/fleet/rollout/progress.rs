@@ -132,7 +132,7 @@ fn progress(
         (Some(Obstacle::Blocked), _) => Progress::Failed,
         (Some(Obstacle::Ahead), _) if !has_candidate => Progress::Skipped,
         _ if has_candidate && agent.was_unhealthy => Progress::Skipped,
-        _ if has_candidate && node.error.is_some() => Progress::Failed,
+        _ if has_candidate && node.has_error() => Progress::Failed,
         _ if !has_candidate || !node.is_healthy() => Progress::Updating,
         (_, Stage::Verifying { generation }) if handled.generation < *generation => {
             Progress::Unverified
