@@ -106,13 +106,14 @@ fn failure(visit: &Visit, row: &FleetRow<'_>) -> Option<Card> {
 
 fn transcript(failure: &NodeFailure) -> String {
     let output = failure.output.join("\n");
-    match failure.command.as_str() {
+    let transcript = match failure.command.as_str() {
         "" => output,
         command => {
             let lines = format!("$ {command}\n{output}");
             format!("{}\n({})", lines.trim_end(), failure.outcome())
         }
-    }
+    };
+    failure.notes.iter().fold(transcript, |text, note| format!("{text}\nnote: {note}"))
 }
 
 fn status(visit: &Visit, row: &FleetRow<'_>) -> Card {

@@ -89,6 +89,7 @@ fn failure_lines(failure: &NodeFailure) -> Vec<String> {
         lines.push("Output:".to_owned());
         lines.extend(failure.output.iter().map(|line| format!("  {}", printable(line.as_bytes()))));
     }
+    lines.extend(failure.notes.iter().map(|note| fact("Note", note)));
     lines
 }
 
