@@ -16,6 +16,7 @@ fn interrupted_live_check_is_reverted_without_a_server() {
     for path in ["default/common.conf", "default/new.conf"] {
         let mut server = Server::start_without_validation();
         let machine = Machine::of(&server);
+        machine.ok("pull");
         let before = machine.has(path).then(|| machine.read(path));
         machine.write("mine", "mine\n");
         check_with(&machine, edit, LIVE);

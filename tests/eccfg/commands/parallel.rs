@@ -44,6 +44,7 @@ fn automatic_pull_is_skipped_while_the_working_copy_is_locked() {
 fn read_only_commands_do_not_wait_for_the_lock() {
     let server = Server::start();
     let machine = Machine::of(&server);
+    machine.ok("pull");
     let _held = lock_working_copy(&machine);
     for line in ["status", "diff", "log", "info", "cat default/common.conf", "pull"] {
         machine.ok(line);

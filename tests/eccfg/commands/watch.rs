@@ -19,7 +19,7 @@ fn each_commit_is_pulled_and_reloaded_automatically() {
     for number in 1..4 {
         server.wait_for_log_times("waiting for a change", number);
         clone.push_file("new.conf", format!("{number}\n"));
-        eventually("the change is applied", || machine.reloads() == number);
+        eventually("the change is applied", || machine.reloads() == 1 + number);
         assert_eq!(machine.read("new.conf"), format!("{number}\n"));
     }
     server.wait_for_log_times("waiting for a change", 4);
@@ -93,6 +93,7 @@ fn exits_when_its_directory_is_replaced() {
 fn finishes_a_running_update_before_exiting() {
     let server = Server::start();
     let machine = machine(&server);
+    machine.ok("pull");
     let mut command = machine.eccfg(&["watch"]);
     let (began, ended) = (machine.root.join("began"), machine.root.join("ended"));
     let reload = format!(

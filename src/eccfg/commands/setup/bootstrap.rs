@@ -101,8 +101,8 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     let mut state = AgentState::with(AgentMemory::bootstrapped(current, assigned));
     state.has_rollouts =
         assignment.is_some_and(|assignment| assignment.kind != AssignmentKind::Newest);
-    // Without rollouts, no update loads these files: the user starts the mail server with them.
-    state.memory.installed = (is_first && is_valid && !state.has_rollouts).then_some(current);
+    // A revert does not check its files again.
+    state.memory.last_stable.take_if(|_| !is_valid);
     // A mail server may be running with the previous files.
     state.memory.reload_pending |= !is_first;
     state.store(&paths.state)?;
