@@ -68,7 +68,7 @@ class Overview(TestCase):
 
     def test_rollout_of_global_is_one_incident_for_all_subclusters(self):
         server, node = self.server, self.server.root / "mta1"
-        send_all(server, [("PUT", "/subclusters/eu")])
+        send_all(server, [("PUT", "/subclusters/eu", None)])
         server.configure('rollout { waves = ( "100%" ) bake = 600 }')
         environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true"}
         for name, subcluster in [("mta1", "default"), ("mta2", "eu")]:
