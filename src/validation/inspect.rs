@@ -1,6 +1,6 @@
 //! The queries of `eccfg eval`, `eccfg files` and `eccfg diff --effective`, which the server's API shares.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use ecconfigd_api::{
 };
 use ecconfigd_evaluate::{
     ChangedFile, ChangedFileKind, Configuration, Gap, GapCause, Location, NodeId, NodeProfile,
-    OptionQuery, QueryError,
+    NodeSet, OptionQuery, QueryError,
 };
 use ecconfigd_momentum::{is_node_name, is_same_node};
 
@@ -120,6 +120,41 @@ pub fn inspect_change(
     let mut diff = effective_diff(&read(sides[0])?, &read(sides[1])?, changed, node);
     diff.notes.extend(warnings.into_iter().map(|text| DiffNote { code: "node".to_owned(), text }));
     Ok(diff)
+}
+
+/// The names of the `known` nodes whose mail servers read none of the `changed` paths on either side.
+///
+/// Only includes can be followed. Any node may read a file that none includes, unless it is in another node's directory.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn unaffected_nodes(
+    sides: [&dyn Files; 2],
+    changed: &BTreeSet<String>,
+    known: &[NodeProfile],
+) -> io::Result<BTreeSet<String>> {
+    let mut unaffected: BTreeSet<String> = known.iter().map(|node| node.name.clone()).collect();
+    let mut not_included = changed.clone();
+    for files in sides {
+        let site = Site::read_configuration(&ForNodes { files, nodes: known, are_all: false })?;
+        let configuration = site.configuration();
+        let mut readers = NodeSet::default();
+        for path in changed {
+            readers |= configuration.readers(path);
+        }
+        for reader in readers.iter() {
+            unaffected.remove(&configuration.nodes()[reader].name);
+        }
+        not_included.retain(|path| !site.configurations.is_read(path));
+    }
+    let directories = not_included.iter().filter_map(|path| path.split('/').next());
+    for directory in BTreeSet::from_iter(directories.map(str::to_ascii_lowercase)) {
+        if !known.iter().any(|node| is_same_node(&node.name, &directory)) {
+            return Ok(BTreeSet::new());
+        }
+        unaffected.retain(|node| !is_same_node(node, &directory));
+    }
+    Ok(unaffected)
 }
 
 /// The statements whose revision and author belong in the result. Reading the history is slow, so a list of all
@@ -306,5 +341,24 @@ mod tests {
         assert_eq!(listed(of(Some("mta3")).unwrap()), ["0 ecelerity.conf not found"]);
         assert!(matches!(of(Some("../mta2")), Err(InspectionError::InvalidNode(_))));
         assert!(matches!(of(None), Err(InspectionError::NodeRequired(_))));
+    }
+
+    #[test]
+    fn node_is_unaffected_only_if_it_is_known_to_read_no_changed_file() {
+        let shared = [("default/ecelerity.conf", "#"), ("mta1/ecelerity.conf", "#")];
+        let before = TestFiles::new(&[shared[0], shared[1], ("mta3/ecelerity.conf", "#")]);
+        let after = TestFiles::new(&shared);
+        let known = ["mta1", "mta2", "mta3"].map(|name| NodeProfile::new(name, None, None));
+        for (paths, expected) in [
+            ("default/ecelerity.conf", "mta1"),
+            ("mta3/ecelerity.conf", "mta1 mta2"),
+            ("mta2/main.cf", "mta1 mta3"),
+            ("mta2/main.cf mta1/ecelerity.conf", "mta3"),
+            ("default/policy.lua mta1/ecelerity.conf", ""),
+        ] {
+            let changed = paths.split(' ').map(str::to_owned).collect();
+            let unaffected = unaffected_nodes([&before, &after], &changed, &known).unwrap();
+            assert_eq!(Vec::from_iter(unaffected).join(" "), expected, "{paths}");
+        }
     }
 }

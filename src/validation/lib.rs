@@ -39,6 +39,7 @@ pub use drift::{DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options};
 pub use format::Format;
 pub use inspect::{
     InspectionError, SiteQuery, effective_diff, inspect, inspect_change, origins_to_blame,
+    unaffected_nodes,
 };
 pub use private_key::{MAX_KEY_SEARCH, new_private_key};
 pub use render::{Content, ReportFormat, TextStyle, human, human_styled};

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::{Inspection, ValueOrigin};
+use ecconfigd_api::{Inspection, ReleaseId, ValueOrigin};
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Error, Subcluster, browse};
-use ecconfigd_validation::{InspectionError, Site, SiteQuery, inspect, origins_to_blame};
+use ecconfigd_validation::{
+    InspectionError, Site, SiteQuery, inspect, origins_to_blame, unaffected_nodes,
+};
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::ConfigStore;
@@ -111,6 +113,29 @@ pub fn scope_names(store: &ConfigStore, name: &str) -> Result<[BTreeSet<String>;
                 let stanzas = site.configuration().stanzas().filter(|stanza| stanza.is(kind));
                 stanzas.filter_map(|stanza| Some(stanza.argument()?.to_owned())).collect()
             }))
+        })
+    })
+}
+
+/// The names of the `nodes` that read none of the paths that have `changed` between two releases. Blocks.
+///
+/// # Errors
+/// If the subcluster does not exist, or a repository cannot be read.
+pub fn unaffected_by_release(
+    store: &ConfigStore,
+    name: &str,
+    [from, to]: [ReleaseId; 2],
+    changed: &BTreeSet<String>,
+    nodes: &[NodeProfile],
+) -> Result<BTreeSet<String>, Error> {
+    store.get(name)?.read(|own| {
+        store.get(GLOBAL)?.read(|global| {
+            let list = |release: ReleaseId| {
+                let own = RevisionTree::of(own, release.own)?;
+                let global = RevisionTree::of(global, release.global)?;
+                SiteFiles::list(Some(own), Some(global), &store.checks.analyses)
+            };
+            Ok(unaffected_nodes([&list(from)?, &list(to)?], changed, nodes)?)
         })
     })
 }

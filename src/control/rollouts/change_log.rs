@@ -2,12 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ecconfigd_changes::secrets;
+use ecconfigd_api::ReleaseId;
+use ecconfigd_changes::{known_nodes, secrets, unaffected_by_release};
 use ecconfigd_fleet::rollout::{ChangeLog, CommittedChange};
 use ecconfigd_git::merge::revision::renamed_paths;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::Keyring;
+use ecconfigd_settings::SETTINGS_NAME;
 use ecconfigd_state::Changes;
+use tokio::runtime::Handle;
 
 use crate::App;
 
@@ -32,5 +36,22 @@ impl ChangeLog for RecordedChanges<'_> {
     fn renames(&self, name: &str, from: Id, to: Id) -> Option<BTreeMap<String, String>> {
         let subcluster = self.app.store.get_if_open(name)?.ok()?;
         subcluster.read(|repository| Ok(renamed_paths(repository, from, to)?)).ok()
+    }
+
+    fn unaffected_nodes(
+        &self,
+        name: &str,
+        from: ReleaseId,
+        to: ReleaseId,
+    ) -> Option<BTreeSet<String>> {
+        let mut changed = self.changed_files(name, from.own, to.own)?;
+        let mut in_global = self.changed_files(GLOBAL, from.global, to.global)?;
+        in_global.remove(SETTINGS_NAME);
+        changed.extend(in_global.iter().map(|path| format!("{GLOBAL}/{path}")));
+        let reports = Handle::current().block_on(self.app.nodes.recent());
+        let nodes = known_nodes(reports.most_trusted_first(), name);
+        unaffected_by_release(&self.app.store, name, [from, to], &changed, &nodes)
+            .inspect_err(|error| tracing::debug!("cannot evaluate {} of {name}: {error}", to.own))
+            .ok()
     }
 }

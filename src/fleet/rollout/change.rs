@@ -102,6 +102,17 @@ pub trait ChangeLog {
     fn renames(&self, _subcluster: &str, _from: Id, _to: Id) -> Option<BTreeMap<String, String>> {
         Some(BTreeMap::new())
     }
+
+    /// The nodes that are known to read none of the files that differ between two releases, or `None` if the files
+    /// cannot be read. This evaluates both releases, so it is too slow for every step.
+    fn unaffected_nodes(
+        &self,
+        _subcluster: &str,
+        _from: ReleaseId,
+        _to: ReleaseId,
+    ) -> Option<BTreeSet<String>> {
+        None
+    }
 }
 
 impl CommittedChange {
@@ -238,6 +249,10 @@ impl ChangeLog for Unrecorded {
 
     fn changed_files(&self, _: &str, _: Id, _: Id) -> Option<BTreeSet<String>> {
         None
+    }
+
+    fn unaffected_nodes(&self, _: &str, _: ReleaseId, _: ReleaseId) -> Option<BTreeSet<String>> {
+        Some(["unaffected1", "unaffected2"].map(str::to_owned).into())
     }
 }
 

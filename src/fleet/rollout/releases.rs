@@ -469,6 +469,7 @@ mod tests {
 
     use super::*;
     use crate::rollout::change::Unrecorded;
+    use crate::rollout::plan::bucket_of;
     use crate::rollout::{NodeObservation, NodeTable, Planner, PlannerCommand};
 
     /// Takes a step with `global` at this revision, and only these other subclusters.
@@ -624,5 +625,52 @@ mod tests {
             step_with_nodes(&mut states, 3, others, None, (&NodeTable::default(), &["west"]));
             assert_eq!(states[GLOBAL].proven_global().unwrap().revision, 3);
         }
+    }
+
+    /// Rolls out a change to these mail servers until it waits. The `held` ones are held first.
+    fn first_wave(names: &[&str], held: &[&str]) -> Rollout {
+        let mut states = RolloutStates::new();
+        let mut nodes = NodeTable::default();
+        step(&mut states, 1, &["east"], None);
+        for node in held {
+            let hold = PlannerCommand::Hold { subcluster: "east".into(), node: node.to_string() };
+            step(&mut states, 1, &["east"], Some(hold));
+        }
+        for _ in 0..4 {
+            for name in names {
+                let state = &states["east"];
+                let assignment = state.assignment(name, state.last_planned().unwrap());
+                let release = assignment.release.id();
+                let generation = assignment.generation;
+                let handled =
+                    Some(HandledAssignment { epoch: 0, generation, release, obstacle: None });
+                let report = NodeReport {
+                    node: name.to_string(),
+                    subcluster: "east".into(),
+                    agent: AgentReport {
+                        handled,
+                        has_mail_server: true,
+                        ..AgentReport::running(release)
+                    },
+                    ..NodeReport::default()
+                };
+                nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
+            }
+            step_with_nodes(&mut states, 2, &["east"], None, (&nodes, &["east"]));
+        }
+        states["east"].rollout().unwrap().clone()
+    }
+
+    #[test]
+    fn first_wave_needs_a_mail_server_that_reads_the_change_if_any_does() {
+        let names = (0..100).map(|number| format!("mta{number}"));
+        let reader = &*names.max_by_key(|name| bucket_of(name)).unwrap();
+        let all = ["unaffected1", "unaffected2", reader];
+        let baking = Stage::Baking { baked: 0 };
+        let extended = first_wave(&all, &[]);
+        assert_eq!(extended.waves[0].added, [reader]);
+        assert_eq!(extended.stage, baking);
+        assert_eq!(first_wave(&all, &[reader]).stage, Stage::Updating);
+        assert_eq!(first_wave(&all[..2], &[]).stage, baking);
     }
 }

@@ -317,6 +317,7 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
         _ => Duration::ZERO,
     };
     let mut wait = RolloutWait::default();
+    let mail_servers = timers.eligible_mail_servers(input, rollout, &nodes);
     let awaited = nodes.iter().filter(|node| node.is_awaited());
     let (missing, deadline) = timers.missing(rollout);
     if let Some(unheard) = UnheardNodes::delaying_start(input, &name, rollout) {
@@ -342,14 +343,11 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
             .filter_map(|node| timers.deadline(node, rollout))
             .min()
             .map(|time| time.seconds());
-    } else if lacks_mail_server(input, &name, &rollout.plan, &nodes)
-        && next_mail_server(&nodes, rollout).is_none()
+    } else if lacks_mail_server(input, &name, &rollout.plan, mail_servers.clone())
+        && next_mail_server(mail_servers.clone(), rollout).is_none()
     {
         wait.reason = WaitReason::MailServer;
-        nodes
-            .iter()
-            .filter(|node| node.node.agent.has_mail_server)
-            .for_each(|node| wait.nodes.add(&node.node.node));
+        mail_servers.for_each(|node| wait.nodes.add(&node.node.node));
         status.state = RolloutPhase::Blocked;
         status.reason = Some(blocked_reason(&wait.nodes, &nodes, rollout));
     }
@@ -375,7 +373,7 @@ fn blocked_reason(
         }
         None if mail_servers.count == 0 => "no registered mail server has reported yet".to_owned(),
         None => {
-            "every mail server is held, offline, unhealthy, outdated or without a key".to_owned()
+            "every mail server that could confirm it is held, offline, unhealthy, outdated or without a key".to_owned()
         }
     }
 }

@@ -8,7 +8,7 @@
 //!
 //! Gates can stop the rollout at any stage of a wave, and extend the bake time while they are inconclusive.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use ecconfigd_api::{NodeSample, RolloutWait, Timestamp, WaitReason};
@@ -47,6 +47,8 @@ pub(super) struct WaveTimers {
     knows_all_nodes: bool,
     missing: usize,
     is_blocked: bool,
+    /// The nodes that read no changed file; `None` until the first wave has looked them up.
+    unaffected: Option<BTreeSet<String>>,
     /// Whether only a maintenance window keeps the next wave from starting.
     pub(super) awaits_window: bool,
     pub(super) gates: GateWatch,
@@ -108,6 +110,24 @@ impl WaveTimers {
     /// Whether the timers are those of this rollout.
     pub(super) fn belong_to(&self, rollout: &Rollout) -> bool {
         self.generation == rollout.generation
+    }
+
+    /// The mail servers of which one has to confirm the candidate. In the first wave, these are the ones that read a
+    /// changed file, if any does.
+    pub(super) fn eligible_mail_servers<'a, 'b>(
+        &'a self,
+        input: &PlannerInput<'_>,
+        rollout: &Rollout,
+        nodes: &'a [NodeProgress<'b>],
+    ) -> impl Iterator<Item = &'a NodeProgress<'b>> + Clone + use<'a, 'b> {
+        let all = nodes.iter().filter(|node| node.node.agent.has_mail_server);
+        let is_reader = move |node: &NodeProgress<'_>| {
+            self.unaffected.as_ref().is_none_or(|names| !names.contains(&node.node.node))
+        };
+        // A forged report must not block the rollout by posing as the only reader.
+        let mut trusted = all.clone().filter(|node| node.node.has_key || !input.requires_keys);
+        let needs_reader = rollout.waves.len() == 1 && trusted.any(is_reader);
+        all.filter(move |node| !needs_reader || is_reader(node))
     }
 
     /// Looks up buckets in `awaited` in one pass, so they must be in ascending order.
@@ -317,13 +337,13 @@ impl UnheardNodes {
 }
 
 /// Whether the rollout still needs a mail server to confirm its candidate, and is not waiting for one.
-pub(super) fn lacks_mail_server(
+pub(super) fn lacks_mail_server<'a>(
     input: &PlannerInput<'_>,
     name: &str,
     plan: &Plan,
-    nodes: &[NodeProgress<'_>],
+    mail_servers: impl Iterator<Item = &'a NodeProgress<'a>>,
 ) -> bool {
-    let mut mail_servers = nodes.iter().filter(|node| node.node.agent.has_mail_server).peekable();
+    let mut mail_servers = mail_servers.peekable();
     // Nodes without keys cannot stand in for the registered ones.
     let knows_no_key =
         input.keys.contains_key(name) && !input.nodes.of(name).any(|(_, node)| node.has_key);
@@ -336,13 +356,11 @@ pub(super) fn lacks_mail_server(
 
 /// The mail server to add to a wave that has none.
 pub(super) fn next_mail_server<'a>(
-    nodes: &[NodeProgress<'a>],
+    mut mail_servers: impl Iterator<Item = &'a NodeProgress<'a>>,
     rollout: &Rollout,
 ) -> Option<&'a str> {
     let has_space = rollout.waves.last().is_none_or(|wave| wave.added.len() < MAX_ADDED);
-    let next = nodes
-        .iter()
-        .find(|node| node.progress == Progress::Pending && node.node.agent.has_mail_server);
+    let next = mail_servers.find(|node| node.progress == Progress::Pending);
     next.filter(|_| has_space).map(|node| node.node.node.as_str())
 }
 
@@ -369,6 +387,11 @@ pub(super) fn advance(
         let observe = || timers.observe(input, name, (state, before), std::mem::take(&mut earlier));
         let nodes = observed.take().unwrap_or_else(observe);
         let mut rollout = before.clone();
+        if timers.unaffected.is_none() && rollout.waves.len() == 1 && nodes.len() > 1 {
+            let stable = state.stable()?.id();
+            let unaffected = input.log.unaffected_nodes(name, stable, rollout.candidate.id());
+            timers.unaffected = Some(unaffected.unwrap_or_default());
+        }
         let (missing, deadline) = timers.missing(&rollout);
         if timers.knows_all_nodes || input.now > deadline {
             rollout.census = take_census(input, &rollout.plan, &nodes);
@@ -384,7 +407,7 @@ pub(super) fn advance(
         let is_baked = bake(&mut rollout, timers, is_halted, input.now);
         let mut next = match is_halted {
             true => Next::Wait,
-            false => decide(input, name, &mut rollout, &nodes, is_baked),
+            false => decide(input, name, &mut rollout, &nodes, timers, is_baked),
         };
         if next == Next::EndWave {
             let changes_global = state.track.as_ref().is_some_and(Track::next_changes_global);
@@ -479,6 +502,7 @@ fn decide(
     name: &str,
     rollout: &mut Rollout,
     nodes: &[NodeProgress<'_>],
+    timers: &WaveTimers,
     is_baked: bool,
 ) -> Next {
     if rollout.stage == Stage::Passed {
@@ -487,7 +511,8 @@ fn decide(
     let Some(index) = rollout.waves.len().checked_sub(1) else {
         return Next::EndWave;
     };
-    let next_mail_server = next_mail_server(nodes, rollout);
+    let mail_servers = timers.eligible_mail_servers(input, rollout, nodes);
+    let next_mail_server = next_mail_server(mail_servers.clone(), rollout);
     let awaited = nodes.iter().filter(|node| node.is_awaited()).count();
     let free = (rollout.plan.at_once as usize).saturating_sub(awaited);
     let wave = &mut rollout.waves[index];
@@ -508,7 +533,7 @@ fn decide(
         wave.has_nodes |= !next.is_empty();
         return Next::Observe;
     }
-    if lacks_mail_server(input, name, &rollout.plan, nodes) {
+    if lacks_mail_server(input, name, &rollout.plan, mail_servers) {
         let was_updating =
             std::mem::replace(&mut rollout.stage, Stage::Updating) == Stage::Updating;
         return match next_mail_server {
