@@ -57,7 +57,8 @@ pub use members::{
     PasswordRequest, SelfReportedStatus,
 };
 pub use nodes::{
-    NodeMachine, NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus, RegisteredKey,
+    NodeHold, NodeMachine, NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus,
+    RegisteredKey,
 };
 pub use probe::ProbeRules;
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};

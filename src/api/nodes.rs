@@ -1,7 +1,9 @@
 //! `/nodes` and `/node-keys`. Times are Unix seconds unless stated otherwise.
 
+use std::fmt;
 use std::net::IpAddr;
 
+use ecconfigd_base::time::format_utc;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
@@ -80,6 +82,37 @@ impl NodeState {
     }
 }
 
+/// Who has held a node, why, and until when.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct NodeHold {
+    /// The account that held the node.
+    pub by: String,
+    /// The reason that it gave, on one line.
+    pub reason: Option<String>,
+    /// When the hold expires; `None` if only `unhold` ends it.
+    pub expires: Option<u64>,
+}
+
+impl NodeHold {
+    /// The longest time after which a hold can expire, in days.
+    pub const MAX_DAYS: u64 = 365;
+}
+
+/// Completes the phrase "held".
+impl fmt::Display for NodeHold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "by {}", self.by)?;
+        if let Some(expires) = self.expires {
+            write!(f, " until {}", format_utc("%F %H:%M UTC", expires.cast_signed()))?;
+        }
+        if let Some(reason) = &self.reason {
+            write!(f, ": {reason}")?;
+        }
+        Ok(())
+    }
+}
+
 /// A node's status: an element of `GET /nodes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -104,6 +137,9 @@ pub struct NodeStatus {
     pub update_failed: bool,
     /// Whether the node is held, regardless of `state`.
     pub held: bool,
+    /// The details of the hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<NodeHold>,
     /// The groups that the settings assign the node to.
     pub groups: Vec<String>,
     /// When the node last polled.

@@ -408,6 +408,12 @@ pub struct RolloutRequest {
     /// The node to act on. Required for `hold` and `unhold`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// For `hold`: why the node is held, in at most 200 characters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// For `hold`: after how many seconds it expires. The default is never, and the maximum 365 days.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_in: Option<u64>,
 }
 
 /// An administrator's action on a rollout.
@@ -510,12 +516,26 @@ impl RolloutRequest {
     /// A request that acts only on the release and the stop that `status` shows.
     pub fn for_status(command: RolloutAction, status: &RolloutStatus) -> Self {
         let stop_time = status.stop.as_ref().map(|stop| stop.time);
-        Self { command, release: status.target(command), stop_time, node: None }
+        Self {
+            command,
+            release: status.target(command),
+            stop_time,
+            node: None,
+            reason: None,
+            expires_in: None,
+        }
     }
 
     /// A `hold` or `unhold`.
     pub fn for_node(command: RolloutAction, node: &str) -> Self {
-        Self { command, release: None, stop_time: None, node: Some(node.to_owned()) }
+        Self {
+            command,
+            release: None,
+            stop_time: None,
+            node: Some(node.to_owned()),
+            reason: None,
+            expires_in: None,
+        }
     }
 }
 

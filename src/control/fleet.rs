@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use ecconfigd_api::{NodeMachine, NodeReport, NodeState, Release, Timestamp};
+use ecconfigd_api::{NodeHold, NodeMachine, NodeReport, NodeState, Release, Timestamp};
 use ecconfigd_fleet::{MachineClaim, NodeAssignment, NodeVerdict, node_state, resolve_name};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -25,8 +25,8 @@ pub struct FleetRow<'a> {
     pub assigned: Option<Release>,
     /// The newest release of its subcluster.
     pub newest: Option<Release>,
-    /// Whether the node is held, even if a worse state hides that.
-    pub is_held: bool,
+    /// The hold on the node, even if a worse state hides it.
+    pub hold: Option<NodeHold>,
     /// See [`ecconfigd_api::NodeStatus::machines`].
     pub machines: Vec<NodeMachine>,
 }
@@ -64,7 +64,7 @@ pub fn rows<'a>(
             verdict: node_state(report, now.after(received.seen), &assignment),
             assigned: assignment.target,
             newest: assignment.newest,
-            is_held: assignment.is_held,
+            hold: rollout.as_ref().and_then(|rollout| rollout.state.hold(&report.node)).cloned(),
             machines: Vec::new(),
         });
     }
@@ -87,7 +87,8 @@ fn merge_machines<'a>(rows: &[FleetRow<'a>]) -> Option<FleetRow<'a>> {
         state: row.state(),
         seen: row.received.seen.seconds(),
     });
-    Some(FleetRow { verdict, machines: machines.collect(), ..rows[*indexes.first()?] })
+    let first = &rows[*indexes.first()?];
+    Some(FleetRow { verdict, hold: first.hold.clone(), machines: machines.collect(), ..*first })
 }
 
 fn assignment<'a>(rollout: &'a SubclusterRollout, report: &NodeReport) -> NodeAssignment<'a> {

@@ -588,7 +588,7 @@ fn commit_with_wait_reloads_this_node_and_fails_on_a_conflict_elsewhere() {
 #[test]
 fn held_node_is_neither_updated_nor_awaited() {
     let site = Site::new("bake = 0");
-    assert!(site.nodes[1].ok("nodes hold mta3").contains("Node mta3 is held"));
+    assert!(site.nodes[1].ok("nodes hold mta3 -m repair").contains("Node mta3 is held"));
     site.clone.push_file("a.conf", "second\n");
     eventually("the rollout completes without the held node", || {
         site.pull_all();
@@ -596,7 +596,8 @@ fn held_node_is_neither_updated_nor_awaited() {
     });
     assert_eq!(site.files(), ["second", "second", "first"]);
     let listed = site.nodes[1].ok("nodes default");
-    assert!(listed.ends_with("  held\n\n3 nodes: 1 held, 2 ok\n"), "{listed}");
+    let end = "  held\n\nmta3: held by admin: repair\n\n3 nodes: 1 held, 2 ok\n";
+    assert!(listed.ends_with(end), "{listed}");
     assert!(site.nodes[1].ok("nodes wait").contains("All 2 nodes"), "the held node is skipped");
     site.nodes[1].ok("nodes unhold mta3");
     site.pull(2);

@@ -23,9 +23,10 @@ mod view;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    AuditAction, ErrorCode, Problem, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus,
-    RolloutStop,
+    AuditAction, ErrorCode, NodeHold, Problem, RolloutAction, RolloutPhase, RolloutRequest,
+    RolloutStatus, RolloutStop,
 };
+use ecconfigd_base::time::duration;
 use ecconfigd_fleet::rollout::{CommandError, PlannerCommand, retried_subclusters, stop_to_retry};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
@@ -37,6 +38,7 @@ use tokio::time::{sleep, timeout};
 
 use self::requests::{CommandRequest, PlannerRequest, PlannerResponse, RETRY_INTERVAL};
 use crate::app::App;
+use crate::push::checked_reason;
 use crate::{Caller, Error};
 
 pub(crate) use self::consent::{change_options, check_now, stopped_among, waiting};
@@ -90,7 +92,7 @@ pub async fn execute(
     app: &App,
     caller: &Caller,
     subcluster: &str,
-    RolloutRequest { command: action, release, stop_time, node }: RolloutRequest,
+    RolloutRequest { command: action, release, stop_time, node, reason, expires_in }: RolloutRequest,
 ) -> Result<(), Error> {
     let missing = |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)));
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
@@ -112,8 +114,22 @@ pub async fn execute(
         RolloutAction::Hold => {
             let node = node?;
             let subcluster = own_subcluster(app, subcluster, &node).await?;
-            let record = format!("held node {node} at its revision of {subcluster}");
-            (record, PlannerCommand::Hold { subcluster, node })
+            let reason = checked_reason(&reason.unwrap_or_default()).map_err(Error::BadRequest)?;
+            let mut record = format!("held node {node} at its revision of {subcluster}");
+            if let Some(seconds) = expires_in {
+                let limit = NodeHold::MAX_DAYS * 24 * 60 * 60;
+                if !(1..=limit).contains(&seconds) {
+                    return Err(Error::BadRequest(format!(
+                        "expires_in must be between 1 and {limit}"
+                    )));
+                }
+                record = format!("{record} for {}", duration(seconds));
+            }
+            if let Some(reason) = &reason {
+                record = format!("{record}: {reason}");
+            }
+            let by = caller.label();
+            (record, PlannerCommand::Hold { subcluster, node, by, reason, expires_in })
         }
         RolloutAction::Unhold => {
             // The name appears in the error if the node is not held.

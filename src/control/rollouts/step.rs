@@ -61,8 +61,8 @@ pub(super) struct LeaderState {
     heads: BTreeMap<String, RepositoryHead>,
     /// One moment on both clocks. The planner's time follows the monotonic one.
     started: (Instant, Timestamp),
-    /// Whether a rollout is in progress or waits for a maintenance window.
-    is_rolling_out: bool,
+    /// Whether a rollout is in progress or waits for a maintenance window, or a hold will expire.
+    needs_tick: bool,
     /// The time zones that the last step could not read, which is logged once.
     unreadable_zones: BTreeSet<String>,
     /// Whether the last step failed, which is logged once.
@@ -87,7 +87,7 @@ impl Default for LeaderState {
             reports: CollectedReports::default(),
             heads: BTreeMap::new(),
             started: (Instant::now(), node_reports::now()),
-            is_rolling_out: false,
+            needs_tick: false,
             unreadable_zones: BTreeSet::new(),
             is_failing: false,
         }
@@ -131,7 +131,7 @@ impl LeaderState {
             }
             self.is_failing = result.is_err();
             match result {
-                Ok(StepResult::Settled) => return self.is_rolling_out,
+                Ok(StepResult::Settled) => return self.needs_tick,
                 Ok(_) if !requests.statuses.is_empty() => {}
                 // New reports come first. The change wakes the driver again.
                 _ => break,
@@ -196,11 +196,13 @@ impl LeaderState {
         }
         let mut zones = self.read_zones(settings);
         // The planner runs on this host's clock, and a wrong one must not open a maintenance window.
-        if !app.log.time().confirms(unix_now()) {
+        let is_clock_confirmed = app.log.time().confirms(unix_now());
+        if !is_clock_confirmed {
             zones.clear();
         }
         let input = PlannerInput {
             now: self.time_of(Instant::now()),
+            is_clock_confirmed,
             leading_since: self.started.1,
             epoch: state.epoch(),
             states: &states,
@@ -221,8 +223,9 @@ impl LeaderState {
                 Err(error) => return Ok(StepResult::Rejected(PlannerResponse::Rejected(error))),
             },
         };
-        self.is_rolling_out =
-            states.values().any(RolloutState::is_rolling_out) || awaits_window(&states, settings);
+        self.needs_tick = states.values().any(RolloutState::is_rolling_out)
+            || awaits_window(&states, settings)
+            || states.values().any(RolloutState::has_expiring_hold);
         let stored = |name: &str, started| state.traffic.get(name, started);
         for series in self.traffic.observe(&input, &changes, &stored) {
             // If the queue is full, the next version of the series includes this one.
@@ -391,6 +394,9 @@ fn log_event(name: &str, event: &RolloutEvent) {
                 _ => "",
             };
             tracing::info!(subcluster = name, revision, "rollout of {release} is complete{how}");
+        }
+        RolloutEvent::HoldExpired(node) => {
+            tracing::info!(subcluster = name, node, "the hold on node {node} has expired");
         }
         RolloutEvent::Stopped(stop) => {
             let (revision, release) = describe(&stop.release);

@@ -153,8 +153,10 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
             None => nodes::run(session, &options),
             Some(NodesCommand::Remove { node, yes }) => nodes::remove(session, &node, yes),
             Some(NodesCommand::Revoke { node }) => nodes::revoke(session, &node),
-            Some(NodesCommand::Hold { node }) => nodes::hold(session, &node, true),
-            Some(NodesCommand::Unhold { node }) => nodes::hold(session, &node, false),
+            Some(NodesCommand::Hold { node, reason, expires }) => {
+                nodes::hold(session, &node, reason, expires)
+            }
+            Some(NodesCommand::Unhold { node }) => nodes::unhold(session, &node),
             Some(NodesCommand::Keys) => nodes::list_keys(session),
             Some(NodesCommand::Wait(options)) => nodes::wait(session, &options),
         },

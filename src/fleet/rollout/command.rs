@@ -1,12 +1,12 @@
 //! What administrators and pushes can request from the planner.
 
-use ecconfigd_api::{Release, ReleaseId, RolloutAction, RolloutPhase};
+use ecconfigd_api::{NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase};
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
-use super::planner::Draft;
+use super::planner::{Draft, RolloutEvent};
 use super::releases::{add_tracks, ensure_rollout};
-use super::state::Stage;
+use super::state::{Hold, Stage};
 use super::status::{participants, status_of};
 use super::stops::{self, StopCause, stop_to_retry};
 
@@ -30,12 +30,18 @@ pub enum PlannerCommand {
         /// The administrator's account.
         by: String,
     },
-    /// Pins a node to its assigned release.
+    /// Pins a node to its assigned release. If it is held already, only the details change.
     Hold {
         /// The node's own subcluster.
         subcluster: String,
         /// The node's name.
         node: String,
+        /// The administrator's account.
+        by: String,
+        /// Why the node is held.
+        reason: Option<String>,
+        /// After how many seconds the hold expires.
+        expires_in: Option<u64>,
     },
     /// Releases a held node, whichever subcluster it is held in.
     Unhold {
@@ -84,7 +90,10 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
         PlannerCommand::Control { subcluster, action, release, stop_time, by } => {
             control(draft, subcluster, *action, *release, *stop_time, by)?;
         }
-        PlannerCommand::Hold { subcluster, node } => {
+        PlannerCommand::Hold { subcluster, node, by, reason, expires_in } => {
+            let expires =
+                expires_in.map(|seconds| draft.input.now.seconds().saturating_add(seconds));
+            let details = NodeHold { by: by.clone(), reason: reason.clone(), expires };
             let newest = draft.input.newest(subcluster);
             let newest = newest.ok_or_else(|| CommandError::NoRevision(subcluster.clone()))?;
             let (state, node) = (draft.state(subcluster), node.to_ascii_lowercase());
@@ -92,7 +101,7 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
                 return Err(CommandError::TooManyHeld(subcluster.clone()));
             }
             let assigned = state.assignment(&node, newest.release()).release;
-            if state.held.insert(node, assigned).is_none() {
+            if state.held.insert(node, Hold { release: assigned, details }).is_none() {
                 state.next_generation();
             }
         }
@@ -109,6 +118,23 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
         PlannerCommand::Plan => add_tracks(draft),
     }
     Ok(())
+}
+
+pub(super) fn end_expired_holds(draft: &mut Draft<'_>) {
+    let now = draft.input.now.seconds();
+    for (name, state) in &mut draft.states {
+        let count = state.held.len();
+        state.held.retain(|node, hold| {
+            let has_expired = hold.details.expires.is_some_and(|expires| expires <= now);
+            if has_expired {
+                draft.events.push((name.clone(), RolloutEvent::HoldExpired(node.clone())));
+            }
+            !has_expired
+        });
+        if state.held.len() < count {
+            state.next_generation();
+        }
+    }
 }
 
 fn control(

@@ -20,6 +20,8 @@ use super::{majority, releases, status, stops};
 pub struct PlannerInput<'a> {
     /// The leader's clock. It must not jump while one [`Planner`] is in use.
     pub now: Timestamp,
+    /// Whether the cluster's time agrees with `now`. A wrong clock must not end a hold.
+    pub is_clock_confirmed: bool,
     /// When this leader began to collect reports.
     pub leading_since: Timestamp,
     /// See [`ecconfigd_api::Assignment::epoch`].
@@ -85,6 +87,8 @@ pub enum RolloutEvent {
     Stable(Release, RolloutOutcome),
     /// The rollout stopped. It is reported only for the subcluster that caused the stop.
     Stopped(RolloutStop),
+    /// The hold on this node expired.
+    HoldExpired(String),
 }
 
 /// The leader's timers. They are not replicated: a new leader starts its deadlines over, so that time without a leader
@@ -152,6 +156,9 @@ impl Planner {
             }
         }
         releases::follow_commits(&mut draft);
+        if input.is_clock_confirmed {
+            command::end_expired_holds(&mut draft);
+        }
         draft
     }
 

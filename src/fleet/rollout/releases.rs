@@ -506,6 +506,7 @@ mod tests {
             settings: &Settings::parse(br#"rollout { waves = ( "50%" ) }"#).unwrap(),
             zones: &Default::default(),
             nodes,
+            is_clock_confirmed: true,
             leading_since: Default::default(),
             has_asked_all_members: !with_keys.is_empty(),
             has_heard_all_members: !with_keys.is_empty(),
@@ -633,8 +634,7 @@ mod tests {
         let mut nodes = NodeTable::default();
         step(&mut states, 1, &["east"], None);
         for node in held {
-            let hold = PlannerCommand::Hold { subcluster: "east".into(), node: node.to_string() };
-            step(&mut states, 1, &["east"], Some(hold));
+            step(&mut states, 1, &["east"], Some(hold(node, None)));
         }
         for _ in 0..4 {
             for name in names {
@@ -672,5 +672,30 @@ mod tests {
         assert_eq!(extended.stage, baking);
         assert_eq!(first_wave(&all, &[reader]).stage, Stage::Updating);
         assert_eq!(first_wave(&all[..2], &[]).stage, baking);
+    }
+
+    fn hold(node: &str, expires_in: Option<u64>) -> PlannerCommand {
+        PlannerCommand::Hold {
+            subcluster: "east".into(),
+            node: node.into(),
+            by: "admin".into(),
+            reason: Some("new disk".into()),
+            expires_in,
+        }
+    }
+
+    #[test]
+    fn hold_expires_without_a_rollout() {
+        let mut states = RolloutStates::new();
+        for (node, expires_in) in [("never", None), ("later", Some(60)), ("now", Some(0))] {
+            step(&mut states, 1, &["east"], Some(hold(node, expires_in)));
+        }
+        let generation = states["east"].generation;
+        step(&mut states, 1, &["east"], None);
+        let east = &states["east"];
+        assert_eq!(Vec::from_iter(east.held.keys()), ["later", "never"]);
+        assert!(east.generation > generation && east.has_expiring_hold());
+        let shown = east.hold("later").unwrap().to_string();
+        assert_eq!(shown, "by admin until 1970-01-01 00:01 UTC: new disk");
     }
 }

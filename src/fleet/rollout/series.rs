@@ -376,6 +376,7 @@ mod tests {
                 heads: &self.heads,
                 settings: &self.settings,
                 nodes: &self.nodes,
+                is_clock_confirmed: true,
                 leading_since: Default::default(),
                 has_asked_all_members: true,
                 has_heard_all_members: true,

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{
-    Assignment, AssignmentKind, GateVerdict, NumberedCommit, Release, ReleaseId, RolloutOutcome,
-    RolloutRecord, RolloutStop, Timestamp, WaveVerdict,
+    Assignment, AssignmentKind, GateVerdict, NodeHold, NumberedCommit, Release, ReleaseId,
+    RolloutOutcome, RolloutRecord, RolloutStop, Timestamp, WaveVerdict,
 };
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -84,10 +84,17 @@ pub struct RolloutState {
     pub(crate) attempt: u32,
     /// `None` until the planner has seen the subcluster's first release.
     pub(crate) track: Option<Track>,
-    /// The pinned release of each held node, by lowercase name.
-    pub(crate) held: BTreeMap<String, Release>,
+    /// The held nodes, by lowercase name.
+    pub(crate) held: BTreeMap<String, Hold>,
     /// Newest first.
     pub(crate) history: Vec<RolloutRecord>,
+}
+
+/// Pins a node to a release.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Hold {
+    pub(crate) release: Release,
+    pub(crate) details: NodeHold,
 }
 
 /// The releases of a subcluster.
@@ -261,7 +268,7 @@ impl RolloutState {
             Some((rollout.candidate.release(), kind))
         });
         let (release, kind) = match (self.held.get(node), candidate) {
-            (Some(pinned), _) => (*pinned, AssignmentKind::Held),
+            (Some(hold), _) => (hold.release, AssignmentKind::Held),
             (None, _) if followed.is_some() => (stable, AssignmentKind::Newest),
             (None, Some(candidate)) => candidate,
             (None, None) => (stable, AssignmentKind::Stable),
@@ -385,13 +392,23 @@ impl RolloutState {
         let stable = self.stable().map(|release| (release, "stable"));
         let candidate = self.rollout().map(|rollout| (rollout.candidate.release(), "candidate"));
         let waiting = self.last_planned().map(|release| (release, "waiting"));
-        let held = self.held.values().map(|release| (*release, "held"));
+        let held = self.held.values().map(|hold| (hold.release, "held"));
         [stable, candidate, waiting].into_iter().flatten().chain(held).collect()
     }
 
     /// Whether the node, whose name must be lowercase, is held.
     pub fn is_held(&self, node: &str) -> bool {
         self.held.contains_key(node)
+    }
+
+    /// The hold on a node, whose name must be lowercase.
+    pub fn hold(&self, node: &str) -> Option<&NodeHold> {
+        self.held.get(node).map(|hold| &hold.details)
+    }
+
+    /// Whether time alone will end a hold.
+    pub fn has_expiring_hold(&self) -> bool {
+        self.held.values().any(|hold| hold.details.expires.is_some())
     }
 
     /// The last finished rollouts, newest first.

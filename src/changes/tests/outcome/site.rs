@@ -226,7 +226,13 @@ impl TestSite {
             }
             Request::Hold { of, reported } => {
                 self.forge_report(of, reported);
-                let hold = PlannerCommand::Hold { subcluster: of.into(), node: node(of, 1) };
+                let hold = PlannerCommand::Hold {
+                    subcluster: of.into(),
+                    node: node(of, 1),
+                    by: "admin".into(),
+                    reason: None,
+                    expires_in: None,
+                };
                 return self.plan(Some(hold), false).map(|()| shown);
             }
             Request::Unhold(of) => {
@@ -468,6 +474,7 @@ impl TestSite {
             heads: &heads,
             settings: &active.settings,
             nodes: &self.nodes,
+            is_clock_confirmed: true,
             leading_since: Default::default(),
             has_asked_all_members: has_reports,
             has_heard_all_members: has_reports,

@@ -27,7 +27,7 @@ pub(super) fn add_buttons(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
         let form = HtmlForm::post("node", &visit.visitor.token).hidden("name", name);
         let form =
             form.hidden("s", subcluster).hidden("release", assigned(visit, subcluster, name));
-        page.action(match row.is_held {
+        page.action(match row.hold.is_some() {
             true => form.button(ButtonStyle::Plain, "unhold", "Unhold"),
             false => form.button(ButtonStyle::Plain, "hold", "Hold"),
         });

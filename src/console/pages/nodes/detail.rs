@@ -27,12 +27,15 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     page.breadcrumbs =
         vec![Phrase::link(subcluster, url("nodes", &[("s", &subcluster)])), name.into()];
     page.badge = node_badge(state);
-    if state != NodeState::Held && row.is_held {
+    if state != NodeState::Held && row.hold.is_some() {
         page.badge = page.badge + " " + node_badge(NodeState::Held);
     }
     page.subtitle = meaning(state).into();
     actions::add_buttons(visit, row, &mut page);
     phrases::warn_of_unreachable_members(visit, &mut page);
+    if let Some(hold) = &row.hold {
+        page.add(Notice::new(Tone::Warning, format!("Held {hold}")));
+    }
     if let Some(card) = failure(visit, row) {
         page.add(card);
     }

@@ -86,7 +86,10 @@ fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
             node_badge(row.state()),
             Phrase::join(" with ", row.halves().map(|half| phrases::runs(visit, half))),
             ago(row.received.seen.seconds().cast_signed()),
-            row.reason().into(),
+            match &row.hold {
+                Some(hold) if row.state() == NodeState::Held => format!("held {hold}").into(),
+                _ => row.reason().into(),
+            },
         ]
     };
     HtmlTable::new(["Node", "State", "Revision", "Last seen", "Details"], rows.iter().map(row))

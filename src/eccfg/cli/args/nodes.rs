@@ -1,7 +1,9 @@
 //! The arguments of `eccfg nodes`.
 
 use clap::{Args, Subcommand};
+use ecconfigd_api::NodeHold;
 use ecconfigd_base::help::examples;
+use ecconfigd_base::time::parse_lifetime;
 
 use super::OutputFormat;
 
@@ -41,8 +43,15 @@ pub enum NodesCommand {
         node: String,
     },
     /// Keep a node on its current revisions.
-    #[command(after_help = examples(&["eccfg nodes hold mta1"]))]
+    #[command(after_help = examples(&["eccfg nodes hold mta1", "eccfg nodes hold mta1 -m maintenance --expires 2h"]))]
     Hold {
+        /// Why, for the list of nodes and the audit log.
+        #[arg(short = 'm', long, alias = "message", value_name = "TEXT")]
+        reason: Option<String>,
+        /// End the hold after this time, such as 2h or 7d [default: never].
+        #[arg(long, value_name = "TIME")]
+        #[arg(value_parser = |text: &str| parse_lifetime(text, NodeHold::MAX_DAYS))]
+        expires: Option<u64>,
         /// Name of the node.
         node: String,
     },

@@ -22,7 +22,7 @@ pub fn details(node: &NodeStatus) -> Vec<String> {
         ("Revision", Some(revision(node, &node.own))),
         ("Global", Some(revision(node, &node.global))),
         ("Loaded", node.has_mail_server.then(|| loaded(node))),
-        ("Held", node.held.then(|| "yes".to_owned())),
+        ("Held", node.hold.as_ref().map(ToString::to_string)),
         ("Groups", (!node.groups.is_empty()).then(|| node.groups.join(", "))),
         ("Last seen", Some(format!("{} ago{address}", duration(node.age)))),
         ("Version", Some(node.version.clone())),

@@ -8,7 +8,9 @@ mod table;
 mod tests;
 mod wait;
 
-use ecconfigd_api::{NodeRemoval, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus};
+use ecconfigd_api::{
+    NodeHold, NodeRemoval, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
+};
 use ecconfigd_base::json;
 use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
 use ecconfigd_fleet::OFFLINE_AFTER;
@@ -146,26 +148,57 @@ fn confirm_removal(session: &Session, list: &NodeList, node: &str) -> Result<(),
     }
 }
 
-/// Pins a node to its assigned release, or ends the hold.
+/// Pins a node to its assigned release.
 ///
 /// # Errors
 /// [`Error::Refused`] if no node with this name has reported.
-pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
+pub fn hold(
+    session: &Session,
+    node: &str,
+    reason: Option<String>,
+    expires_in: Option<u64>,
+) -> Result<(), Error> {
+    let request = RolloutRequest {
+        reason,
+        expires_in,
+        ..RolloutRequest::for_node(RolloutAction::Hold, node)
+    };
+    let before = change_hold(session, node, &request)?;
+    let is_same = |hold: NodeHold| {
+        hold.reason == request.reason && hold.expires.is_none() && expires_in.is_none()
+    };
+    json::changed(!before.is_some_and(is_same));
+    let time = expires_in.map(|seconds| format!(" for {}", duration(seconds))).unwrap_or_default();
+    session.output.info(format!(
+        "Node {node} is held at its assigned release{time}. To release it, run `eccfg nodes unhold {node}`."
+    ));
+    Ok(())
+}
+
+/// Ends the hold on a node.
+///
+/// # Errors
+/// Same as [`hold`].
+pub fn unhold(session: &Session, node: &str) -> Result<(), Error> {
+    let request = RolloutRequest::for_node(RolloutAction::Unhold, node);
+    json::changed(change_hold(session, node, &request)?.is_some());
+    session.output.info(format!("Node {node} is no longer held and will update at its next poll."));
+    Ok(())
+}
+
+/// Sends the request to the node's subcluster. Returns the hold that the node had before.
+fn change_hold(
+    session: &Session,
+    node: &str,
+    request: &RolloutRequest,
+) -> Result<Option<NodeHold>, Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let list = remote.nodes(None)?;
     let all = &list.rows;
     let Some(listed) = all.iter().find(|listed| listed.node.eq_ignore_ascii_case(node)) else {
         return Err(Error::refused(format!("unknown node {node:?}"), [LIST_HINT]));
     };
-    let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
-    let was_held = listed.held;
-    let request = RolloutRequest::for_node(command, node);
     let path = format!("/subclusters/{}/rollout", percent_encode(&listed.subcluster));
-    remote.send::<RolloutStatus>(Method::POST, &path, &request)?;
-    json::changed(was_held != is_held);
-    session.output.info(match is_held {
-        true => format!("Node {node} is held at its assigned release. To release it, run `eccfg nodes unhold {node}`."),
-        false => format!("Node {node} is no longer held and will update at its next poll."),
-    });
-    Ok(())
+    remote.send::<RolloutStatus>(Method::POST, &path, request)?;
+    Ok(listed.hold.clone())
 }

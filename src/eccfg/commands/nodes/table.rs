@@ -89,14 +89,13 @@ fn problems(node: &NodeStatus) -> Vec<String> {
             }
         }
     }
-    let is_hold_hidden = node.held && node.state != NodeState::Held;
     let others = [
         node.state.mail_server_problem(node.running).map(str::to_owned),
         node.uncommitted.as_ref().map(|paths| format!("uncommitted changes: {paths}")),
         node.drift.as_ref().map(|options| format!("changed running options: {options}")),
         node.restart.as_ref().map(|changes| format!("restart needed: {changes}")),
         node.probe.as_ref().map(|failures| format!("SMTP probe: {failures}")),
-        is_hold_hidden.then(|| "held at its current revisions".to_owned()),
+        node.hold.as_ref().map(|hold| format!("held {hold}")),
         name_conflict(node),
     ];
     lines.extend(others.iter().flatten().map(|text| named(text)));

@@ -172,6 +172,7 @@ impl Servers {
         let leader = self.leader.as_mut()?;
         let input = PlannerInput {
             now: timestamp(now),
+            is_clock_confirmed: true,
             leading_since: timestamp(leader.elected),
             epoch: self.view.epoch,
             states: &self.view.states,

@@ -169,7 +169,13 @@ impl World {
             NodeStep::Hold => {
                 let (subcluster, node) =
                     (REPOSITORIES[spec.subcluster].to_owned(), node.name.to_uppercase());
-                self.execute(&PlannerCommand::Hold { subcluster, node });
+                self.execute(&PlannerCommand::Hold {
+                    subcluster,
+                    node,
+                    by: "admin".into(),
+                    reason: None,
+                    expires_in: None,
+                });
             }
             NodeStep::Unhold if self.servers.view.state(spec.subcluster).is_held(&node.name) => {
                 self.execute(&PlannerCommand::Unhold { node: spec.name(index) });

@@ -182,7 +182,7 @@ impl Oracle {
                     self.count("outdated commands rejected");
                 }
             }
-            PlannerCommand::Hold { subcluster, node } => {
+            PlannerCommand::Hold { subcluster, node, .. } => {
                 let assigned = view.assignment(history, index_of(subcluster), node).release.id();
                 let index = self.node_named(node);
                 self.nodes[index].pin = Some(assigned);
@@ -265,7 +265,9 @@ impl Oracle {
                 }
                 RolloutEvent::Gates(_, ref verdict) => self.check_verdict(index, verdict),
                 RolloutEvent::Paused(_) => self.check_gate_pause(index),
-                RolloutEvent::Blocked(_) | RolloutEvent::Stopped(_) => {}
+                RolloutEvent::Blocked(_)
+                | RolloutEvent::Stopped(_)
+                | RolloutEvent::HoldExpired(_) => {}
             }
         }
         for index in SUBCLUSTERS {
