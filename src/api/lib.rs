@@ -72,7 +72,7 @@ pub use report::{NodeReport, Timestamp};
 pub use rollout::{
     FailedNode, IncludedRevision, NodeSample, RolloutAction, RolloutOutcome, RolloutPhase,
     RolloutRecord, RolloutRequest, RolloutStatus, RolloutStop, RolloutWait, StoppedRange,
-    WaitReason, WaveState, WaveStatus, WaveVerdict, WindowStatus,
+    WaitReason, WaveRecord, WaveState, WaveStatus, WaveVerdict, WindowStatus,
 };
 pub use secrets::{
     SecretComparison, SecretComparisonRequest, SecretKeyRequest, SecretKeyStatus, SecretsRequest,

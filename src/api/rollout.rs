@@ -51,6 +51,9 @@ pub struct RolloutStatus {
     pub waves: Option<usize>,
     /// All waves with their nodes. Empty if no rollout is in progress, or if the leader cannot be reached.
     pub plan: Vec<WaveStatus>,
+    /// The waves that a stopped or complete rollout had started.
+    #[serde(skip_serializing_if = "is_default")]
+    pub ended_waves: Vec<WaveRecord>,
     /// How many times newer changes have sent the rollout back to its first wave.
     #[serde(skip_serializing_if = "is_default")]
     pub restarts: u32,
@@ -353,9 +356,9 @@ pub struct RolloutRecord {
     pub started: u64,
     /// When it ended.
     pub ended: u64,
-    /// When each of its waves started. Empty if it had none.
+    /// The waves that it started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub wave_starts: Vec<u64>,
+    pub waves: Vec<WaveRecord>,
     /// How it ended.
     pub outcome: RolloutOutcome,
     /// Why it stopped or who promoted it, on one line.
@@ -364,6 +367,18 @@ pub struct RolloutRecord {
     /// The worst verdict of the gates on any of its waves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gates: Option<WaveVerdict>,
+}
+
+/// One wave of a finished rollout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct WaveRecord {
+    /// A group name, or a percentage such as `10%`.
+    pub name: String,
+    /// When the wave started.
+    pub started: u64,
+    /// The nodes to which it assigned the release. Older rollouts keep fewer names.
+    pub nodes: NodeSample,
 }
 
 /// How a rollout ended.

@@ -144,7 +144,7 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     }
     state.revert_nodes();
     if let Some(rollout) = rollout.filter(|_| is_visible) {
-        state.record(&rollout, input.now, RolloutOutcome::Superseded, None);
+        state.record(input, name, &rollout, RolloutOutcome::Superseded, None);
     }
     if is_undo {
         if is_visible {
@@ -269,7 +269,7 @@ pub(super) fn ensure_rollout(draft: &mut Draft<'_>, name: &str) {
 
 /// Makes the newest release the candidate.
 fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
-    let now = draft.input.now;
+    let input = draft.input;
     let proven = draft.track(GLOBAL).map(|track| track.proven.head.content);
     let state = draft.state(name);
     let generation = state.next_generation();
@@ -279,7 +279,7 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
     let mut rollout = Rollout {
         candidate,
         plan,
-        started: now,
+        started: input.now,
         generation,
         is_shared: track.changes_global() && Some(candidate.global.content) != proven,
         waves: Vec::new(),
@@ -300,7 +300,7 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
     }
     track.rollout = Some(rollout);
     if let Some(before) = before.filter(|_| !track.follows_newest) {
-        state.record(&before, now, RolloutOutcome::Superseded, None);
+        state.record(input, name, &before, RolloutOutcome::Superseded, None);
     }
 }
 
@@ -328,7 +328,7 @@ pub(super) fn complete(draft: &mut Draft<'_>) {
 
 fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     let log = draft.input.log;
-    let now = draft.input.now;
+    let input = draft.input;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
     let before = track.stable;
@@ -367,7 +367,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         _ => (RolloutOutcome::Complete, None),
     };
     if is_visible {
-        state.record(&rollout, now, outcome, reason);
+        state.record(input, name, &rollout, outcome, reason);
     }
     let event = RolloutEvent::Stable(rollout.candidate.release(), outcome);
     draft.events.push((name.to_owned(), event));
@@ -697,5 +697,25 @@ mod tests {
         assert!(east.generation > generation && east.has_expiring_hold());
         let shown = east.hold("later").unwrap().to_string();
         assert_eq!(shown, "by admin until 1970-01-01 00:01 UTC: new disk");
+    }
+
+    #[test]
+    fn history_counts_the_nodes_of_each_wave_and_limits_their_names() {
+        let mut states = RolloutStates::new();
+        let mut nodes = NodeTable::default();
+        for number in 0..16 {
+            let report = NodeReport {
+                node: format!("mta{number}"),
+                subcluster: "east".into(),
+                ..NodeReport::default()
+            };
+            nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
+        }
+        for global in 1..=6 {
+            step_with_nodes(&mut states, global, &["east"], None, (&nodes, &["east"]));
+        }
+        let samples = states["east"].history().iter().map(|record| &record.waves[0].nodes);
+        let sizes = Vec::from_iter(samples.map(|nodes| (nodes.count, nodes.names.len())));
+        assert_eq!(sizes, [(8, 8), (8, 8), (8, 8), (8, 5)]);
     }
 }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{
-    Assignment, AssignmentKind, GateVerdict, NodeHold, NumberedCommit, Release, ReleaseId,
-    RolloutOutcome, RolloutRecord, RolloutStop, Timestamp, WaveVerdict,
+    Assignment, AssignmentKind, GateVerdict, NodeHold, NodeSample, NumberedCommit, Release,
+    ReleaseId, RolloutOutcome, RolloutRecord, RolloutStop, Timestamp, WaveRecord, WaveVerdict,
 };
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -15,9 +15,14 @@ use serde::{Deserialize, Serialize};
 
 use super::change::{ChangeLog, reverts_part_of};
 use super::plan::{Plan, bucket_of};
+use super::planner::PlannerInput;
 
 /// Maximum number of finished rollouts that are remembered.
 const MAX_HISTORY: usize = 30;
+/// How many finished rollouts keep a full sample of each wave's nodes. Every step rewrites the whole state.
+const MAX_FULLY_NAMED: usize = 3;
+/// How many names the waves of older rollouts keep.
+const MAX_OLDER_NAMES: usize = 5;
 /// How many of a rollout's verdicts keep the figures of gates that did not fail.
 const MAX_DETAILED: usize = 8;
 /// Maximum number of superseded candidates whose reports count.
@@ -445,24 +450,28 @@ impl RolloutState {
     /// Adds a rollout that has ended to the history.
     pub(crate) fn record(
         &mut self,
+        input: &PlannerInput<'_>,
+        subcluster: &str,
         rollout: &Rollout,
-        now: Timestamp,
         outcome: RolloutOutcome,
         reason: Option<String>,
     ) {
         // Of several equal verdicts, this is the first, which compared the wave with the most other nodes.
         let gates = rollout.verdicts.iter().rev().max_by_key(|wave| wave.verdict).cloned();
         let (release, started, ended) =
-            (rollout.candidate.release(), rollout.started.seconds(), now.seconds());
-        self.add_record(RolloutRecord {
-            release,
-            started,
-            ended,
-            wave_starts: rollout.wave_starts(),
-            outcome,
-            reason,
-            gates,
-        });
+            (rollout.candidate.release(), rollout.started.seconds(), input.now.seconds());
+        let mut waves = Vec::new();
+        for (wave, started) in rollout.plan.waves.iter().zip(rollout.wave_starts()) {
+            waves.push(WaveRecord { name: wave.name(), started, nodes: NodeSample::default() });
+        }
+        for (bucket, node) in input.nodes.of(subcluster) {
+            if let Some(index) = rollout.wave_of(&node.node, bucket)
+                && !self.is_held(&node.node)
+            {
+                waves[index].nodes.add(&node.node);
+            }
+        }
+        self.add_record(RolloutRecord { release, started, ended, waves, outcome, reason, gates });
     }
 
     pub(crate) fn record_undo(&mut self, release: Release, now: Timestamp) {
@@ -471,7 +480,7 @@ impl RolloutState {
             release,
             started,
             ended,
-            wave_starts: Vec::new(),
+            waves: Vec::new(),
             outcome,
             reason: None,
             gates: None,
@@ -484,6 +493,9 @@ impl RolloutState {
         }
         self.history.insert(0, record);
         self.history.truncate(MAX_HISTORY);
+        if let Some(older) = self.history.get_mut(MAX_FULLY_NAMED) {
+            older.waves.iter_mut().for_each(|wave| wave.nodes.names.truncate(MAX_OLDER_NAMES));
+        }
     }
 }
 

@@ -170,6 +170,7 @@ pub(super) fn combined(
         stable: stable.map(|global| Release { own: global, global }),
         completed: stable.map(|global| global.revision),
         plan: own.plan,
+        ended_waves: own.ended_waves,
         gates: own.gates,
         subclusters,
         ..worst
@@ -263,6 +264,7 @@ pub(super) fn status_of(
         let last = states.get(name).and_then(|state| state.history.first());
         let last = last.filter(|record| Some(record.release) == status.release);
         status.gates.extend(last.and_then(|record| record.gates.clone()));
+        status.ended_waves = last.map(|record| record.waves.clone()).unwrap_or_default();
     }
     status.revision = status.release.map(|release| release.own.revision);
     status.commit = status.release.map(|release| release.own.commit);

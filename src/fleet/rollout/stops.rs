@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ecconfigd_api::{FailedNode, ReleaseId, RolloutOutcome, RolloutStop, Timestamp, WaveVerdict};
+use ecconfigd_api::{FailedNode, ReleaseId, RolloutOutcome, RolloutStop, WaveVerdict};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::SETTINGS_NAME;
 
 use super::change::{self, ChangeLog, CommittedChange, StopId};
-use super::planner::{Draft, RolloutEvent};
+use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::state::{ReleaseHeads, Rollout, RolloutState, RolloutStates, Stop, Track};
 
 /// Why a rollout stops.
@@ -149,7 +149,7 @@ fn end_rollouts(
         draft.events.retain(|(subcluster, event)| {
             subcluster != name || !matches!(event, RolloutEvent::Wave { .. })
         });
-        record_stop(state, name, &rollout, stop, draft.input.now);
+        record_stop(state, name, &rollout, stop, draft.input);
         ended.insert(name.clone(), rollout.candidate);
     }
     ended
@@ -161,7 +161,7 @@ fn record_stop(
     name: &str,
     rollout: &Rollout,
     stop: &RolloutStop,
-    now: Timestamp,
+    input: &PlannerInput<'_>,
 ) {
     if rollout.plan.reverts_on_failure {
         state.revert_nodes();
@@ -177,7 +177,7 @@ fn record_stop(
     if name != stop.subcluster {
         reason = format!("in {}: {reason}", stop.subcluster);
     }
-    state.record(rollout, now, outcome, Some(reason));
+    state.record(input, name, rollout, outcome, Some(reason));
 }
 
 /// Ends each stop that is stored with a repository if each of its changes has been reverted, or its files have their

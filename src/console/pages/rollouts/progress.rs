@@ -234,7 +234,7 @@ fn groups(wave: &WaveStatus) -> [MappedNodes<'_>; 5] {
     ]
 }
 
-/// A wave whose nodes are unknown, because the rollout has ended or the leader does not respond.
+/// A wave without its nodes' progress, because the rollout has ended or the leader does not respond.
 fn outline(shown: &ShownRollout, number: usize) -> Card {
     let card = Card::new(format!("Wave {number}"));
     let current = shown.status.wave.unwrap_or(shown.wave_starts.len());
@@ -251,5 +251,17 @@ fn outline(shown: &ShownRollout, number: usize) -> Card {
     let took =
         shown.wave_starts.get(number - 1).zip(end).map(|(start, end)| end.saturating_sub(*start));
     let took = took.map(|seconds| format!("Ran for {}", duration(seconds)));
-    card.action(badge).with(Paragraph::muted(took.unwrap_or_default()))
+    let card = card.action(badge).with(Paragraph::muted(took.unwrap_or_default()));
+    match shown.record.as_ref().and_then(|record| record.waves.get(number - 1)) {
+        Some(wave) => card.with(Paragraph::muted(node_links(&wave.nodes))),
+        None => card,
+    }
+}
+
+fn node_links(nodes: &NodeSample) -> Phrase {
+    let links = Phrase::join(", ", nodes.names.iter().map(|name| node_link(name)));
+    match nodes.count.saturating_sub(nodes.names.len()) {
+        0 => links,
+        more => links + format!(" and {more} more"),
+    }
 }

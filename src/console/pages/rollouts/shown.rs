@@ -46,6 +46,10 @@ pub(super) fn base_of<'a>(
     base
 }
 
+fn wave_starts(record: &RolloutRecord) -> Vec<u64> {
+    record.waves.iter().map(|wave| wave.started).collect()
+}
+
 impl ShownRollout {
     /// The rollout that the parameters `started` and `r` select, by default the latest. Blocks.
     ///
@@ -88,8 +92,7 @@ impl ShownRollout {
         if let Some(record) = &record {
             status.started = Some(record.started);
         }
-        let wave_starts =
-            record.as_ref().map_or_else(|| state.wave_starts(), |it| it.wave_starts.clone());
+        let wave_starts = record.as_ref().map_or_else(|| state.wave_starts(), wave_starts);
         Some(Self { release, status, record, is_current: true, wave_starts })
     }
 
@@ -104,7 +107,8 @@ impl ShownRollout {
             ..RolloutStatus::default()
         };
         status.includes = included::revisions(&visit.app, &status);
-        let (release, wave_starts) = (record.release, record.wave_starts.clone());
+        let release = record.release;
+        let wave_starts = wave_starts(record);
         Self { release, status, record: Some(record.clone()), is_current: false, wave_starts }
     }
 

@@ -1,16 +1,16 @@
 //! Formats the table of `eccfg rollout history`.
 
-use ecconfigd_api::RolloutRecord;
+use ecconfigd_api::{RolloutRecord, WaveRecord};
 use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::format_utc;
 
 use super::gates;
-use super::status::clean;
+use super::status::{MAX_WAVE_NAME, clean, wrap};
 use crate::commands::nodes::{WIDTH, duration, lines};
 
 const HEADING: [&str; 5] = ["REVISION", "GLOBAL", "STARTED (UTC)", "DURATION", "OUTCOME"];
 
-/// One row per rollout, each followed by its reason and the verdict of its gates, if it has them.
+/// One row per rollout, each followed by its reason, the verdict of its gates and its waves, if it has them.
 pub fn table(records: &[RolloutRecord]) -> Vec<String> {
     let rows: Vec<_> =
         [HEADING.map(str::to_owned)].into_iter().chain(records.iter().map(cells)).collect();
@@ -25,7 +25,18 @@ fn details(record: &RolloutRecord) -> Vec<String> {
     let reason =
         record.reason.as_ref().filter(|it| verdict.is_none_or(|gates| gates.reason() != **it));
     let reason = reason.map(|reason| shorten(&format!("  {}", clean(reason)), WIDTH));
-    reason.into_iter().chain(verdict.into_iter().flat_map(gates::record)).collect()
+    let gates = verdict.into_iter().flat_map(gates::record);
+    reason.into_iter().chain(gates).chain(wave_lines("  wave", &record.waves)).collect()
+}
+
+/// The nodes of each wave that had any. `label` precedes the wave's number.
+pub fn wave_lines(label: &str, waves: &[WaveRecord]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (number, wave) in (1..).zip(waves).filter(|(_, wave)| wave.nodes.count > 0) {
+        let prefix = format!("{label} {number} ({}): ", shorten(&clean(&wave.name), MAX_WAVE_NAME));
+        lines.extend(wrap(&prefix, &wave.nodes.describe(clean)));
+    }
+    lines
 }
 
 fn cells(record: &RolloutRecord) -> [String; HEADING.len()] {

@@ -18,7 +18,7 @@ use crate::commands::nodes::{WIDTH, duration, fitted_lines, lines};
 /// The width of a label such as `Expected end:`, with the space after it.
 const LABEL_WIDTH: usize = 14;
 /// The maximum width of a group's name in the table of waves.
-const MAX_WAVE_NAME: usize = 20;
+pub const MAX_WAVE_NAME: usize = 20;
 
 /// What the text depends on, apart from the status.
 #[derive(Default)]
@@ -139,19 +139,25 @@ fn subcluster_table(subclusters: &[RolloutStatus]) -> Vec<String> {
 /// The table of waves. For `global`, one table for each subcluster that has nodes in a wave.
 fn wave_tables(status: &RolloutStatus) -> Vec<String> {
     if status.subclusters.is_empty() {
-        return wave_table(&status.plan);
+        return wave_table(status);
     }
     let all = [status].into_iter().chain(&status.subclusters);
-    let with_nodes =
-        all.filter(|status| status.plan.iter().any(|wave| !node_groups(wave).is_empty()));
+    let with_nodes = all.filter(|status| {
+        let has_reached_nodes = status.ended_waves.iter().any(|wave| wave.nodes.count > 0);
+        status.state == RolloutPhase::Stopped && has_reached_nodes
+            || status.plan.iter().any(|wave| !node_groups(wave).is_empty())
+    });
     let titled = |status: &RolloutStatus| {
-        [vec![format!("Subcluster {}:", clean(&status.subcluster))], wave_table(&status.plan)]
-            .concat()
+        [vec![format!("Subcluster {}:", clean(&status.subcluster))], wave_table(status)].concat()
     };
     with_nodes.map(titled).collect::<Vec<_>>().join(&String::new())
 }
 
-fn wave_table(plan: &[WaveStatus]) -> Vec<String> {
+fn wave_table(status: &RolloutStatus) -> Vec<String> {
+    if status.state == RolloutPhase::Stopped {
+        return super::history::wave_lines("Wave", &status.ended_waves);
+    }
+    let plan = &status.plan;
     if plan.is_empty() {
         return Vec::new();
     }

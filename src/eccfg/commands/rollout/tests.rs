@@ -4,7 +4,7 @@ use ecconfigd_api::{
     FailedNode, FailureStage, GateFigures, GateMetric, GateResult, GateVerdict, IncludedRevision,
     NodeFailure, NodeRevision, NodeSample, NodeState, NodeStatus, NumberedCommit, Release,
     RolloutOutcome, RolloutPhase, RolloutRecord, RolloutStatus, RolloutStop, RolloutWait,
-    WaitReason, WaveState, WaveStatus, WaveVerdict,
+    WaitReason, WaveRecord, WaveState, WaveStatus, WaveVerdict,
 };
 
 use super::status::{StatusContext, render};
@@ -150,16 +150,20 @@ fn guide_shows_the_real_output() {
         release: release(own, 3),
         started: NOW - ago,
         ended: NOW - ago + seconds,
-        wave_starts: Vec::new(),
+        waves: Vec::new(),
         outcome,
         reason: reason.map(str::to_owned),
         gates: None,
     };
-    let records = [
+    let mut records = [
         record(15, RolloutOutcome::Undo, 0, 0, None),
         record(14, RolloutOutcome::Stopped, 50, 5, Some("mta1: reload failed: Reconfigure failed")),
         record(13, RolloutOutcome::Complete, 86_400, 1260, None),
     ];
+    let wave =
+        |name: &str, names| WaveRecord { name: name.into(), started: NOW, nodes: nodes(names) };
+    records[1].waves = vec![wave("canary", "mta1")];
+    records[2].waves = vec![wave("canary", "mta1"), wave("100%", "mta2 mta3 mta4")];
     for output in [text(&running()), text(&stopped()), history::table(&records).join("\n") + "\n"] {
         assert!(
             guide.contains(&format!("```text\n{output}```")),
@@ -208,7 +212,7 @@ fn guide_shows_the_real_verdicts_of_gates() {
         release: release(own, 3),
         started: NOW - (14 - own) * 86_400,
         ended: NOW - (14 - own) * 86_400 + 120,
-        wave_starts: Vec::new(),
+        waves: Vec::new(),
         outcome,
         reason,
         gates: Some(gates),
