@@ -583,9 +583,13 @@ impl WaveVerdict {
         self.results.iter().filter(is_cause).map(ToString::to_string).collect()
     }
 
-    /// The verdict on one line, with its causes.
+    /// The verdict on one line, with its causes and the nodes that they were found on.
     pub fn reason(&self) -> String {
-        let causes = self.causes().join("; ");
+        let mut causes = self.causes();
+        if !causes.is_empty() && !self.nodes.names.is_empty() {
+            causes.push(format!("updated nodes: {}", self.nodes.describe(str::to_owned)));
+        }
+        let causes = causes.join("; ");
         match (self.verdict, causes.is_empty()) {
             (GateVerdict::Passed, _) => "the gates passed".to_owned(),
             (GateVerdict::Inconclusive, true) => "the gates were inconclusive".to_owned(),

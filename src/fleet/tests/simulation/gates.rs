@@ -74,6 +74,8 @@ fn failed_gate_stops_during_the_bake_regardless_of_max_failed() {
     fleet.commit(EAST, 0, Impact::Defers, Pace::Planned).wait(45).expect(EAST, Stopped, &[OLD; 3]);
     let stop = status(&mut fleet).stop.unwrap();
     assert!(stop.reason().starts_with("deferred: "), "{}", stop.reason());
+    assert!(stop.reason().ends_with("; updated nodes: canary-0"), "{}", stop.reason());
+    assert_eq!(status(&mut fleet).ended_waves[0].nodes.names, ["canary-0"]);
     assert_eq!(stop.gates.unwrap().nodes.names, ["canary-0"]);
     assert_eq!(verdicts(&mut fleet), [(1, GateVerdict::Failed)]);
     fleet.control(EAST, Retry).expect(EAST, Running, &[NEW, OLD, OLD]);
