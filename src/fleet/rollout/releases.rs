@@ -327,7 +327,6 @@ pub(super) fn complete(draft: &mut Draft<'_>) {
 }
 
 fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
-    let log = draft.input.log;
     let input = draft.input;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
@@ -340,7 +339,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         rollout.is_finished() && !is_paused && (!rollout.is_shared || is_kept)
     });
     if let Some(rollout) = &finished {
-        track.set_stable(log, name, rollout.candidate);
+        track.set_stable(input.log, name, rollout.candidate);
     }
     if track.rollout.is_none() {
         // A revision with the same files needs no rollout. That includes changes to the settings.

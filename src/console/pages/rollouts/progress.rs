@@ -148,6 +148,9 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
     for cause in stop.gates.iter().flat_map(|gates| gates.causes()) {
         card = card.with(Paragraph::of(cause));
     }
+    if let Some(gates) = stop.gates.as_ref().filter(|gates| gates.nodes.count > 0) {
+        card = card.with(Paragraph::of(Phrase::from("Updated nodes: ") + node_links(&gates.nodes)));
+    }
     for FailedNode { node, reason, failure } in &stop.nodes {
         let failure = failure.as_ref().map(|failure| failure.truncated());
         let summary = failure.as_ref().map_or_else(|| reason.clone(), |failure| failure.summary());
