@@ -146,7 +146,13 @@ fn answer(
     let is_unhealthy = agent.health == NodeHealth::Unhealthy;
 
     if is_candidate(agent.current) && agent.health == NodeHealth::Healthy && node.has_error() {
-        return Some(Answer::Failed);
+        // After a retry, the node first has to run its hook again.
+        let is_current = handled.is_some_and(|handled| handled.generation >= rollout.generation);
+        return Some(if is_current || is_silent {
+            Answer::Failed
+        } else {
+            Answer::Awaited(deadline)
+        });
     }
     if is_candidate(agent.current) && node.is_healthy() {
         return Some(Answer::Confirmed);

@@ -465,6 +465,13 @@ impl Oracle {
         if report.health == NodeHealth::Unhealthy {
             self.nodes[node.index].disturbed_at = self.now;
         }
+        // A release with an interrupted change waits for a healthy mail server.
+        if let Some(AgentOutcome::Deferred(release)) = outcome
+            && self.nodes[node.index].has_crashed
+            && !node.is_healthy(history, self.now)
+        {
+            self.nodes[node.index].struggle(release);
+        }
         let has_hook_failed = node.has_hook_failed(history);
         if has_hook_failed {
             self.count("failed hooks");
@@ -568,15 +575,8 @@ impl Oracle {
             .filter(|_| is_free && has_way_back)
             .and_then(|loaded| self.permission(history, node, loaded).err());
         let is_ahead = history.is_newer(node.current, assigned) || assignment.newest.is_some();
-        // A release with an interrupted change waits for a healthy mail server.
-        let is_deferred = outcome == AgentOutcome::Deferred(assigned)
-            && record.has_crashed
-            && !node.is_healthy(history, self.now);
-        let is_delivered = is_deferred
-            || node.current == assigned
-            || is_ahead
-            || !is_free
-            || record.has_struggled_with(assigned);
+        let is_delivered =
+            node.current == assigned || is_ahead || !is_free || record.has_struggled_with(assigned);
         let is_restart_undone = node.is_dead()
             || assignment.kind == AssignmentKind::Held
             || record.restarted_with & !history.files(loaded) == 0
