@@ -133,9 +133,13 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     // Where nothing is delayed, the previous release has nothing to skip, and is confirmed like any other.
     let is_undo =
         newest.has_same_files(&track.stable) || is_visible && track.is_restored_by(&newest);
-    let is_kept_release_undone =
-        state.is_revert_deferred && arrived.iter().any(|change| !change.options.reverts.is_empty());
+    let has_revert = arrived.iter().any(|change| !change.options.reverts.is_empty());
+    let is_kept_release_undone = state.is_revert_deferred && has_revert;
     if !is_undo && !is_kept_release_undone && !is_candidate_undone(input, name, track, arrived) {
+        // The nodes still have to know, because an undo restarts a mail server that has died.
+        if !is_visible && (has_revert || track.is_restored_by(&newest)) {
+            state.revert_nodes();
+        }
         return;
     }
     let rollout = track.rollout.take();

@@ -219,3 +219,16 @@ fn node_reports_that_its_disk_is_read_only() {
     assert!(details.contains("Read-only file system"), "{printed}{details}");
     eventually("the rollout stops", || site.node.ok("rollout").contains("stopped"));
 }
+
+#[test]
+fn undo_restarts_a_mail_server_that_died_after_its_trial() {
+    let site = Site::new("");
+    site.deploy("a2");
+    site.node.ok("rollout wait");
+    fs::write(site.node.root.join("down"), "").unwrap();
+    site.clone.push_file("a.txt", "a1\n");
+    eventually("the mail server runs again", || {
+        site.pull();
+        site.loaded() == "a1 b1"
+    });
+}
