@@ -40,7 +40,7 @@ pub enum AgentEvent<'a> {
     Conflicts(&'a [MergeConflict]),
     /// Edits that were made during an update could not be merged, and were saved at these paths.
     EditsSetAside(&'a [Vec<u8>]),
-    /// A revert takes local edits out of the tree, because it is blocked or the mail server is still unhealthy.
+    /// A revert has taken local edits out of the tree, because they blocked it or kept the mail server unhealthy.
     UntestedEditsSetAside(&'a SavedEdits),
     /// These files did not match their secrets, and were rewritten.
     PlaintextsRepaired(&'a [Vec<u8>]),

@@ -53,7 +53,7 @@ pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};
-pub use self::snapshot::{EditSnapshot, SavedEdits};
+pub use self::snapshot::{EditSnapshot, NewEdit, SavedEdits};
 pub use self::swap::plan::UpdatePlan;
 pub use self::swap::{
     RejectedBy, TreeRejection, TreeValidator, UpdateOutcome, UpdatedFiles, Updater, Validators,

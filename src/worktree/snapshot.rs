@@ -1,24 +1,26 @@
 //! Records the local edits that a mail server has worked with, and sets aside the ones that were made since.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use ecconfigd_base::files::if_present;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_git::protocol::Id;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
 use crate::merge::merge;
-use crate::paths::remove_file;
+use crate::recover::remove_tree::remove_tree;
 use crate::recover::set_aside::link_file;
 use crate::swap::single_file::create_private_directory;
 use crate::{
-    Checkout, Error, FILE, FileStatus, FileVersion, LocalChange, MergeStrategy, TreeFiles,
+    Checkout, Error, FileStatus, FileVersion, LINK, LocalChange, MergeStrategy, TreeFiles,
     UpdateOutcome, Updater, Validators, WorkingCopy, disk, read_tree, write_tree,
 };
+
+/// Maximum size of an untracked file whose content is recorded, in bytes.
+const MAX_UNTRACKED: u64 = 64 << 10;
 
 /// The local edits of a working copy at one moment. With the default, which stands for a missing record, all edits of
 /// tracked files count as new, and no untracked file does.
@@ -30,8 +32,17 @@ pub struct EditSnapshot(Vec<CheckoutSnapshot>);
 struct CheckoutSnapshot {
     committed: Id,
     edited: Id,
-    /// Has only the names, because untracked files may be large or secret.
+    /// A file that is large or may be secret is recorded as [`name_only`].
     untracked: Id,
+}
+
+/// A local change that is not known to work.
+#[derive(Clone)]
+pub struct NewEdit {
+    /// The tree path.
+    pub path: Vec<u8>,
+    /// What takes its place.
+    earlier: Option<FileVersion>,
 }
 
 /// Edits that have been taken out of the tree.
@@ -93,14 +104,21 @@ impl WorkingCopy {
             let mut untracked = TreeFiles::new();
             let mut has_edits = false;
             for change in changes.iter().filter(|change| change.checkout == number) {
+                let metadata = disk::file_at(&self.paths.tree, &self.path_of(change))?;
                 if change.status == FileStatus::Unknown {
+                    // A file that changes with the reload is generated, or is a log.
+                    let is_recorded = metadata.is_some_and(|metadata| {
+                        metadata.len() <= MAX_UNTRACKED
+                            && metadata.mode() & libc::S_IROTH != 0
+                            && metadata.modified().is_ok_and(|modified| modified <= time)
+                    });
+                    let version = if is_recorded { self.store(change)? } else { None };
                     untracked.insert(
                         change.path.clone(),
-                        FileVersion { id: repository.blob(b"")?, mode: FILE },
+                        version.map_or_else(|| name_only(checkout), Ok)?,
                     );
                     continue;
                 }
-                let metadata = disk::file_at(&self.paths.tree, &self.path_of(change))?;
                 if metadata.and_then(|metadata| metadata.modified().ok()) > Some(time) {
                     return Ok(None);
                 }
@@ -125,28 +143,54 @@ impl WorkingCopy {
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
-    pub fn edits_since(&self, snapshot: &EditSnapshot) -> Result<Vec<LocalChange>, Error> {
-        let mut new = Vec::new();
+    pub fn edits_since(&self, snapshot: &EditSnapshot) -> Result<Vec<NewEdit>, Error> {
+        let mut edits = Vec::new();
         for changes in self.changes()?.chunk_by(|one, next| one.checkout == next.checkout) {
             let number = changes[0].checkout;
             let checkout = &self.checkouts[number];
-            let recorded = snapshot.applied_to(number, checkout, self.head(checkout)?)?;
+            let tracked = snapshot.applied_to(number, checkout, self.head(checkout)?)?;
             let untracked = snapshot
                 .0
                 .get(number)
                 .and_then(|part| read_tree(&checkout.repository, Some(part.untracked.into())).ok());
             for change in changes {
-                let was_untracked =
-                    untracked.as_ref().map(|files| files.contains_key(&change.path));
-                let is_new = match change.status {
-                    FileStatus::Unknown => was_untracked == Some(false),
-                    FileStatus::Added if was_untracked == Some(true) => false,
-                    _ => self.version_on_disk(change)? != recorded.get(&change.path).copied(),
+                let as_untracked = untracked.as_ref().and_then(|files| files.get(&change.path));
+                let recorded = tracked.get(&change.path).or(as_untracked).copied();
+                let is_unknown = match recorded {
+                    Some(version) => {
+                        version.is_link() && checkout.repository.find_blob(version.id)?.size() == 0
+                    }
+                    None => change.status == FileStatus::Unknown && untracked.is_none(),
                 };
-                new.extend(is_new.then(|| change.clone()));
+                if is_unknown || self.version_on_disk(change)? == recorded {
+                    continue;
+                }
+                let earlier =
+                    if self.has_discarded(change, recorded)? { change.before } else { recorded };
+                edits.push(NewEdit { path: self.path_of(change), earlier });
             }
         }
-        Ok(new)
+        Ok(edits)
+    }
+
+    /// Whether the user has since taken back a line of the recorded edit, which then must not go live again.
+    fn has_discarded(
+        &self,
+        change: &LocalChange,
+        recorded: Option<FileVersion>,
+    ) -> Result<bool, Error> {
+        let Some(committed) = change.before else { return Ok(false) };
+        let Some(recorded) = recorded else { return Ok(true) };
+        let repository = &self.checkouts[change.checkout].repository;
+        let lines = |content: &[u8]| -> BTreeSet<Vec<u8>> {
+            content.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
+        };
+        let committed = lines(repository.find_blob(committed.id)?.content());
+        let recorded = lines(repository.find_blob(recorded.id)?.content());
+        let current = lines(&self.content(change)?.unwrap_or_default());
+        Ok(recorded
+            .symmetric_difference(&committed)
+            .any(|line| current.contains(line) != recorded.contains(line)))
     }
 
     fn version_on_disk(&self, change: &LocalChange) -> Result<Option<FileVersion>, Error> {
@@ -156,61 +200,57 @@ impl WorkingCopy {
     }
 }
 
+/// A link without a target, which cannot exist on disk.
+fn name_only(checkout: &Checkout) -> Result<FileVersion, Error> {
+    Ok(FileVersion { id: checkout.repository.blob(b"")?, mode: LINK })
+}
+
 impl Updater<'_> {
-    /// Like [`Updater::update`], but keeps only the local edits that are in `snapshot` and apply to `targets`. The others
-    /// are saved and passed to `on_saved` before the tree changes.
+    /// Like [`Updater::update`], but takes `edits` out of the tree, and also the local changes that conflict with
+    /// `targets`. Returns where they are, unless the update is rejected and they are back in place.
     ///
     /// # Errors
     /// The same as for [`Updater::update`].
-    pub fn restore(
+    pub fn update_without(
         &mut self,
         targets: &[Oid],
-        snapshot: &EditSnapshot,
+        edits: &[NewEdit],
         validators: Validators<'_>,
-        on_saved: impl FnOnce(SavedEdits),
-    ) -> Result<UpdateOutcome, Error> {
+    ) -> Result<(UpdateOutcome, Option<SavedEdits>), Error> {
         self.ensure_recovered()?;
         let working_copy = &*self.working_copy;
-        let edits = working_copy.edits_since(snapshot)?;
-        let mut paths: BTreeSet<Vec<u8>> =
-            edits.iter().map(|change| working_copy.path_of(change)).collect();
         let mut plan = working_copy.plan(targets, MergeStrategy::Abort)?;
-        paths.extend(plan.conflicts.drain(..).map(|conflict| conflict.path().to_vec()));
-        for (number, part) in plan.checkouts.iter_mut().enumerate() {
-            let recorded =
-                snapshot.applied_to(number, &working_copy.checkouts[number], part.target)?;
-            part.merged.conflicts.clear();
-            let located = paths.iter().map(|path| working_copy.locate_index(path));
-            for (_, path) in located.filter(|(checkout, _)| *checkout == number) {
-                match recorded.get(path) {
-                    Some(version) => part.merged.files.insert(path.to_vec(), *version),
-                    None => part.merged.files.remove(path),
-                };
+        let mut edits = edits.to_vec();
+        for conflict in plan.conflicts.drain(..) {
+            // After a rename, the local file has another path.
+            let local = conflict.local.as_ref().map(|(path, _)| path.as_slice());
+            for path in local.into_iter().chain([conflict.path()]) {
+                let (number, inner) = working_copy.locate_index(path);
+                edits.push(NewEdit {
+                    path: path.to_vec(),
+                    earlier: plan.checkouts[number].upstream.get(inner).copied(),
+                });
             }
+        }
+        for edit in &edits {
+            let (number, path) = working_copy.locate_index(&edit.path);
+            let part = &mut plan.checkouts[number];
+            part.merged.conflicts.clear();
+            part.merged.files.remove(path);
+            part.merged.files.extend(edit.earlier.map(|version| (path.to_vec(), version)));
+            part.omitted.extend(part.scanned.untracked.remove_entry(path));
         }
 
-        let mut directory = PathBuf::new();
-        if !paths.is_empty() {
-            let saved = SavedEdits::save(working_copy, paths)?;
-            directory.clone_from(&saved.directory);
-            on_saved(saved);
-        }
-        let is_untracked = |change: &&LocalChange| {
-            plan.checkouts[change.checkout].scanned.untracked.contains_key(&change.path)
-        };
-        let untracked: Vec<Vec<u8>> =
-            edits.iter().filter(is_untracked).map(|change| working_copy.path_of(change)).collect();
+        let paths: BTreeSet<Vec<u8>> = edits.into_iter().map(|edit| edit.path).collect();
+        let mut saved =
+            (!paths.is_empty()).then(|| SavedEdits::save(working_copy, paths)).transpose()?;
+        let generation = working_copy.generation;
         let outcome = self.apply(plan, validators).map(UpdateOutcome::Updated);
-        // Done last, so that a retry after an error still finds something to restore.
-        if outcome.is_ok() {
-            for path in untracked {
-                let file = disk::join(&self.working_copy.paths.tree, &path);
-                // An editor may have replaced the file. Otherwise both names are links to it, and the rename does nothing.
-                if_present(fs::rename(&file, disk::join(&directory, &path)))
-                    .map_err(Error::file(&file))?;
-                remove_file(&file)?;
-            }
+        let outcome = self.undo_if_rejected(outcome);
+        if let Some(unused) = saved.take_if(|_| self.working_copy.generation == generation) {
+            // Copies that stay do no harm.
+            let _ = remove_tree(&unused.directory);
         }
-        self.undo_if_rejected(outcome)
+        Ok((outcome?, saved))
     }
 }

@@ -13,7 +13,7 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
-use super::{Execution, older_error, probe};
+use super::{Execution, older_error, probe, recovery};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
 use crate::mail_server::confirm::MailServerTrial;
@@ -45,8 +45,9 @@ impl<'a> Execution<'a> {
             AgentAction::CheckHealth => return Ok(Some(self.check_health())),
             AgentAction::Done(_) => return Ok(None),
             AgentAction::Reload { may_restart } => self.reload(may_restart)?,
-            AgentAction::Restart => Some(self.restart_if_dead()?),
-            AgentAction::Restore(release) => Some(self.restore(release)?),
+            AgentAction::Restart => Some(recovery::restart_if_dead(self)?),
+            AgentAction::Force(release) => Some(recovery::force(self, release)?),
+            AgentAction::TryWithoutEdits => Some(recovery::try_without_edits(self)?),
             AgentAction::Install { release, is_trial, may_restart } => {
                 Some(self.install(release, (is_trial, may_restart), before)?)
             }
@@ -158,12 +159,13 @@ impl<'a> Execution<'a> {
         let (previous, mut change) = (self.current, self.change_to(release, before)?);
         let prepared = self.prepare_trial(release, (is_trial, may_restart), &change)?;
         // These very files have passed the check, which may now lack the network, disk space or a mail server.
-        let has_passed = is_way_back && before.is_recovering && self.untested_edits().is_empty();
+        let has_passed =
+            is_way_back && before.is_recovering && recovery::untested_edits(self).is_empty();
         let (staged, live_check) = if has_passed { (None, None) } else { self.commands.checks() };
         let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
         let live: Vec<&dyn TreeValidator> = live_check.into_iter().chain(trial).collect();
         let outcome = match self.swap(release, Validators { staged, live: &live }) {
-            Err(error) if is_way_back => self.apply_standby(release).ok_or(error),
+            Err(error) if is_way_back => recovery::apply_standby(self, release).ok_or(error),
             outcome => outcome,
         };
         let verdict = match &outcome {
@@ -182,7 +184,8 @@ impl<'a> Execution<'a> {
                 // Reverting a switch to another subcluster reopens the working copy, which forgets the switch.
                 self.update.follow_cluster_boot(self.working_copy)?;
                 if is_way_back && cause.by == RejectedBy::Check {
-                    self.events.obstacle = Some(Error::RevertRejected(self.with_suspects(&cause)));
+                    self.events.obstacle =
+                        Some(Error::RevertRejected(recovery::with_suspects(self, &cause)));
                     return Ok(ActionResult::Blocked);
                 }
                 // Nothing must keep the mail server from returning to the files that it had accepted.
@@ -508,7 +511,7 @@ impl<'a> Execution<'a> {
         }
         // The trial of a local commit has no previous tree to swap back.
         if is_trial && self.state.memory.installed != Some(self.current) {
-            self.prepare_standby();
+            recovery::prepare_standby(self);
         }
         match self.store() {
             Err(error) if !is_trial && self.state.memory.is_recovering => {

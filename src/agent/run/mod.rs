@@ -218,7 +218,7 @@ impl Execution<'_> {
         self.state.assignment = (!self.response.is_derived).then(|| Box::new(assignment));
         self.state.traffic = TrafficDemand::of(&self.response.assignment);
         probe::update_guard(self);
-        self.record_working_edits();
+        recovery::record_working_edits(self);
         if let Some(release) = self.stored.memory.trial
             && self.state.memory.failures.last().is_some_and(|failed| failed.release == release)
         {
@@ -254,7 +254,7 @@ impl Execution<'_> {
             let needs_lock = match action {
                 AgentAction::CheckHealth => false,
                 AgentAction::Done(_) => {
-                    !self.state.hook_paths.is_empty() || self.has_obsolete_standby()
+                    !self.state.hook_paths.is_empty() || recovery::has_obsolete_standby(self)
                 }
                 _ => true,
             };
@@ -307,7 +307,7 @@ impl Execution<'_> {
 
     /// Whether a change of the files without a trial has failed before it had any effect.
     fn is_intact_after(&self, action: AgentAction, previous: ReleaseId, error: &Error) -> bool {
-        matches!(action, AgentAction::Install { is_trial: false, .. } | AgentAction::Restore(_))
+        matches!(action, AgentAction::Install { is_trial: false, .. } | AgentAction::Force(_))
             && !matches!(error, Error::Older { .. })
             && !self.working_copy.paths.is_updating()
             && checked_out(self.working_copy).is_ok_and(|current| current == previous)
@@ -373,7 +373,7 @@ impl Execution<'_> {
             record_failure(&mut self.state, Some(&error));
             return self.store().and(Err(error));
         }
-        if !matches!(action, AgentAction::Reload { .. }) {
+        if !matches!(action, AgentAction::Reload { .. } | AgentAction::TryWithoutEdits) {
             let files = CheckedOutFiles(self.working_copy, current);
             run.finish((&mut self.state.memory, &before), &files, action, ActionResult::Blocked);
         }
@@ -412,7 +412,7 @@ impl Execution<'_> {
         if let Some(earlier) = self.events.failed.filter(|earlier| *earlier != release) {
             self.update.context.emit(AgentEvent::FailedEarlier(&self.rejection(earlier, false)));
         }
-        let cause = &self.with_suspects(cause);
+        let cause = &recovery::with_suspects(self, cause);
         let failure = UpdateRejection::new(cause, self.incoming(release)).failure;
         self.events.failed = Some(release);
         self.events.cause = Some(cause.clone());
@@ -448,8 +448,8 @@ impl Execution<'_> {
     }
 
     fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
-        self.prepare_standby();
-        self.record_working_edits();
+        recovery::prepare_standby(self);
+        recovery::record_working_edits(self);
         let (context, files) =
             (self.update.context, CheckedOutFiles(self.working_copy, self.current));
         let memory = &self.state.memory;

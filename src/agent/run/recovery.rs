@@ -3,10 +3,11 @@
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_fleet::agent::{ActionResult, NodeFiles};
-use ecconfigd_worktree::{SavedEdits, TreeRejection, UpdateOutcome, Validators};
+use ecconfigd_worktree::{NewEdit, TreeRejection, UpdateOutcome, Validators};
 
 use super::Execution;
 use crate::assignment::{CheckedOutFiles, commits_of};
+use crate::mail_server::confirm::MailServerTrial;
 use crate::mail_server::restart;
 use crate::rejection::{failure_of, reject};
 use crate::{AgentEvent, Error};
@@ -14,155 +15,167 @@ use crate::{AgentEvent, Error};
 /// Maximum number of edited files that a failure names.
 const MAX_LISTED: usize = 5;
 
-impl Execution<'_> {
-    /// Carries out `AgentAction::Restore`.
-    pub(super) fn restore(&mut self, release: ReleaseId) -> Result<ActionResult, Error> {
-        let may_help = !self.working_copy.edits_since(&self.state.stable_edits)?.is_empty()
-            || release != self.current && !self.working_copy.tracked_changes()?.is_empty();
-        if !self.is_node || !may_help {
-            return Ok(ActionResult::Succeeded);
-        }
-        if !self.fetch_release(release)? {
-            return Ok(ActionResult::Blocked);
-        }
-        self.store()?;
-        self.record_restart(false);
-        let change = self.change_to(release, &self.state.memory)?;
-        let files = CheckedOutFiles(self.working_copy, self.current);
-        let has_worked = self.state.memory.has_worked(&files, release);
-        let (staged, live) = if has_worked { (None, None) } else { self.commands.checks() };
-        let validators = Validators { staged, live: live.as_slice() };
-        let lock = self.lock.as_ref().expect("files change only under the lock");
-        let commits = commits_of(self.working_copy, release);
-        let context = self.update.context;
-        let mut directory = None;
-        let on_saved = |saved: SavedEdits| {
-            context.emit(AgentEvent::UntestedEditsSetAside(&saved));
-            directory = Some(saved.directory);
-        };
-        let outcome = self.working_copy.updater(lock).restore(
-            &commits,
-            &self.state.stable_edits,
-            validators,
-            on_saved,
-        )?;
-        let updated = match outcome {
-            UpdateOutcome::Updated(updated) => updated,
-            UpdateOutcome::Rejected { cause, .. } => {
-                return Ok(self.note_rejection(release, &cause));
-            }
-            UpdateOutcome::Conflicted(_) => return Ok(ActionResult::Blocked),
-        };
-        let failed =
-            self.state.causes.last_mut().filter(|(failed, _)| Some(*failed) == self.events.failed);
-        if let Some(((_, cause), directory)) = failed.zip(directory) {
-            *cause =
-                with_note(cause, format!("the edits were set aside in {}", directory.display()));
-        }
-        self.events.change = Some(change);
-        self.events.is_checked = true;
-        self.events.is_postponed = false;
-        self.note_files(release, &updated)?;
-        Ok(ActionResult::Installed { needs_reload: true })
+/// Carries out `AgentAction::Force`.
+pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<ActionResult, Error> {
+    if !run.is_node || !run.fetch_release(release)? {
+        return Ok(ActionResult::Blocked);
     }
+    run.store()?;
+    run.record_restart(false);
+    let change = run.change_to(release, &run.state.memory)?;
+    let files = CheckedOutFiles(run.working_copy, run.current);
+    let has_worked = run.state.memory.has_worked(&files, release);
+    let (staged, live) = if has_worked { (None, None) } else { run.commands.checks() };
+    let outcome = update_without(run, release, &[], Validators { staged, live: live.as_slice() });
+    let updated = match outcome.or_else(|error| apply_standby(run, release).ok_or(error))? {
+        UpdateOutcome::Updated(updated) => updated,
+        UpdateOutcome::Rejected { cause, .. } => return Ok(run.note_rejection(release, &cause)),
+        UpdateOutcome::Conflicted(_) => return Ok(ActionResult::Blocked),
+    };
+    run.events.change = Some(change);
+    run.events.is_checked = true;
+    run.events.is_postponed = false;
+    run.note_files(release, &updated)?;
+    Ok(ActionResult::Installed { needs_reload: true })
+}
 
-    /// Carries out `AgentAction::Restart`.
-    pub(super) fn restart_if_dead(&mut self) -> Result<ActionResult, Error> {
-        let mail_server = self
-            .commands
-            .mail_server
-            .as_ref()
-            .filter(|server| self.is_node && server.can_restart());
-        let Some(mail_server) = mail_server else { return Ok(ActionResult::Blocked) };
-        // One that has accepted the reload may only need some time.
-        let health = match self.events.reload_failure {
-            Some(_) => mail_server.check_health(),
-            None => mail_server.wait_for_health(self.time_limit(), || Ok(())).map(drop),
-        };
-        if health.is_ok() {
-            return Ok(ActionResult::Blocked);
-        }
-        self.record_restart(false);
-        self.events.reload_failure = mail_server.load_and_wait(true, self.time_limit(), None).err();
-        if self.events.reload_failure.is_some() {
+/// Carries out `AgentAction::TryWithoutEdits`.
+pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult, Error> {
+    let edits = run.working_copy.edits_since(&run.state.stable_edits)?;
+    let mail_server =
+        run.commands.mail_server.as_ref().filter(|_| run.is_node && !edits.is_empty());
+    let Some(mail_server) = mail_server else { return Ok(ActionResult::Blocked) };
+    let time_limit = run.time_limit();
+    let has_reloaded = run.events.reload_failure.is_none();
+    if has_reloaded && mail_server.wait_for_health(time_limit, || Ok(())).is_ok() {
+        return Ok(ActionResult::Blocked);
+    }
+    run.store()?;
+    let restarts =
+        !has_reloaded && mail_server.can_restart() && mail_server.check_health().is_err();
+    let trial = MailServerTrial { mail_server, restarts, time_limit, baseline: None };
+    let current = run.current;
+    let outcome =
+        update_without(run, current, &edits, Validators { staged: None, live: &[&trial] });
+    let updated = match outcome {
+        Ok(UpdateOutcome::Updated(updated)) => updated,
+        Ok(_) => return Ok(ActionResult::Failed),
+        Err(error) if run.working_copy.paths.is_updating() => return Err(error),
+        // A restart may still help.
+        Err(error) => {
+            run.update.context.emit(AgentEvent::Failed(&error));
             return Ok(ActionResult::Failed);
         }
-        restart::clear(&self.working_copy.paths)?;
-        Ok(ActionResult::Succeeded)
-    }
+    };
+    run.events.reload_failure = None;
+    run.note_files(current, &updated)?;
+    Ok(ActionResult::Installed { needs_reload: false })
+}
 
-    /// Builds the revert to the last stable release while there is disk space for it, or deletes one that is of no use.
-    pub(super) fn prepare_standby(&mut self) {
-        let Some(lock) = self.lock.as_ref() else { return };
-        let way_back = self.state.memory.last_stable.filter(|stable| *stable != self.current);
-        let commits = way_back
-            .filter(|_| self.is_node && self.commands.mail_server.is_some())
-            .map(|release| commits_of(self.working_copy, release));
-        let mut updater = self.working_copy.updater(lock);
-        let prepared = match commits {
-            Some(commits) => updater.prepare_standby(&commits),
-            None => updater.discard_standby(),
-        };
-        if let Err(error) = prepared {
-            tracing::debug!("cannot prepare a revert: {error}");
-        }
+fn update_without(
+    run: &mut Execution<'_>,
+    release: ReleaseId,
+    edits: &[NewEdit],
+    validators: Validators<'_>,
+) -> Result<UpdateOutcome, Error> {
+    let lock = run.lock.as_ref().expect("files change only under the lock");
+    let commits = commits_of(run.working_copy, release);
+    let (outcome, saved) =
+        run.working_copy.updater(lock).update_without(&commits, edits, validators)?;
+    if let Some(saved) = saved {
+        run.update.context.emit(AgentEvent::UntestedEditsSetAside(&saved));
     }
+    Ok(outcome)
+}
 
-    pub(super) fn has_obsolete_standby(&self) -> bool {
-        self.state.memory.last_stable == Some(self.current)
-            && self.working_copy.paths.standby().exists()
+/// Carries out `AgentAction::Restart`.
+pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, Error> {
+    let mail_server =
+        run.commands.mail_server.as_ref().filter(|server| run.is_node && server.can_restart());
+    let Some(mail_server) = mail_server else { return Ok(ActionResult::Blocked) };
+    // One that has accepted the reload may only need some time.
+    let health = match run.events.reload_failure {
+        Some(_) => mail_server.check_health(),
+        None => mail_server.wait_for_health(run.time_limit(), || Ok(())).map(drop),
+    };
+    if health.is_ok() {
+        return Ok(ActionResult::Blocked);
     }
-
-    /// Reverts without writing any file. `None` if that has not been prepared, or fails too.
-    pub(super) fn apply_standby(&mut self, release: ReleaseId) -> Option<UpdateOutcome> {
-        let commits = commits_of(self.working_copy, release);
-        let applied = self.working_copy.updater(self.lock.as_ref()?).apply_standby(&commits);
-        let applied = applied
-            .inspect_err(|error| tracing::debug!("cannot apply the prepared revert: {error}"));
-        applied.ok()?.map(UpdateOutcome::Updated)
+    run.record_restart(false);
+    run.events.reload_failure = mail_server.load_and_wait(true, run.time_limit(), None).err();
+    if run.events.reload_failure.is_some() {
+        return Ok(ActionResult::Failed);
     }
+    restart::clear(&run.working_copy.paths)?;
+    Ok(ActionResult::Succeeded)
+}
 
-    /// Names the local edits that may be to blame instead of the release.
-    pub(super) fn with_suspects(&self, cause: &TreeRejection) -> TreeRejection {
-        let paths = self.untested_edits();
-        if paths.is_empty() {
-            return cause.clone();
-        }
-        let paths = printable_truncated_list(&paths, MAX_LISTED);
-        with_note(cause, format!("uncommitted edits to {paths} may be the cause"))
-    }
-
-    /// Records the local edits that the mail server has loaded in this run, and those that have become stable.
-    pub(super) fn record_working_edits(&mut self) {
-        let memory = &self.state.memory;
-        let is_working = memory.installed == Some(self.current)
-            && !memory.reload_pending
-            && memory.health == NodeHealth::Healthy;
-        let loaded_at = self.commands.mail_server.as_ref().and_then(|server| server.loaded_at());
-        if let Some(time) = loaded_at.filter(|_| is_working) {
-            match self.working_copy.snapshot_edits(time) {
-                Ok(edits) => self.state.loaded_edits = edits.map(|edits| (self.current, edits)),
-                Err(error) => tracing::debug!("cannot record the local edits: {error}"),
-            }
-        }
-        let files = CheckedOutFiles(self.working_copy, self.current);
-        let stable = self.state.loaded_edits.take_if(|(loaded, _)| {
-            memory.last_stable.is_some_and(|stable| files.has_same_files(stable, *loaded))
-        });
-        if let Some((_, edits)) = stable {
-            self.state.stable_edits = edits;
-        }
-    }
-
-    /// The tree paths of the local edits that are not known to work.
-    pub(super) fn untested_edits(&self) -> Vec<Vec<u8>> {
-        let edits = self.working_copy.edits_since(&self.state.stable_edits).unwrap_or_default();
-        edits.iter().map(|change| self.working_copy.path_of(change)).collect()
+/// Builds the revert to the last stable release while there is disk space for it, or deletes one that is of no use.
+pub(super) fn prepare_standby(run: &mut Execution<'_>) {
+    let Some(lock) = run.lock.as_ref() else { return };
+    let way_back = run.state.memory.last_stable.filter(|stable| *stable != run.current);
+    let commits = way_back
+        .filter(|_| run.is_node && run.commands.mail_server.is_some())
+        .map(|release| commits_of(run.working_copy, release));
+    let mut updater = run.working_copy.updater(lock);
+    let prepared = match commits {
+        Some(commits) => updater.prepare_standby(&commits),
+        None => updater.discard_standby(),
+    };
+    if let Err(error) = prepared {
+        tracing::debug!("cannot prepare a revert: {error}");
     }
 }
 
-fn with_note(cause: &TreeRejection, note: String) -> TreeRejection {
+pub(super) fn has_obsolete_standby(run: &Execution<'_>) -> bool {
+    run.state.memory.last_stable == Some(run.current) && run.working_copy.paths.standby().exists()
+}
+
+/// Reverts without writing any file. `None` if that has not been prepared, or fails too.
+pub(super) fn apply_standby(run: &mut Execution<'_>, release: ReleaseId) -> Option<UpdateOutcome> {
+    let commits = commits_of(run.working_copy, release);
+    let applied = run.working_copy.updater(run.lock.as_ref()?).apply_standby(&commits);
+    let applied =
+        applied.inspect_err(|error| tracing::debug!("cannot apply the prepared revert: {error}"));
+    applied.ok()?.map(UpdateOutcome::Updated)
+}
+
+/// Names the local edits that may be to blame instead of the release.
+pub(super) fn with_suspects(run: &Execution<'_>, cause: &TreeRejection) -> TreeRejection {
+    let paths = untested_edits(run);
+    if paths.is_empty() {
+        return cause.clone();
+    }
+    let paths = printable_truncated_list(&paths, MAX_LISTED);
     let mut failure = failure_of(cause);
-    failure.notes.push(note);
+    failure.notes.push(format!("uncommitted edits to {paths} may be the cause"));
     TreeRejection { by: cause.by, ..reject(failure) }
+}
+
+/// Records the local edits that the mail server has loaded in this run, and those that have become stable.
+pub(super) fn record_working_edits(run: &mut Execution<'_>) {
+    let memory = &run.state.memory;
+    let is_working = memory.installed == Some(run.current)
+        && !memory.reload_pending
+        && memory.health == NodeHealth::Healthy;
+    let loaded_at = run.commands.mail_server.as_ref().and_then(|server| server.loaded_at());
+    if let Some(time) = loaded_at.filter(|_| is_working) {
+        match run.working_copy.snapshot_edits(time) {
+            Ok(edits) => run.state.loaded_edits = edits.map(|edits| (run.current, edits)),
+            Err(error) => tracing::debug!("cannot record the local edits: {error}"),
+        }
+    }
+    let files = CheckedOutFiles(run.working_copy, run.current);
+    let stable = run.state.loaded_edits.take_if(|(loaded, _)| {
+        memory.last_stable.is_some_and(|stable| files.has_same_files(stable, *loaded))
+    });
+    if let Some((_, edits)) = stable {
+        run.state.stable_edits = edits;
+    }
+}
+
+/// The tree paths of the local edits that are not known to work.
+pub(super) fn untested_edits(run: &Execution<'_>) -> Vec<Vec<u8>> {
+    let edits = run.working_copy.edits_since(&run.state.stable_edits).unwrap_or_default();
+    edits.into_iter().map(|edit| edit.path).collect()
 }

@@ -45,7 +45,7 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
         AgentEvent::UntestedEditsSetAside(saved) => warn_and_log(
             output,
             &format!(
-                "setting aside uncommitted edits to {}, to restore the files that worked\n\
+                "set aside uncommitted edits to {}, to restore the files that worked\n\
                  note: your versions are in {}",
                 printable_truncated_list(&saved.paths, MAX_LISTED),
                 saved.directory.display()

@@ -37,8 +37,10 @@ pub struct AgentMemory {
     /// Whether a stop or an undo has reached the node, and the node has not finished acting on it.
     pub is_undoing: bool,
     /// Whether the node is leaving files that may have harmed its mail server. If restoring the release is not enough,
-    /// it then sets local edits aside, and finally restarts the mail server.
+    /// it may restart the mail server and set local edits aside.
     pub is_recovering: bool,
+    /// How many runs have ended without success since the files last changed in this recovery.
+    pub recovery_runs: u8,
     /// The release on trial. If it is set at the start of a run, the trial was interrupted.
     pub trial: Option<ReleaseId>,
     /// The releases whose trials have been interrupted once, newest last.

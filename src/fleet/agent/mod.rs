@@ -16,6 +16,8 @@ pub use memory::{AgentMemory, FailedChange, SeenAssignment};
 
 /// Maximum number of failed releases that a node remembers. Every commit on top of a bad change adds one.
 const MAX_FAILURES: usize = 100;
+/// In how many runs a node tries to bring its mail server back after a revert. It then leaves that to a person.
+const MAX_RECOVERY_RUNS: u8 = 3;
 /// [`FailedRelease::attempt`] of a stable release. `eccfg rollout retry` is about a candidate, and does not retry it.
 const EVERY_ATTEMPT: u32 = u32::MAX;
 
@@ -88,9 +90,12 @@ pub enum AgentAction {
         /// Whether to restart it instead, if it was started with options that have changed since.
         may_restart: bool,
     },
-    /// Like `Install` without a trial, but set aside the local edits that are not known to work. The release may be the
-    /// checked-out one. The result is `Succeeded` if there are no such edits.
-    Restore(ReleaseId),
+    /// Like `Install` without a trial, but set aside the local edits that conflict with the release.
+    Force(ReleaseId),
+    /// Have the mail server load the checked-out release without the local edits that are not known to work. If that
+    /// makes it healthy, they are set aside and the result is `Installed`. Otherwise they return and it is `Failed`. It
+    /// is `Blocked` if nothing was tried.
+    TryWithoutEdits,
     /// Restart a mail server that has died. The result is `Succeeded`, `Failed`, or `Blocked` if it turns out to be
     /// running or the node has no restart command.
     Restart,
@@ -144,10 +149,8 @@ pub struct AgentRun {
     has_reload_failed: bool,
     /// The releases that could not be applied in this run.
     blocked: Vec<ReleaseId>,
-    /// Whether [`AgentAction::Restore`] has been attempted in this run, since the last failed trial.
-    has_restored: bool,
-    /// Likewise for [`AgentAction::Restart`].
-    has_restarted: bool,
+    /// The measures of a recovery that this run has taken since its last failed trial.
+    measures: Vec<AgentAction>,
     /// The checked-out release before the next action.
     checked_out: ReleaseId,
 }
@@ -214,8 +217,7 @@ impl AgentRun {
             is_healthy: None,
             has_reload_failed: false,
             blocked: Vec::new(),
-            has_restored: false,
-            has_restarted: false,
+            measures: Vec::new(),
             checked_out: current,
         };
         if let Some(release) = memory.trial.take() {
@@ -243,7 +245,7 @@ impl AgentRun {
                 memory.begin_trial(current, may_restart)
             }
             // A crash after the swap must not leave the mail server on the previous files.
-            AgentAction::Install { .. } | AgentAction::Restore(_) => {
+            AgentAction::Install { .. } | AgentAction::Force(_) | AgentAction::TryWithoutEdits => {
                 memory.reload_pending |= self.request.has_mail_server
             }
             AgentAction::Done(outcome) => self.conclude(memory, current, outcome),
@@ -270,13 +272,12 @@ impl AgentRun {
                 memory.health = if succeeded { NodeHealth::Unknown } else { NodeHealth::Unhealthy };
                 return;
             }
-            AgentAction::Restart => return self.record_restart(memory, result),
-            AgentAction::Restore(release) => {
-                self.has_restored = true;
-                if result == ActionResult::Succeeded {
-                    memory.reload_pending = before.reload_pending;
-                    return;
-                }
+            AgentAction::Restart | AgentAction::TryWithoutEdits => {
+                memory.reload_pending = before.reload_pending;
+                return self.record_measure(memory, action, result);
+            }
+            AgentAction::Force(release) => {
+                self.measures.push(action);
                 if result != ActionResult::Blocked {
                     self.blocked.clear();
                 }
@@ -299,6 +300,7 @@ impl AgentRun {
                     && before
                         .installed
                         .is_some_and(|undone| files.may_need_restart(undone, release));
+                memory.recovery_runs = 0;
                 (memory.installed, memory.withdrawn) = (Some(release), None);
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
@@ -314,8 +316,7 @@ impl AgentRun {
             }
             ActionResult::Failed => {
                 self.record_mail_server_failure(memory, release);
-                self.has_restored = false;
-                self.has_restarted = false;
+                self.measures.clear();
                 memory.health = NodeHealth::Unknown;
                 (self.is_healthy, self.has_reload_failed) = (None, false);
             }
@@ -410,12 +411,15 @@ impl AgentRun {
         let is_stuck = is_way_back
             && self.blocked.contains(&target)
             && (is_unhealthy || self.must_reload(memory) || runs_stopped_files);
-        if is_stuck && !self.has_restored {
-            return Some(AgentAction::Restore(target));
-        }
-        let action =
-            if self.has_restored { AgentAction::Restart } else { AgentAction::Restore(current) };
-        (is_back && is_unhealthy && !self.has_restarted).then_some(action)
+        let is_ailing = is_back && is_unhealthy && memory.recovery_runs < MAX_RECOVERY_RUNS;
+        let measures = [
+            is_stuck.then_some(AgentAction::Force(target)),
+            // A dead mail server says nothing about the edits.
+            (is_ailing && self.has_reload_failed).then_some(AgentAction::Restart),
+            is_ailing.then_some(AgentAction::TryWithoutEdits),
+            is_ailing.then_some(AgentAction::Restart),
+        ];
+        measures.into_iter().flatten().find(|measure| !self.measures.contains(measure))
     }
 
     /// The action that hands `target` to the mail server.
@@ -595,6 +599,7 @@ impl AgentRun {
         self.record_failure(memory, release);
         memory.reload_pending = true;
         memory.is_recovering = true;
+        memory.recovery_runs = 0;
         let worked =
             memory.installed.filter(|installed| *installed != release).or(memory.last_stable);
         if let Some(before) = worked {
@@ -630,11 +635,26 @@ impl AgentRun {
         memory.was_unhealthy &= !(is_healthy && is_loaded);
     }
 
-    fn record_restart(&mut self, memory: &mut AgentMemory, result: ActionResult) {
-        self.has_restarted = true;
-        if result == ActionResult::Succeeded {
-            memory.reload_pending = false;
+    fn record_measure(
+        &mut self,
+        memory: &mut AgentMemory,
+        action: AgentAction,
+        result: ActionResult,
+    ) {
+        self.measures.push(action);
+        let has_edits_again =
+            action == AgentAction::TryWithoutEdits && result == ActionResult::Failed;
+        if has_edits_again
+            || matches!(result, ActionResult::Succeeded | ActionResult::Installed { .. })
+        {
+            memory.reload_pending = has_edits_again;
             self.has_reload_failed = false;
+        }
+        // The edits were at fault, so later releases with the same change deserve a trial.
+        if let ActionResult::Installed { .. } = result
+            && let Some(failed) = memory.failures.last()
+        {
+            memory.failed_changes.retain(|change| change.after != failed.release);
         }
         if !self.has_reload_failed {
             self.is_healthy = None;
@@ -643,8 +663,11 @@ impl AgentRun {
 
     fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
         let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
-        let is_well = self.is_healthy == Some(true) && !self.must_leave(memory, current);
-        memory.is_recovering &= is_blocked && !is_well;
+        let is_healthy = self.is_healthy == Some(true) || !self.request.has_mail_server;
+        let is_well = is_healthy && !self.must_leave(memory, current);
+        let runs = memory.recovery_runs.saturating_add(1);
+        memory.is_recovering &= !is_well && (is_blocked || runs < MAX_RECOVERY_RUNS);
+        memory.recovery_runs = if memory.is_recovering { runs.min(MAX_RECOVERY_RUNS) } else { 0 };
         if self.request.is_offline {
             return;
         }

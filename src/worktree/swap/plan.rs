@@ -33,6 +33,8 @@ pub(crate) struct CheckoutPlan {
     pub upstream: TreeFiles,
     /// The files on disk.
     pub scanned: ScannedTree,
+    /// Untracked files that are not in `scanned`, because the new tree does not get them.
+    pub omitted: BTreeMap<Vec<u8>, FileStat>,
     /// The local side of the merge, as a tree in the repository.
     pub local_tree: Oid,
     /// The local side, as a flat list.
@@ -94,6 +96,7 @@ impl WorkingCopy {
             base,
             upstream,
             scanned,
+            omitted: BTreeMap::new(),
             local_tree,
             local_files,
             merged,
@@ -139,7 +142,9 @@ impl CheckoutPlan {
 
     /// What later edits to the old tree are detected against.
     pub fn scanned_files(&self) -> ScannedFiles {
-        ScannedFiles { tracked: self.local_tree, untracked: self.untracked_files() }
+        let mut untracked = self.untracked_files();
+        untracked.extend(self.omitted.clone());
+        ScannedFiles { tracked: self.local_tree, untracked }
     }
 
     /// The untracked files that the new tree takes over or replaces with a tracked file.

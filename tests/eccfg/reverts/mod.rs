@@ -114,17 +114,20 @@ fn revert_sets_aside_only_the_edits_that_have_not_worked() {
     site.node.write("b.txt", "hotfix\n");
     site.node.write("c.txt", "untracked\n");
     site.deploy("a2");
-    site.node.write("b.txt", "bad draft\n");
+    site.node.write("b.txt", "hotfix\nbad draft\n");
+    site.node.write("c.txt", "bad line\n");
     site.node.write("d.txt", "bad file\n");
 
     let printed = site.deploy("a3");
     assert_eq!(site.loaded(), "a2 hotfix untracked", "{printed}");
-    assert_eq!(site.set_aside("b.txt"), ["bad draft\n"]);
+    assert_eq!(site.set_aside("b.txt"), ["hotfix\nbad draft\n"]);
     assert_eq!(site.set_aside("d.txt"), ["bad file\n"]);
     assert_eq!(site.node.ok("status"), "M    b.txt\n?    c.txt\n");
     let details = site.node.node_details();
-    assert!(details.contains("uncommitted edits to b.txt, d.txt may be the cause"), "{details}");
-    assert!(details.contains("the edits were set aside in"), "{details}");
+    assert!(
+        details.contains("uncommitted edits to b.txt, c.txt, d.txt may be the cause"),
+        "{details}"
+    );
 }
 
 #[test]
@@ -135,6 +138,28 @@ fn revert_keeps_an_edit_that_was_loaded_by_hand() {
     let printed = site.deploy("hang");
     assert!(printed.contains("timed out after 2 s"), "{printed}");
     assert_eq!(site.loaded(), "a1 hotfix");
+}
+
+#[test]
+fn edits_return_if_they_are_not_the_cause() {
+    let site = Site::new(WAVES);
+    site.deploy("a2");
+    site.node.write("b.txt", "hotfix\n");
+    site.node.write("c.txt", "key\n");
+    site.poison("^a");
+    let printed = text(&site.pull());
+    assert_eq!(site.loaded(), "a1 hotfix key", "{printed}");
+    assert!(site.set_aside("b.txt").is_empty());
+}
+
+#[test]
+fn revert_does_not_bring_back_a_discarded_edit() {
+    let site = Site::new("");
+    site.node.write("b.txt", "temporary\n");
+    site.deploy("a2");
+    site.node.write("b.txt", "b1\nrefused\n");
+    site.deploy("a3");
+    assert_eq!(site.loaded(), "a2 b1");
 }
 
 #[test]
@@ -161,9 +186,10 @@ fn conflicting_edit_does_not_keep_a_stopped_release_live() {
     let site = Site::new(WAVES);
     site.deploy("a2");
     site.node.write("a.txt", "draft\n");
+    site.node.write("b.txt", "hotfix\n");
     site.node.ok("rollout abort");
     succeeds(site.pull());
-    assert_eq!(site.loaded(), "a1 b1");
+    assert_eq!(site.loaded(), "a1 hotfix");
     assert_eq!(site.set_aside("a.txt"), ["draft\n"]);
 }
 

@@ -145,13 +145,17 @@ impl Node {
     }
 
     pub fn is_healthy(&self, history: &CommitGraph, now: Millis) -> bool {
-        let MailProcess { loaded, started_with, fuses, draft, .. } = &self.mail_server;
+        now >= self.mail_server.draft && self.is_healthy_without_draft(history, now)
+    }
+
+    pub fn is_healthy_without_draft(&self, history: &CommitGraph, now: Millis) -> bool {
+        let MailProcess { loaded, started_with, fuses, .. } = &self.mail_server;
         let is_fatal = |(change, effect): (usize, Impact)| match effect {
             Impact::Rejected | Impact::FailsAtOnce | Impact::KillsHost => true,
             Impact::FailsAfterRestart => started_with & 1 << change != 0,
             _ => false,
         };
-        now >= self.faults.sick.max(*draft)
+        now >= self.faults.sick
             && !self.is_dead()
             && fuses.iter().all(|(_, time)| now < *time)
             && !history.effects(*loaded, self.index).any(is_fatal)
@@ -291,17 +295,13 @@ impl Node {
                 around.oracle.on_health_check(history, self, is_healthy);
                 return Ok(verdict(is_healthy));
             }
-            AgentAction::Restore(release) => {
-                let has_edits = has_conflict || now < self.faults.draft;
-                if !has_edits {
-                    return Ok(ActionResult::Succeeded);
-                }
-                if is_disk_full || history.has(release, self.index, Impact::Rejected) {
+            AgentAction::TryWithoutEdits => return Ok(self.try_without_draft(around)),
+            AgentAction::Force(release) => {
+                let lacks_space = is_disk_full && self.memory.last_stable != Some(release);
+                if lacks_space || history.has(release, self.index, Impact::Rejected) {
                     return Ok(ActionResult::Blocked);
                 }
-                around.oracle.count("drafts set aside");
                 self.faults.conflict = 0;
-                self.faults.draft = 0;
                 self.current = release;
                 let result = ActionResult::Installed { needs_reload: true };
                 around.oracle.on_result(history, self, (release, result));
@@ -371,6 +371,20 @@ impl Node {
         };
         around.oracle.on_result(history, self, (release, result));
         Ok(result)
+    }
+
+    fn try_without_draft(&mut self, around: &mut Surroundings<'_>) -> ActionResult {
+        if around.now >= self.faults.draft || around.now < self.faults.full_disk {
+            return ActionResult::Blocked;
+        }
+        let draft = std::mem::take(&mut self.faults.draft);
+        self.reload(around, false, false);
+        if !self.is_healthy(around.history, around.now) {
+            self.faults.draft = draft;
+            return ActionResult::Failed;
+        }
+        around.oracle.count("drafts set aside");
+        ActionResult::Installed { needs_reload: false }
     }
 
     /// Returns whether that has killed the host, which only a running mail server can do.

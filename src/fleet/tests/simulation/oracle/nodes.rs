@@ -419,7 +419,7 @@ impl Oracle {
         let Some(harmful) = record.harmful.take() else { return };
         let has_way_back = record.safe.is_some_and(|safe| !record.has_struggled_with(safe));
         let is_disk_full = now < node.faults.full_disk;
-        let is_edited = now < node.faults.conflict.max(node.faults.draft);
+        let is_edited = now < node.faults.draft;
         if !has_way_back || assignment.kind == AssignmentKind::Held || is_disk_full && is_edited {
             return;
         }
@@ -437,7 +437,7 @@ impl Oracle {
         });
         self.require(
             Rule::ARevertRestoresWhatWorked,
-            now >= node.mail_server.draft || node.is_dead(),
+            now >= node.mail_server.draft || !node.is_healthy_without_draft(history, now),
             || format!("{name} still runs a draft after its revert"),
         );
         if is_disk_full {
