@@ -90,8 +90,12 @@ impl<'a> Execution<'a> {
             return Ok(Some(ActionResult::Succeeded));
         };
         self.working_copy.ensure_no_conflicts()?;
+        // As long as the mail server runs the failed release, that may be what fails the check.
+        let memory = &self.state.memory;
+        let is_revert = memory.is_recovering
+            || !memory.failures.is_empty() && recovery::untested_edits(self).is_empty();
         // The files may have passed only with local edits that are gone, or the check may have changed since.
-        if !self.events.is_checked && self.run_check().is_err() {
+        if !self.events.is_checked && !is_revert && self.run_check().is_err() {
             self.state.memory.installed = None;
             return Ok(None);
         }
