@@ -128,7 +128,11 @@ pub(super) fn prepare_standby(run: &mut Execution<'_>) {
 }
 
 pub(super) fn has_obsolete_standby(run: &Execution<'_>) -> bool {
-    run.state.memory.last_stable == Some(run.current) && run.working_copy.paths.standby().exists()
+    let is_prepared = |release| {
+        run.working_copy.has_standby(&commits_of(run.working_copy, release)).unwrap_or(false)
+    };
+    run.working_copy.paths.standby().exists()
+        && !run.state.memory.last_stable.is_some_and(is_prepared)
 }
 
 /// Reverts without writing any file. `None` if that has not been prepared, or fails too.

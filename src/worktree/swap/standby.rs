@@ -15,7 +15,7 @@ use crate::generation::Generation;
 use crate::paths::remove_file;
 use crate::recover::intent::UpdateIntent;
 use crate::recover::remove_tree::{discard_other_tree, remove_tree};
-use crate::{Error, FileStatus, MergeStrategy, UpdatedFiles, Updater, difference};
+use crate::{Error, FileStatus, MergeStrategy, UpdatedFiles, Updater, WorkingCopy, difference};
 
 const INTENT: &str = "intent";
 /// Names the commits before and after the update. It exists only while the rest is complete.
@@ -27,7 +27,7 @@ impl Updater<'_> {
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the tree cannot be read or written.
     pub fn prepare_standby(&mut self, targets: &[Oid]) -> Result<(), Error> {
-        if self.working_copy.is_moving || self.has_standby(targets)? {
+        if self.working_copy.is_moving || self.working_copy.has_standby(targets)? {
             return Ok(());
         }
         self.ensure_recovered()?;
@@ -40,7 +40,7 @@ impl Updater<'_> {
         ensure_no_mount_points(&paths.tree)?;
         let directory = paths.standby();
         create_private_directory(&directory)?;
-        let generation = self.next_generation();
+        let generation = self.working_copy.next_generation();
         self.build_tree(&plan.checkouts, generation)?;
         for part in self.standby_parts() {
             rename(&part.in_use, &part.parked)?;
@@ -49,7 +49,8 @@ impl Updater<'_> {
         let intent = UpdateIntent::Trees { generation, seen };
         fs::write(directory.join(INTENT), intent.to_json()).map_err(Error::file(&directory))?;
         sync_file_system(&directory)?;
-        fs::write(directory.join(LABEL), self.label(targets)?).map_err(Error::file(&directory))
+        fs::write(directory.join(LABEL), self.working_copy.label(targets)?)
+            .map_err(Error::file(&directory))
     }
 
     /// Applies the prepared update. `None` if there is none from the checked-out commits to `targets`.
@@ -58,7 +59,7 @@ impl Updater<'_> {
     /// [`Error::File`] or [`Error::Git`] if the trees cannot be read or swapped.
     pub fn apply_standby(&mut self, targets: &[Oid]) -> Result<Option<UpdatedFiles>, Error> {
         self.ensure_recovered()?;
-        if self.working_copy.is_moving || !self.has_standby(targets)? {
+        if self.working_copy.is_moving || !self.working_copy.has_standby(targets)? {
             return Ok(None);
         }
         let files = self.changed_files(targets)?;
@@ -72,7 +73,7 @@ impl Updater<'_> {
         }
         rename(&paths.standby().join(INTENT), &paths.intent())?;
         exchange_trees(paths)?;
-        self.working_copy.generation = Some(self.next_generation());
+        self.working_copy.generation = Some(self.working_copy.next_generation());
         sync_exchange(&self.working_copy.paths)?;
         let set_aside = self.finish_revert();
         Ok(Some(UpdatedFiles { files, conflicts: Vec::new(), set_aside, is_new_tree: true }))
@@ -88,22 +89,6 @@ impl Updater<'_> {
         remove_tree(&directory)
     }
 
-    pub(super) fn next_generation(&self) -> Generation {
-        self.working_copy.generation.map_or(Generation::A, Generation::other)
-    }
-
-    fn has_standby(&self, targets: &[Oid]) -> Result<bool, Error> {
-        let stored = fs::read_to_string(self.working_copy.paths.standby().join(LABEL));
-        Ok(stored.ok() == Some(self.label(targets)?))
-    }
-
-    fn label(&self, targets: &[Oid]) -> Result<String, Error> {
-        let heads = self.working_copy.heads()?;
-        let commits: Vec<String> =
-            heads.iter().flatten().chain(targets).map(Oid::to_string).collect();
-        Ok(format!("{:?} {}\n", self.next_generation(), commits.join(" ")))
-    }
-
     fn standby_parts(&self) -> Vec<StandbyPart> {
         let paths = &self.working_copy.paths;
         let mut parts = vec![StandbyPart {
@@ -112,7 +97,7 @@ impl Updater<'_> {
         }];
         for (number, checkout) in self.working_copy.checkouts.iter().enumerate() {
             parts.push(StandbyPart {
-                in_use: self.next_generation().directory(checkout.repository.path()),
+                in_use: self.working_copy.next_generation().directory(checkout.repository.path()),
                 parked: paths.standby().join(format!("git-{number}")),
             });
         }
@@ -133,6 +118,28 @@ impl Updater<'_> {
             }
         }
         Ok(files)
+    }
+}
+
+impl WorkingCopy {
+    pub(super) fn next_generation(&self) -> Generation {
+        self.generation.map_or(Generation::A, Generation::other)
+    }
+
+    /// Whether the update from the checked-out commits to `targets` has been prepared.
+    ///
+    /// # Errors
+    /// The same as for [`WorkingCopy::head`].
+    pub fn has_standby(&self, targets: &[Oid]) -> Result<bool, Error> {
+        let stored = fs::read_to_string(self.paths.standby().join(LABEL));
+        Ok(stored.ok() == Some(self.label(targets)?))
+    }
+
+    fn label(&self, targets: &[Oid]) -> Result<String, Error> {
+        let heads = self.heads()?;
+        let commits: Vec<String> =
+            heads.iter().flatten().chain(targets).map(Oid::to_string).collect();
+        Ok(format!("{:?} {}\n", self.next_generation(), commits.join(" ")))
     }
 }
 

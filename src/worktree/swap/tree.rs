@@ -55,7 +55,7 @@ impl Updater<'_> {
         validators: Validators<'_>,
     ) -> Result<Vec<Vec<u8>>, Error> {
         ensure_no_mount_points(&self.working_copy.paths.tree)?;
-        let generation = self.next_generation();
+        let generation = self.working_copy.next_generation();
         let seen: Vec<ScannedFiles> = plans.iter().map(CheckoutPlan::scanned_files).collect();
         let intent = UpdateIntent::Trees { generation, seen: seen.clone() };
         self.exclude_plaintexts(plans)?;
@@ -122,7 +122,7 @@ impl Updater<'_> {
         plan: &UpdatePlan,
         validator: &dyn TreeValidator,
     ) -> Result<(), Error> {
-        let generation = self.next_generation();
+        let generation = self.working_copy.next_generation();
         let built = self.build_tree(&plan.checkouts, generation);
         let result =
             built.and_then(|()| Ok(validator.validate(&self.working_copy.paths.other_tree)?));
