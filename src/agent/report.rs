@@ -6,7 +6,7 @@ use ecconfigd_api::{NodeFailure, NodeReport, Obstacle, UpdateMethod};
 use ecconfigd_base::message::Message;
 use ecconfigd_client::{Credentials, HeadsQuery, RedactedReport, Remote};
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
-use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
+use ecconfigd_worktree::{MergeStrategy, SavedEdits, WorkingCopy, WorkingCopyPaths};
 
 use super::assignment::{checked_out, commits_of};
 use super::drift::local_edits;
@@ -82,6 +82,8 @@ pub fn node_report(
             .filter(|(compared, _)| *compared == commits)
             .map(|(_, options)| options),
         probe: probe::status::failures(&paths.state),
+        set_aside: SavedEdits::newest_directory(paths)
+            .map(|directory| directory.display().to_string()),
         version: ecconfigd_base::version::full().to_owned(),
         agent,
         search_path,

@@ -166,6 +166,9 @@ pub struct NodeStatus {
     /// The checks of the SMTP probe that are failing. They do not affect `state`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<String>,
+    /// The newest directory with uncommitted edits that a revert has set aside, until it is deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub set_aside: Option<String>,
     /// If several machines are reporting under this name: each of them, starting with the one described here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<NodeMachine>,

@@ -16,7 +16,7 @@ use crate::recover::set_aside::link_file;
 use crate::swap::single_file::create_private_directory;
 use crate::{
     Checkout, Error, FileStatus, FileVersion, LINK, LocalChange, MergeStrategy, TreeFiles,
-    UpdateOutcome, Updater, Validators, WorkingCopy, disk, read_tree, write_tree,
+    UpdateOutcome, Updater, Validators, WorkingCopy, WorkingCopyPaths, disk, read_tree, write_tree,
 };
 
 /// Maximum size of an untracked file whose content is recorded, in bytes.
@@ -54,6 +54,11 @@ pub struct SavedEdits {
 }
 
 impl SavedEdits {
+    /// Where the last revert has left edits that the user has not deleted.
+    pub fn newest_directory(paths: &WorkingCopyPaths) -> Option<PathBuf> {
+        paths.set_aside().read_dir().ok()?.flatten().map(|entry| entry.path()).max()
+    }
+
     /// Links the files into a new directory, which is named after the Unix time.
     fn save(working_copy: &WorkingCopy, paths: BTreeSet<Vec<u8>>) -> Result<Self, Error> {
         let parent = working_copy.paths.set_aside();

@@ -24,6 +24,7 @@ impl RedactedReport {
             edited,
             differs,
             probe,
+            set_aside,
             failure,
             traffic,
             // Servers look these up, and none comes from the files or the output of a program.
@@ -42,7 +43,7 @@ impl RedactedReport {
                 traffic;
             error.as_mut()
         });
-        let lines = [error, restart, edited, differs, probe].into_iter().flatten();
+        let lines = [error, restart, edited, differs, probe, set_aside].into_iter().flatten();
         for line in lines.chain(traffic_error) {
             *line = sanitize(&redactor.redact_secrets(line.as_bytes()));
         }

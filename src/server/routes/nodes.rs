@@ -130,6 +130,7 @@ fn write_list(
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),
             probe: report.probe.clone().filter(|_| restricted.is_none()),
+            set_aside: report.set_aside.clone().filter(|_| restricted.is_none()),
             machines: row.machines.clone(),
             version: report.version.clone(),
             search_path: report.search_path.clone().filter(|_| restricted.is_none()),

@@ -191,6 +191,7 @@ fn conflicting_edit_does_not_keep_a_stopped_release_live() {
     succeeds(site.pull());
     assert_eq!(site.loaded(), "a1 hotfix");
     assert_eq!(site.set_aside("a.txt"), ["draft\n"]);
+    assert!(site.node.node_details().contains("Set aside:"));
 }
 
 #[test]

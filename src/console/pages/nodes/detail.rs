@@ -40,9 +40,11 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
         page.add(card);
     }
     let report = &row.received.report;
-    for (heading, text) in
-        [("Restart needed", &report.restart), ("SMTP probe is failing", &report.probe)]
-    {
+    for (heading, text) in [
+        ("Restart needed", &report.restart),
+        ("SMTP probe is failing", &report.probe),
+        ("Edits were set aside", &report.set_aside),
+    ] {
         if let Some(text) = text {
             page.add(Notice::new(Tone::Warning, Phrase::strong(heading) + "\n" + text));
         }

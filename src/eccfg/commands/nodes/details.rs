@@ -30,6 +30,7 @@ pub fn details(node: &NodeStatus) -> Vec<String> {
         ("Option drift", node.drift.clone()),
         ("Restart for", node.restart.clone()),
         ("SMTP probe", node.probe.clone()),
+        ("Set aside", node.set_aside.clone()),
     ];
     let mut lines: Vec<String> =
         facts.into_iter().filter_map(|(label, value)| Some(fact(label, &value?))).collect();

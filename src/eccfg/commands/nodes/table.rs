@@ -95,6 +95,9 @@ fn problems(node: &NodeStatus) -> Vec<String> {
         node.drift.as_ref().map(|options| format!("changed running options: {options}")),
         node.restart.as_ref().map(|changes| format!("restart needed: {changes}")),
         node.probe.as_ref().map(|failures| format!("SMTP probe: {failures}")),
+        node.set_aside
+            .as_ref()
+            .map(|directory| format!("a revert has set edits aside in {directory}")),
         node.hold.as_ref().map(|hold| format!("held {hold}")),
         name_conflict(node),
     ];
