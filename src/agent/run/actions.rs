@@ -13,7 +13,7 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
-use super::{Execution, older_error, probe, recovery};
+use super::{Execution, older_error, probe, recovery, secrets};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
 use crate::mail_server::confirm::MailServerTrial;
@@ -312,7 +312,7 @@ impl<'a> Execution<'a> {
             };
             context.emit(AgentEvent::SwitchingToOlder { subcluster, server });
         }
-        if !self.fetch_secrets(&commits)? {
+        if !secrets::fetch_secrets(self, &commits)? {
             return Ok(false);
         }
         let files = CheckedOutFiles(self.working_copy, self.current);

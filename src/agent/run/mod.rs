@@ -234,7 +234,7 @@ impl Execution<'_> {
 
     fn drive(&mut self, run: &mut AgentRun) -> Result<RunEnd, Error> {
         self.switch_without_change()?;
-        if let Some(end) = self.repair_secrets()? {
+        if let Some(end) = secrets::repair_secrets(self)? {
             return Ok(end);
         }
         // Whether a release repeats an interrupted change depends on its files.
@@ -502,7 +502,7 @@ impl Execution<'_> {
             counters.follow_release(loaded, stable);
         }
         self.record_restart(true);
-        self.prune_secrets();
+        secrets::prune_secrets(self);
         for checkout in self.working_copy.checkouts.iter().filter(|_| self.events.has_acted) {
             if let Err(error) = combine_small_packs(&checkout.repository) {
                 tracing::debug!("cannot combine the packs of {}: {error}", checkout.subcluster);

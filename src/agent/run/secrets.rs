@@ -17,98 +17,93 @@ impl RunEvents {
     }
 }
 
-impl Execution<'_> {
-    /// Caches the plaintexts for these commits. Returns false if the update is blocked.
-    pub(super) fn fetch_secrets(&mut self, commits: &[Oid]) -> Result<bool, Error> {
-        let (context, working_copy) = (self.update.context, &*self.working_copy);
-        let lock = self.lock.as_ref().expect("files change only under the lock");
-        let needed = needed_for(context, working_copy, commits)?;
-        let Some(remote) = self.remote.as_deref_mut() else {
-            return if needed.is_empty() { Ok(true) } else { Err(needs_server()) };
-        };
-        match fetch(context, remote, (lock, working_copy), &needed) {
-            Err(Error::Refused { message, hints }) => {
-                let message = format!("{message}\nnote: no files were changed");
-                self.events.obstacle = Some(Error::Refused { message, hints });
-                Ok(false)
-            }
-            fetched => fetched.map(|()| true),
+/// Caches the plaintexts for these commits. Returns false if the update is blocked.
+pub(super) fn fetch_secrets(run: &mut Execution<'_>, commits: &[Oid]) -> Result<bool, Error> {
+    let (context, working_copy) = (run.update.context, &*run.working_copy);
+    let lock = run.lock.as_ref().expect("files change only under the lock");
+    let needed = needed_for(context, working_copy, commits)?;
+    let Some(remote) = run.remote.as_deref_mut() else {
+        return if needed.is_empty() { Ok(true) } else { Err(needs_server()) };
+    };
+    match fetch(context, remote, (lock, working_copy), &needed) {
+        Err(Error::Refused { message, hints }) => {
+            let message = format!("{message}\nnote: no files were changed");
+            run.events.obstacle = Some(Error::Refused { message, hints });
+            Ok(false)
         }
+        fetched => fetched.map(|()| true),
     }
+}
 
-    /// Restores the plaintexts of the checked-out secrets. A failure does not end the run, because the assigned
-    /// release may not need them. Returns the end of the run if the lock is not available.
-    pub(super) fn repair_secrets(&mut self) -> Result<Option<RunEnd>, Error> {
-        let context = self.update.context;
-        if !self.is_node || self.working_copy.is_moving() || self.remote.is_none() {
-            return Ok(None);
-        }
-        if needed_now(context, self.working_copy)?.is_empty()
-            && !self.working_copy.secrets().need_repair()?
-        {
-            return Ok(None);
-        }
-        if let Some(end) = self.ensure_locked()? {
-            return Ok(Some(end));
-        }
-        if let Err(error) = self.fetch_and_sync() {
-            self.events.secret_failure = Some((self.current, error));
-        }
-        Ok(None)
+/// Restores the plaintexts of the checked-out secrets. A failure does not end the run, because the assigned
+/// release may not need them. Returns the end of the run if the lock is not available.
+pub(super) fn repair_secrets(run: &mut Execution<'_>) -> Result<Option<RunEnd>, Error> {
+    let context = run.update.context;
+    if !run.is_node || run.working_copy.is_moving() || run.remote.is_none() {
+        return Ok(None);
     }
-
-    fn fetch_and_sync(&mut self) -> Result<(), Error> {
-        let (context, working_copy) = (self.update.context, &*self.working_copy);
-        let lock = self.lock.as_ref().expect("files change only under the lock");
-        let remote = self.remote.as_deref_mut().ok_or_else(needs_server)?;
-        let fetched =
-            fetch(context, remote, (lock, working_copy), &needed_now(context, working_copy)?);
-        if !working_copy.secrets().need_repair()? {
-            return fetched;
-        }
-        // Stored first, so that the mail server reloads even after a crash.
-        let was_pending = self.state.memory.reload_pending;
-        self.state.memory.reload_pending |= self.update.reloads();
-        self.store()?;
-        let lock = self.lock.as_ref().expect("files change only under the lock");
-        let repaired = self.working_copy.editor(lock).sync_secrets();
-        let repaired = match repaired {
-            Ok(repaired) if !repaired.is_empty() => repaired,
-            // A lasting failure must not reload the mail server at every pull.
-            other => {
-                self.state.memory.reload_pending = was_pending;
-                return other.map_err(Error::from).and(fetched);
-            }
-        };
-        context.emit(AgentEvent::PlaintextsRepaired(&repaired));
-        let changed = repaired.iter().filter(|_| self.commands.hook.is_some());
-        self.state
-            .hook_paths
-            .extend(changed.map(|path| String::from_utf8_lossy(path).into_owned()));
-        self.events.has_acted = true;
-        fetched
+    if needed_now(context, run.working_copy)?.is_empty()
+        && !run.working_copy.secrets().need_repair()?
+    {
+        return Ok(None);
     }
+    if let Some(end) = run.ensure_locked()? {
+        return Ok(Some(end));
+    }
+    if let Err(error) = fetch_and_sync(run) {
+        run.events.secret_failure = Some((run.current, error));
+    }
+    Ok(None)
+}
 
-    /// Deletes the plaintexts that no revert can need. Their hashes stay, for redaction.
-    pub(super) fn prune_secrets(&self) {
-        let Some(lock) = self.lock.as_ref() else { return };
-        let (memory, assignment) = (&self.state.memory, &self.response.assignment);
-        let may_be_loaded = memory.reload_pending && self.commands.mail_server.is_some();
-        if may_be_loaded || !SecretCache::of(&self.working_copy.paths).exists() {
-            return;
+fn fetch_and_sync(run: &mut Execution<'_>) -> Result<(), Error> {
+    let (context, working_copy) = (run.update.context, &*run.working_copy);
+    let lock = run.lock.as_ref().expect("files change only under the lock");
+    let remote = run.remote.as_deref_mut().ok_or_else(needs_server)?;
+    let fetched = fetch(context, remote, (lock, working_copy), &needed_now(context, working_copy)?);
+    if !working_copy.secrets().need_repair()? {
+        return fetched;
+    }
+    // Stored first, so that the mail server reloads even after a crash.
+    let was_pending = run.state.memory.reload_pending;
+    run.state.memory.reload_pending |= run.update.reloads();
+    run.store()?;
+    let lock = run.lock.as_ref().expect("files change only under the lock");
+    let repaired = run.working_copy.editor(lock).sync_secrets();
+    let repaired = match repaired {
+        Ok(repaired) if !repaired.is_empty() => repaired,
+        // A lasting failure must not reload the mail server at every pull.
+        other => {
+            run.state.memory.reload_pending = was_pending;
+            return other.map_err(Error::from).and(fetched);
         }
-        let assigned = [assignment.release.id(), assignment.stable.id()];
-        let releases = [memory.installed, memory.last_stable].into_iter().flatten().chain(assigned);
-        let commits = |release: ReleaseId| commits_of(self.working_copy, release);
-        let editor = self.working_copy.editor(lock);
-        let pruned = if self.is_node {
-            let retire = |unused: &[Vec<u8>]| redaction::retire(&self.working_copy.paths, unused);
-            editor.prune_secrets(&Vec::from_iter(releases.map(commits)), retire)
-        } else {
-            editor.discard_committed_secrets().map_err(Error::from)
-        };
-        if let Err(error) = pruned {
-            tracing::debug!("cannot delete unused plaintexts: {error}");
-        }
+    };
+    context.emit(AgentEvent::PlaintextsRepaired(&repaired));
+    let changed = repaired.iter().filter(|_| run.commands.hook.is_some());
+    run.state.hook_paths.extend(changed.map(|path| String::from_utf8_lossy(path).into_owned()));
+    run.events.has_acted = true;
+    fetched
+}
+
+/// Deletes the plaintexts that no revert can need. Their hashes stay, for redaction.
+pub(super) fn prune_secrets(run: &Execution<'_>) {
+    let Some(lock) = run.lock.as_ref() else { return };
+    let (memory, assignment) = (&run.state.memory, &run.response.assignment);
+    let may_be_loaded = memory.reload_pending && run.commands.mail_server.is_some();
+    if may_be_loaded || !SecretCache::of(&run.working_copy.paths).exists() {
+        return;
+    }
+    let assigned = [assignment.release.id(), assignment.stable.id()];
+    let releases = [memory.installed, memory.last_stable].into_iter().flatten().chain(assigned);
+    let commits = |release: ReleaseId| commits_of(run.working_copy, release);
+    let editor = run.working_copy.editor(lock);
+    let pruned = if run.is_node {
+        let retire = |unused: &[Vec<u8>]| redaction::retire(&run.working_copy.paths, unused);
+        editor.prune_secrets(&Vec::from_iter(releases.map(commits)), retire)
+    } else {
+        editor.discard_committed_secrets().map_err(Error::from)
+    };
+    if let Err(error) = pruned {
+        tracing::debug!("cannot delete unused plaintexts: {error}");
     }
 }
