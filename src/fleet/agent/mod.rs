@@ -407,7 +407,8 @@ impl AgentRun {
         let is_unhealthy = self.is_healthy == Some(false);
         let is_back = memory.installed == Some(current) && self.is_usable(memory, current);
         let is_way_back = !self.is_unproven(target) || memory.last_stable == Some(target);
-        let runs_stopped_files = !is_back && memory.installed != Some(target);
+        let runs_stopped_files =
+            memory.installed.is_some_and(|installed| !self.is_usable(memory, installed));
         let is_stuck = is_way_back
             && self.blocked.contains(&target)
             && (is_unhealthy || self.must_reload(memory) || runs_stopped_files);
