@@ -219,7 +219,10 @@ impl<'a> Execution<'a> {
     }
 
     fn adopt(&mut self, trial: (bool, bool), before: &AgentMemory) -> Result<ActionResult, Error> {
-        if let Some(cause) = self.repeated_failure(self.current).or_else(|| self.run_check().err())
+        let is_revert = before.is_recovering && before.last_stable == Some(self.current);
+        if let Some(cause) = self
+            .repeated_failure(self.current)
+            .or_else(|| if is_revert { None } else { self.run_check().err() })
         {
             return Ok(self.note_rejection(self.current, &cause));
         }

@@ -460,9 +460,15 @@ impl AgentRun {
         let returns_to_installed = memory.installed == Some(target);
         let leaves_unchecked =
             memory.reload_pending && memory.installed != Some(current) && target != current;
+        let resumes_revert =
+            memory.is_recovering && memory.reload_pending && memory.last_stable == Some(target);
         let ends_trial = self.must_reload(memory)
             && matches!(outcome, AgentOutcome::Failed(_) | AgentOutcome::Deferred(_));
-        !self.is_usable(memory, current) || returns_to_installed || leaves_unchecked || ends_trial
+        !self.is_usable(memory, current)
+            || returns_to_installed
+            || leaves_unchecked
+            || ends_trial
+            || resumes_revert
     }
 
     /// The release that should be checked out next, and the outcome if it already is.
