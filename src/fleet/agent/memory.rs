@@ -204,8 +204,7 @@ impl AgentMemory {
         self.is_undoing = true;
         let leaves_files =
             self.withdrawn.is_some() || !files.has_same_files(current, assignment.release.id());
-        // A mail server that was down all along has been stopped for other reasons.
-        self.is_recovering |= leaves_files && !self.was_unhealthy;
+        self.is_recovering |= leaves_files;
     }
 
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {

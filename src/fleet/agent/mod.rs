@@ -294,6 +294,11 @@ impl AgentRun {
                 if release == self.assignment.release.id() {
                     self.blocked.clear();
                 }
+                // A mail server that was already down on these files has been stopped for other reasons.
+                memory.is_recovering &= !(before.was_unhealthy
+                    && before
+                        .last_stable
+                        .is_some_and(|stable| files.has_same_files(stable, release)));
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
                 memory.may_have_restarted |= memory.is_undoing
@@ -497,7 +502,9 @@ impl AgentRun {
         }
         // A trial starts from a usable release, so that its baseline means something and its failure has a way back.
         let needs_baseline = self.is_unproven(wanted)
-            || self.is_untested(memory, wanted) && self.is_healthy == Some(false);
+            || self.is_untested(memory, wanted)
+                && self.is_healthy == Some(false)
+                && memory.installed != Some(current);
         if needs_baseline && !self.is_usable(memory, current) {
             return (fallback().unwrap_or(wanted), AgentOutcome::Current);
         }
