@@ -11,7 +11,7 @@
 //! | `edit`, `reversal` | change individual files and the index on behalf of commands |
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
 //! | `snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
-//! | `reserved_file` | replaces a record on a full disk |
+//! | `reserved_file`, `disk_space` | keep the space that a revert needs on a full disk |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
 //! | `takeover` | converts a Subversion working copy |
 //!
@@ -22,6 +22,7 @@
 
 mod checkout;
 mod disk;
+mod disk_space;
 mod edit;
 mod error;
 mod generation;

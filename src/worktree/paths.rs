@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -145,18 +145,6 @@ impl WorkingCopyPaths {
     /// The directory that holds a revert that has been built ahead of time.
     pub fn standby(&self) -> PathBuf {
         self.state.join("standby")
-    }
-
-    /// Whether a small file no longer fits on the disk. Only a write takes quotas and root's reserve into account.
-    pub fn is_disk_full(&self) -> bool {
-        let path = self.state.join("space-test");
-        let file = File::options().create(true).append(true).custom_flags(O_NOFOLLOW).open(&path);
-        let written = file.and_then(|mut file| file.write_all(&[0; 16 << 10]));
-        // A file that stays is deleted the next time.
-        let _ = fs::remove_file(&path);
-        written.is_err_and(|error| {
-            matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
-        })
     }
 
     /// The intent record of the update in progress.

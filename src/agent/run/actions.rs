@@ -40,6 +40,7 @@ impl<'a> Execution<'a> {
         action: AgentAction,
         before: &AgentMemory,
     ) -> Result<Option<ActionResult>, Error> {
+        recovery::manage_reserve(self, action);
         let checked_out = self.current;
         let result = match action {
             AgentAction::CheckHealth => return Ok(Some(self.check_health())),

@@ -2,7 +2,7 @@
 
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
-use ecconfigd_fleet::agent::{ActionResult, NodeFiles};
+use ecconfigd_fleet::agent::{ActionResult, AgentAction, NodeFiles};
 use ecconfigd_worktree::{NewEdit, TreeRejection, UpdateOutcome, Validators};
 
 use super::Execution;
@@ -108,6 +108,26 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
     }
     restart::clear(&run.working_copy.paths)?;
     Ok(ActionResult::Succeeded)
+}
+
+/// Reserves disk space before new files go live, and frees it just before a revert may need it.
+pub(super) fn manage_reserve(run: &Execution<'_>, action: AgentAction) {
+    let paths = &run.working_copy.paths;
+    let changes_files = matches!(
+        action,
+        AgentAction::Install { .. }
+            | AgentAction::Adopt { .. }
+            | AgentAction::Force(_)
+            | AgentAction::TryWithoutEdits
+    );
+    if !changes_files || !run.is_node || run.commands.mail_server.is_none() {
+        return;
+    }
+    if run.state.memory.is_recovering {
+        paths.release_space();
+    } else if let Err(error) = paths.reserve_space() {
+        tracing::debug!("cannot reserve disk space: {error}");
+    }
 }
 
 /// Builds the revert to the last stable release while there is disk space for it, or deletes one that is of no use.

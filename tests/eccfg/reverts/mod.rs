@@ -99,7 +99,7 @@ impl Site {
     fn on_small_disk(&self, script: &str) -> Option<String> {
         let wrapper = private_mounts()?;
         let setup = r#"
-            cp -a opt copy && mount -t tmpfs -o size=4m small opt && cp -a copy/. opt || exit
+            cp -a opt copy && mount -t tmpfs -o size=6m small opt && cp -a --sparse=never copy/. opt || exit
             pull() { ECCFG_PROBE=off "$0" --root "$PWD" pull --auto; }
         "#;
         let mut command = Command::new(&wrapper[0]);
@@ -232,7 +232,11 @@ fn candidate_is_reverted_on_a_full_disk_without_a_server() {
     site.node.write("b.txt", "edited\n");
     assert!(site.server.stop().success());
     site.poison("a2");
-    let Some(printed) = site.on_small_disk("cat /dev/zero >opt/flood; pull") else { return };
+    let Some(printed) =
+        site.on_small_disk("find opt -name ballast -delete; cat /dev/zero >opt/flood; pull")
+    else {
+        return;
+    };
     assert_eq!(site.loaded(), "a1 edited", "{printed}");
 }
 
@@ -258,4 +262,14 @@ fn undo_restarts_a_mail_server_that_died_after_its_trial() {
         site.pull();
         site.loaded() == "a1 b1"
     });
+}
+
+#[test]
+fn undo_of_a_stable_release_is_fetched_on_a_full_disk() {
+    let site = Site::new("");
+    site.deploy("a2");
+    site.node.ok("rollout wait");
+    site.clone.push_file("a.txt", "a1\n");
+    let Some(printed) = site.on_small_disk("cat /dev/zero >opt/flood; pull") else { return };
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
 }

@@ -1,0 +1,53 @@
+//! Detects a full disk, and keeps some space in reserve for the work that cannot be prepared: fetching an undo, and
+//! setting edits aside.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use nix::libc::O_NOFOLLOW;
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
+
+use crate::WorkingCopyPaths;
+
+/// The file that occupies the reserve.
+const BALLAST: &str = "ballast";
+const BALLAST_BYTES: u64 = 2 << 20;
+
+impl WorkingCopyPaths {
+    /// Whether a small file no longer fits on the disk. Only a write takes quotas and root's reserve into account.
+    pub fn is_disk_full(&self) -> bool {
+        let path = self.state.join("space-test");
+        let written = create(&path).and_then(|mut file| file.write_all(&[0; 16 << 10]));
+        // A file that stays is deleted the next time.
+        let _ = fs::remove_file(&path);
+        written.is_err_and(|error| {
+            matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+        })
+    }
+
+    /// Allocates the reserve, unless it exists or space is short.
+    ///
+    /// # Errors
+    /// If the file system cannot allocate it.
+    pub fn reserve_space(&self) -> io::Result<()> {
+        let path = self.state.join(BALLAST);
+        let disk = statvfs(&self.state)?;
+        let is_short = disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * BALLAST_BYTES;
+        if is_short || path.metadata().is_ok_and(|metadata| metadata.len() == BALLAST_BYTES) {
+            return Ok(());
+        }
+        Ok(fallocate(create(&path)?, FallocateFlags::empty(), 0, BALLAST_BYTES)?)
+    }
+
+    /// Frees the reserve, if there is one.
+    pub fn release_space(&self) {
+        // The next write reports what is wrong with the disk.
+        let _ = fs::remove_file(self.state.join(BALLAST));
+    }
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    File::options().create(true).append(true).custom_flags(O_NOFOLLOW).open(path)
+}
