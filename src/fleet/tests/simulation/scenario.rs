@@ -308,8 +308,9 @@ impl Scenario {
                     NodeStep::FillDisk(seconds),
                     NodeStep::Draft(seconds),
                 ]);
-                let step = Step::Node(random.below(2), fault);
-                self.steps.insert(position + 1, (random.pick(&[0, 1, 1, 3]), step));
+                let delay = random.pick(&[0, 1, 1, 3]);
+                let steps = [(delay, Step::Node(0, fault)), (0, Step::Node(1, fault))];
+                self.steps.splice(position + 1..position + 1, steps);
             }
         }
     }

@@ -435,9 +435,14 @@ impl Oracle {
         self.require(Rule::ANodeCanAlwaysGoBack, !(node.is_dead() && can_run), || {
             format!("{name} leaves its mail server down")
         });
+        // Edits return if the mail server is unhealthy without them too. A restart hides a late failure for a moment.
+        let fails_late = history
+            .effects(node.current, node.index)
+            .any(|(_, effect)| matches!(effect, Impact::FailsLate(_)));
+        let would_work = node.is_healthy_without_draft(history, now) && !fails_late;
         self.require(
             Rule::ARevertRestoresWhatWorked,
-            now >= node.mail_server.draft || !node.is_healthy_without_draft(history, now),
+            now >= node.mail_server.draft || !would_work,
             || format!("{name} still runs a draft after its revert"),
         );
         if is_disk_full {
