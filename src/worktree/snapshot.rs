@@ -242,7 +242,10 @@ impl Updater<'_> {
             let part = &mut plan.checkouts[number];
             part.merged.conflicts.clear();
             part.merged.files.remove(path);
-            part.merged.files.extend(edit.earlier.map(|version| (path.to_vec(), version)));
+            let upstream = part.upstream.get(path);
+            let version =
+                if upstream == part.base.get(path) { edit.earlier } else { upstream.copied() };
+            part.merged.files.extend(version.map(|version| (path.to_vec(), version)));
             part.omitted.extend(part.scanned.untracked.remove_entry(path));
         }
 

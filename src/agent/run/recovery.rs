@@ -25,8 +25,17 @@ pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<Actio
     let change = run.change_to(release, &run.state.memory)?;
     let files = CheckedOutFiles(run.working_copy, run.current);
     let has_worked = run.state.memory.has_worked(&files, release);
-    let (staged, live) = if has_worked { (None, None) } else { run.commands.checks() };
-    let outcome = update_without(run, release, &[], Validators { staged, live: live.as_slice() });
+    let (staged, live) = run.commands.checks();
+    let checks = Validators { staged, live: live.as_slice() };
+    let mut outcome = update_without(run, release, &[], checks);
+    if let Ok(UpdateOutcome::Rejected { .. }) = outcome {
+        let edits = run.working_copy.edits_since(&run.state.stable_edits)?;
+        outcome = update_without(run, release, &edits, checks);
+    }
+    // The check rejects what it has accepted before, so it is broken and says nothing about the edits.
+    if has_worked && let Ok(UpdateOutcome::Rejected { .. }) = outcome {
+        outcome = update_without(run, release, &[], Validators::default());
+    }
     let updated = match outcome.or_else(|error| apply_standby(run, release).ok_or(error))? {
         UpdateOutcome::Updated(updated) => updated,
         UpdateOutcome::Rejected { cause, .. } => return Ok(run.note_rejection(release, &cause)),

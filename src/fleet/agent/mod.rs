@@ -90,7 +90,7 @@ pub enum AgentAction {
         /// Whether to restart it instead, if it was started with options that have changed since.
         may_restart: bool,
     },
-    /// Like `Install` without a trial, but set aside the local edits that conflict with the release.
+    /// Like `Install` without a trial, but set aside the local edits that conflict with the release or fail the check.
     Force(ReleaseId),
     /// Have the mail server load the checked-out release without the local edits that are not known to work. If that
     /// makes it healthy, they are set aside and the result is `Installed`. Otherwise they return and it is `Failed`. It
@@ -412,11 +412,11 @@ impl AgentRun {
         let is_unhealthy = self.is_healthy == Some(false);
         let is_back = memory.installed == Some(current) && self.is_usable(memory, current);
         let is_way_back = !self.is_unproven(target) || memory.last_stable == Some(target);
-        let runs_stopped_files =
-            memory.installed.is_some_and(|installed| !self.is_usable(memory, installed));
+        let has_stopped_files = self.assignment.is_stopped && !self.is_usable(memory, current)
+            || memory.installed.is_some_and(|installed| !self.is_usable(memory, installed));
         let is_stuck = is_way_back
             && self.blocked.contains(&target)
-            && (is_unhealthy || self.must_reload(memory) || runs_stopped_files);
+            && (is_unhealthy || self.must_reload(memory) || has_stopped_files);
         let is_ailing = is_back && is_unhealthy && memory.recovery_runs < MAX_RECOVERY_RUNS;
         let measures = [
             is_stuck.then_some(AgentAction::Force(target)),

@@ -16,6 +16,7 @@ cd "${0%/*}"
 case $1 in
 health) ! [ -e down ] && ! grep -f poison loaded; exit ;;
 restart) rm -f down ;;
+check) ! grep invalid "$ECCFG_TREE"/*.txt; exit ;;
 esac
 ! [ -e down ] || exit 1
 cat opt/msys/ecelerity/etc/conf/*.txt | tee -a ever >loaded
@@ -41,17 +42,22 @@ impl Site {
         let settings = format!("nodes {{ confirm = 2 }}\n{settings}\n");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
         let node = Machine::named(&server, "mta1");
-        let script = node.root.join("mail-server");
-        fs::write(&script, MAIL_SERVER).unwrap();
-        let variable = |name: &str| {
-            format!("ECCFG_{}='sh {} {name}'\n", name.to_uppercase(), script.display())
-        };
-        node.write_etc("environment", &["reload", "health", "restart"].map(variable).concat());
+        fs::write(node.root.join("mail-server"), MAIL_SERVER).unwrap();
         let site = Self { server, clone, node };
+        site.use_commands(&["reload", "health", "restart"]);
         site.poison("bad");
         site.reload_by_hand();
         succeeds(site.pull());
         site
+    }
+
+    /// Sets the variables for these commands of the script, and no others.
+    fn use_commands(&self, names: &[&str]) {
+        let script = self.node.root.join("mail-server");
+        let lines = names.iter().map(|name| {
+            format!("ECCFG_{}='sh {} {name}'\n", name.to_uppercase(), script.display())
+        });
+        self.node.write_etc("environment", &lines.collect::<String>());
     }
 
     /// Makes the mail server unhealthy while it has loaded this word.
@@ -272,4 +278,17 @@ fn undo_of_a_stable_release_is_fetched_on_a_full_disk() {
     site.clone.push_file("a.txt", "a1\n");
     let Some(printed) = site.on_small_disk("cat /dev/zero >opt/flood; pull") else { return };
     assert_eq!(site.loaded(), "a1 b1", "{printed}");
+}
+
+#[test]
+fn abort_does_not_load_a_draft_that_the_check_rejects() {
+    let site = Site::new(WAVES);
+    site.use_commands(&["reload", "check"]);
+    site.deploy("a2");
+    site.node.write("b.txt", "invalid\n");
+    site.node.ok("rollout abort");
+    succeeds(site.pull());
+    assert_eq!(site.loaded(), "a1 b1");
+    assert_eq!(site.loads("invalid"), 0);
+    assert_eq!(site.set_aside("b.txt"), ["invalid\n"]);
 }
