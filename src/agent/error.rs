@@ -47,8 +47,8 @@ pub enum Error {
     Rejected { rejection: Box<UpdateRejection>, is_repeat: bool },
     #[error("the new files would fail the configuration check{}", quote_details(&failure_of(.0)))]
     WouldBeRejected(TreeRejection),
-    #[error("cannot revert, because the previous files now fail the configuration check{}", quote_details(&failure_of(.0)))]
-    RevertRejected(TreeRejection),
+    #[error("the last good revision now fails the configuration check on this node{}", quote_details(&failure_of(.0)))]
+    StableRejected(TreeRejection),
     /// A failure of the [`AgentHost`](super::AgentHost) that has no variant here, such as a missing password.
     /// The agent passes it on without a retry.
     #[error(transparent)]
@@ -111,7 +111,7 @@ impl Error {
                 at_most_two(["write each variable as NAME='VALUE' on a line of its own"])
             }
             Self::Rejected { rejection, .. } => rejection.hints(),
-            Self::RevertRejected(_) => at_most_two(["to see the local edits, run `eccfg diff`"]),
+            Self::StableRejected(_) => at_most_two(["to see the local edits, run `eccfg diff`"]),
             Self::Reload(_) => at_most_two(["to retry now, run `eccfg pull`"]),
             Self::File { .. } | Self::WouldBeRejected(_) | Self::Host(_) => Vec::new(),
         }

@@ -188,7 +188,7 @@ impl Error {
             Self::Agent(
                 agent::Error::Rejected { .. }
                 | agent::Error::WouldBeRejected(_)
-                | agent::Error::RevertRejected(_),
+                | agent::Error::StableRejected(_),
             )
             | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,

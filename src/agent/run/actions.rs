@@ -189,9 +189,7 @@ impl<'a> Execution<'a> {
                 // Reverting a switch to another subcluster reopens the working copy, which forgets the switch.
                 self.update.follow_cluster_boot(self.working_copy)?;
                 if is_way_back && cause.by == RejectedBy::Check {
-                    self.events.obstacle =
-                        Some(Error::RevertRejected(recovery::with_suspects(self, &cause)));
-                    return Ok(ActionResult::Blocked);
+                    return Ok(recovery::block_on_check(self, &cause));
                 }
                 // Nothing must keep the mail server from returning to the files that it had accepted.
                 self.events.is_checked = before.installed == Some(previous);
@@ -220,11 +218,16 @@ impl<'a> Execution<'a> {
     }
 
     fn adopt(&mut self, trial: (bool, bool), before: &AgentMemory) -> Result<ActionResult, Error> {
-        let is_revert = before.is_recovering && before.last_stable == Some(self.current);
-        if let Some(cause) = self
-            .repeated_failure(self.current)
-            .or_else(|| if is_revert { None } else { self.run_check().err() })
-        {
+        if let Some(cause) = self.repeated_failure(self.current) {
+            return Ok(self.note_rejection(self.current, &cause));
+        }
+        let is_way_back = before.last_stable == Some(self.current);
+        let has_passed =
+            is_way_back && before.is_recovering && recovery::untested_edits(self).is_empty();
+        if !has_passed && let Err(cause) = self.run_check() {
+            if is_way_back {
+                return Ok(recovery::block_on_check(self, &cause));
+            }
             return Ok(self.note_rejection(self.current, &cause));
         }
         let loaded = before.installed.filter(|_| !before.reload_pending);

@@ -173,6 +173,12 @@ pub(super) fn apply_standby(run: &mut Execution<'_>, release: ReleaseId) -> Opti
     applied.ok()?.map(UpdateOutcome::Updated)
 }
 
+/// The check has rejected a release that has worked. As a failure, that would rule out the node's way back.
+pub(super) fn block_on_check(run: &mut Execution<'_>, cause: &TreeRejection) -> ActionResult {
+    run.events.obstacle = Some(Error::StableRejected(with_suspects(run, cause)));
+    ActionResult::Blocked
+}
+
 /// Names the local edits that may be to blame instead of the release.
 pub(super) fn with_suspects(run: &Execution<'_>, cause: &TreeRejection) -> TreeRejection {
     let paths = untested_edits(run);

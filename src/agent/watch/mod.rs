@@ -294,7 +294,7 @@ impl Watch<'_> {
                 error @ (Error::Refused { .. }
                 | Error::Worktree(_)
                 | Error::Reload(_)
-                | Error::RevertRejected(_)),
+                | Error::StableRejected(_)),
             ) if is_transient(&error) => {
                 context.emit(AgentEvent::Failed(&error));
                 Ok(next_check.or(Some(UPDATE_RETRY)))

@@ -465,8 +465,7 @@ impl AgentRun {
         let returns_to_installed = memory.installed == Some(target);
         let leaves_unchecked =
             memory.reload_pending && memory.installed != Some(current) && target != current;
-        let resumes_revert =
-            memory.is_recovering && memory.reload_pending && memory.last_stable == Some(target);
+        let resumes_revert = memory.reload_pending && memory.last_stable == Some(target);
         let ends_trial = self.must_reload(memory)
             && matches!(outcome, AgentOutcome::Failed(_) | AgentOutcome::Deferred(_));
         !self.is_usable(memory, current)

@@ -292,3 +292,20 @@ fn abort_does_not_load_a_draft_that_the_check_rejects() {
     assert_eq!(site.loads("invalid"), 0);
     assert_eq!(site.set_aside("b.txt"), ["invalid\n"]);
 }
+
+#[test]
+fn draft_that_fails_the_check_does_not_rule_out_the_stable_release() {
+    let site = Site::new(WAVES);
+    site.use_commands(&["reload", "health", "check"]);
+    site.deploy("a2");
+    site.node.ok("rollout abort");
+    fs::write(site.node.root.join("down"), "").unwrap();
+    (0..3).for_each(|_| _ = site.pull());
+    site.node.write("b.txt", "invalid\n");
+    assert_eq!(site.pull().status.code(), Some(9));
+
+    site.node.write("b.txt", "b1\n");
+    fs::remove_file(site.node.root.join("down")).unwrap();
+    succeeds(site.pull());
+    assert_eq!(site.loaded(), "a1 b1");
+}
