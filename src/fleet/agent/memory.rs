@@ -202,8 +202,8 @@ impl AgentMemory {
         self.withdrawn = Some(current).filter(must_leave);
 
         self.is_undoing = true;
-        let leaves_files =
-            self.withdrawn.is_some() || !files.has_same_files(current, assignment.release.id());
+        let leaves_files = self.withdrawn.is_some()
+            || !files.has_same_files(self.installed.unwrap_or(current), assignment.release.id());
         self.is_recovering |= leaves_files;
     }
 

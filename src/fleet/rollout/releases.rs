@@ -137,7 +137,9 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     let is_kept_release_undone = state.is_revert_deferred && has_revert;
     if !is_undo && !is_kept_release_undone && !is_candidate_undone(input, name, track, arrived) {
         // The nodes still have to know, because an undo restarts a mail server that has died.
-        if !is_visible && (has_revert || track.is_restored_by(&newest)) {
+        let reaches_all = !is_visible
+            || track.rollout.is_none() && arrived.iter().all(|change| change.options.now);
+        if reaches_all && (has_revert || track.is_restored_by(&newest)) {
             state.revert_nodes();
         }
         return;
