@@ -60,10 +60,15 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
         return Ok(ActionResult::Blocked);
     }
     run.store()?;
-    let restarts =
-        !has_reloaded && mail_server.can_restart() && mail_server.check_health().is_err();
-    let trial = MailServerTrial { mail_server, restarts, time_limit, baseline: None };
+    let is_dead = !has_reloaded && mail_server.check_health().is_err();
+    let restarts = is_dead && mail_server.can_restart();
     let current = run.current;
+    // It has just died, and nothing can be tried. Whoever starts it must get the files that are known to work.
+    if is_dead && !restarts && run.events.failed.is_some() {
+        update_without(run, current, &edits, Validators::default())?;
+        return Ok(ActionResult::Failed);
+    }
+    let trial = MailServerTrial { mail_server, restarts, time_limit, baseline: None };
     let outcome =
         update_without(run, current, &edits, Validators { staged: None, live: &[&trial] });
     let updated = match outcome {

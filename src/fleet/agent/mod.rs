@@ -93,7 +93,7 @@ pub enum AgentAction {
     /// Like `Install` without a trial, but set aside the local edits that conflict with the release or fail the check.
     Force(ReleaseId),
     /// Have the mail server load the checked-out release without the local edits that are not known to work. If that
-    /// makes it healthy, they are set aside and the result is `Installed`. Otherwise they return and it is `Failed`. It
+    /// makes it healthy, they are set aside and the result is `Installed`. Otherwise it is `Failed`. It
     /// is `Blocked` if nothing was tried.
     TryWithoutEdits,
     /// Restart a mail server that has died. The result is `Succeeded`, `Failed`, or `Blocked` if it turns out to be
@@ -655,12 +655,10 @@ impl AgentRun {
         result: ActionResult,
     ) {
         self.measures.push(action);
-        let has_edits_again =
-            action == AgentAction::TryWithoutEdits && result == ActionResult::Failed;
-        if has_edits_again
-            || matches!(result, ActionResult::Succeeded | ActionResult::Installed { .. })
+        let must_reload = action == AgentAction::TryWithoutEdits && result == ActionResult::Failed;
+        if must_reload || matches!(result, ActionResult::Succeeded | ActionResult::Installed { .. })
         {
-            memory.reload_pending = has_edits_again;
+            memory.reload_pending = must_reload;
             self.has_reload_failed = false;
         }
         // The edits were at fault, so later releases with the same change deserve a trial.

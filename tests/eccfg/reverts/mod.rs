@@ -309,3 +309,13 @@ fn draft_that_fails_the_check_does_not_rule_out_the_stable_release() {
     succeeds(site.pull());
     assert_eq!(site.loaded(), "a1 b1");
 }
+
+#[test]
+fn mail_server_that_a_draft_has_crashed_can_be_started_by_hand() {
+    let site = Site::new("");
+    site.use_commands(&["reload", "health"]);
+    site.node.write("b.txt", "crash\n");
+    site.deploy("a2");
+    assert_eq!(site.node.read("b.txt"), "b1\n");
+    assert_eq!(site.set_aside("b.txt"), ["crash\n"]);
+}
