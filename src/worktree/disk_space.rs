@@ -33,12 +33,18 @@ impl WorkingCopyPaths {
     /// If the file system cannot allocate it.
     pub fn reserve_space(&self) -> io::Result<()> {
         let path = self.state.join(BALLAST);
-        let disk = statvfs(&self.state)?;
-        let is_short = disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * BALLAST_BYTES;
-        if is_short || path.metadata().is_ok_and(|metadata| metadata.len() == BALLAST_BYTES) {
+        if self.is_space_short()
+            || path.metadata().is_ok_and(|metadata| metadata.len() == BALLAST_BYTES)
+        {
             return Ok(());
         }
         Ok(fallocate(create(&path)?, FallocateFlags::empty(), 0, BALLAST_BYTES)?)
+    }
+
+    /// Whether the free space is less than twice the reserve.
+    pub fn is_space_short(&self) -> bool {
+        statvfs(&self.state)
+            .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * BALLAST_BYTES)
     }
 
     /// Frees the reserve, if there is one.

@@ -137,7 +137,7 @@ pub(super) fn manage_reserve(run: &Execution<'_>, action: AgentAction) {
     if !changes_files || !run.is_node || run.commands.mail_server.is_none() {
         return;
     }
-    if run.state.memory.is_recovering {
+    if run.state.memory.is_recovering && (paths.is_space_short() || paths.is_disk_full()) {
         paths.release_space();
     } else if let Err(error) = paths.reserve_space() {
         tracing::debug!("cannot reserve disk space: {error}");
