@@ -34,6 +34,9 @@ pub struct AgentMemory {
     /// Whether the mail server may have been restarted with a release that is not stable. Leaving that release may
     /// then need another restart.
     pub may_have_restarted: bool,
+    /// The release before the last change of an option that needs a restart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_options: Option<ReleaseId>,
     /// Whether a stop or an undo has reached the node, and the node has not finished acting on it.
     pub is_undoing: bool,
     /// Whether the node is leaving files that may have harmed its mail server. If restoring the release is not enough,
@@ -205,6 +208,21 @@ impl AgentMemory {
         let leaves_files = self.withdrawn.is_some()
             || !files.has_same_files(self.installed.unwrap_or(current), assignment.release.id());
         self.is_recovering |= leaves_files;
+    }
+
+    /// Called before `release` becomes the installed one. Returns whether an undo has taken back the last change of
+    /// options that need a restart. A new change that arrives together with an undo has to wait for a wave.
+    pub(super) fn note_restart_options(
+        &mut self,
+        files: &impl NodeFiles,
+        release: ReleaseId,
+    ) -> bool {
+        let Some(left) = self.installed.filter(|left| files.may_need_restart(*left, release))
+        else {
+            return false;
+        };
+        let earlier = self.earlier_options.replace(left);
+        self.is_undoing && earlier.is_some_and(|earlier| !files.may_need_restart(earlier, release))
     }
 
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {

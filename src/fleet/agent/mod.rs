@@ -301,16 +301,15 @@ impl AgentRun {
                         .is_some_and(|stable| files.has_same_files(stable, release)));
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
-                memory.may_have_restarted |= memory.is_undoing
-                    && before
-                        .installed
-                        .is_some_and(|undone| files.may_need_restart(undone, release));
+                let must_restart =
+                    memory.note_restart_options(files, release) && self.request.has_mail_server;
+                memory.may_have_restarted |= must_restart;
                 memory.recovery_runs = 0;
                 (memory.installed, memory.withdrawn) = (Some(release), None);
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
-                memory.reload_pending =
-                    !is_trial && (needs_reload || is_behind || before.reload_pending);
+                memory.reload_pending = must_restart
+                    || !is_trial && (needs_reload || is_behind || before.reload_pending);
                 memory.forget(release);
                 // Returning to an older release does not resolve a failure.
                 if is_trial || !self.request.has_mail_server {
@@ -438,9 +437,7 @@ impl AgentRun {
     ) -> AgentAction {
         let is_in_wave =
             self.assignment.kind == AssignmentKind::Wave && target == self.assignment.release.id();
-        let may_restart = is_trial
-            && !self.is_held()
-            && (is_in_wave || memory.may_have_restarted || memory.is_undoing);
+        let may_restart = is_trial && !self.is_held() && (is_in_wave || memory.may_have_restarted);
         match target == current {
             true => AgentAction::Adopt { is_trial, may_restart },
             false => AgentAction::Install { release: target, is_trial, may_restart },
