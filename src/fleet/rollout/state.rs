@@ -466,7 +466,10 @@ impl RolloutState {
         }
         for (bucket, node) in input.nodes.of(subcluster) {
             if let Some(index) = rollout.wave_of(&node.node, bucket)
-                && !self.is_held(&node.node)
+                && self
+                    .held
+                    .get(&node.node)
+                    .is_none_or(|hold| hold.release.id() == rollout.candidate.id())
             {
                 waves[index].nodes.add(&node.node);
             }
