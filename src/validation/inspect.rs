@@ -122,9 +122,9 @@ pub fn inspect_change(
     Ok(diff)
 }
 
-/// The names of the `known` nodes whose mail servers read none of the `changed` paths on either side.
+/// The names of the `known` nodes that are not known to read one of the `changed` paths on either side. Empty if none is.
 ///
-/// Only includes can be followed. Any node may read a file that none includes, unless it is in another node's directory.
+/// Only includes can be followed. A file that no node includes has a known reader only in that node's directory.
 ///
 /// # Errors
 /// If a file cannot be read.
@@ -149,12 +149,10 @@ pub fn unaffected_nodes(
     }
     let directories = not_included.iter().filter_map(|path| path.split('/').next());
     for directory in BTreeSet::from_iter(directories.map(str::to_ascii_lowercase)) {
-        if !known.iter().any(|node| is_same_node(&node.name, &directory)) {
-            return Ok(BTreeSet::new());
-        }
         unaffected.retain(|node| !is_same_node(node, &directory));
     }
-    Ok(unaffected)
+    let has_known_reader = known.iter().any(|node| !unaffected.contains(&node.name));
+    Ok(if has_known_reader { unaffected } else { BTreeSet::new() })
 }
 
 /// The statements whose revision and author belong in the result. Reading the history is slow, so a list of all
@@ -344,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_unaffected_only_if_it_is_known_to_read_no_changed_file() {
+    fn known_readers_take_precedence_over_possible_ones() {
         let shared = [("default/ecelerity.conf", "#"), ("mta1/ecelerity.conf", "#")];
         let before = TestFiles::new(&[shared[0], shared[1], ("mta3/ecelerity.conf", "#")]);
         let after = TestFiles::new(&shared);
@@ -354,7 +352,8 @@ mod tests {
             ("mta3/ecelerity.conf", "mta1 mta2"),
             ("mta2/main.cf", "mta1 mta3"),
             ("mta2/main.cf mta1/ecelerity.conf", "mta3"),
-            ("default/policy.lua mta1/ecelerity.conf", ""),
+            ("default/policy.lua", ""),
+            ("README.md default/ecelerity.conf", "mta1"),
         ] {
             let changed = paths.split(' ').map(str::to_owned).collect();
             let unaffected = unaffected_nodes([&before, &after], &changed, &known).unwrap();
