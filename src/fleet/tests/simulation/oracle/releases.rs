@@ -582,7 +582,8 @@ impl Oracle {
         let own_files = step.history.tree(step.view.heads[index]);
         let has_own_change =
             own_files != step.history.tree(self.ledger.subclusters[index].stable.own);
-        let is_skipped = has_own_change && step.is(RolloutAction::Promote, GLOBAL);
+        let is_frozen = step.history.policy(step.view.heads[GLOBAL]).frozen[index];
+        let is_skipped = (has_own_change || is_frozen) && step.is(RolloutAction::Promote, GLOBAL);
         let stays_paused = || match step.view.status(step.history, index).state {
             RolloutPhase::Paused => true,
             // A command for `global` skips a subcluster that was already stopped.
