@@ -237,9 +237,10 @@ impl Execution<'_> {
         if let Some(end) = secrets::repair_secrets(self)? {
             return Ok(end);
         }
-        // Whether a release repeats an interrupted change depends on its files.
+        // Whether a release repeats an interrupted change or restores options depends on its files.
         let assigned = self.response.assignment.release.id();
-        if !self.state.memory.interrupted.is_empty() && assigned != self.current {
+        let memory = &self.state.memory;
+        if (memory.is_undoing || !memory.interrupted.is_empty()) && assigned != self.current {
             if let Some(end) = self.ensure_locked()? {
                 return Ok(end);
             }

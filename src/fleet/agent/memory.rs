@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{MAX_FAILURES, NodeFiles};
 
+/// Maximum length of [`AgentMemory::earlier_options`].
+const MAX_EARLIER_OPTIONS: usize = 8;
+
 /// What a node remembers between updates and across reboots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -34,9 +37,9 @@ pub struct AgentMemory {
     /// Whether the mail server may have been restarted with a release that is not stable. Leaving that release may
     /// then need another restart.
     pub may_have_restarted: bool,
-    /// The release before the last change of an option that needs a restart.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub earlier_options: Option<ReleaseId>,
+    /// The releases before the last changes of options that need a restart, newest last.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier_options: Vec<ReleaseId>,
     /// Whether a stop or an undo has reached the node, and the node has not finished acting on it.
     pub is_undoing: bool,
     /// Whether the node is leaving files that may have harmed its mail server. If restoring the release is not enough,
@@ -210,19 +213,20 @@ impl AgentMemory {
         self.is_recovering |= leaves_files;
     }
 
-    /// Called before `release` becomes the installed one. Returns whether an undo has taken back the last change of
-    /// options that need a restart. A new change that arrives together with an undo has to wait for a wave.
-    pub(super) fn note_restart_options(
-        &mut self,
-        files: &impl NodeFiles,
-        release: ReleaseId,
-    ) -> bool {
-        let Some(left) = self.installed.filter(|left| files.may_need_restart(*left, release))
-        else {
-            return false;
-        };
-        let earlier = self.earlier_options.replace(left);
-        self.is_undoing && earlier.is_some_and(|earlier| !files.may_need_restart(earlier, release))
+    /// Whether an undo to `release` brings back earlier values of options that need a restart. A new value that arrives
+    /// together with an undo does not count, because all nodes would restart at once.
+    pub(super) fn restores_options(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        self.is_undoing
+            && self.installed.is_some_and(|left| files.may_need_restart(left, release))
+            && self.earlier_options.iter().any(|earlier| !files.may_need_restart(*earlier, release))
+    }
+
+    /// Called before `release` becomes the installed one.
+    pub(super) fn note_restart_options(&mut self, files: &impl NodeFiles, release: ReleaseId) {
+        self.may_have_restarted |= self.restores_options(files, release);
+        let earlier = &mut self.earlier_options;
+        earlier.extend(self.installed.filter(|left| files.may_need_restart(*left, release)));
+        earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_OPTIONS));
     }
 
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {

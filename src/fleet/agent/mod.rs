@@ -301,15 +301,13 @@ impl AgentRun {
                         .is_some_and(|stable| files.has_same_files(stable, release)));
                 // A retreat starts without a health check, so the result may be from an earlier run.
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
-                let must_restart =
-                    memory.note_restart_options(files, release) && self.request.has_mail_server;
-                memory.may_have_restarted |= must_restart;
+                memory.note_restart_options(files, release);
                 memory.recovery_runs = 0;
                 (memory.installed, memory.withdrawn) = (Some(release), None);
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
-                memory.reload_pending = must_restart
-                    || !is_trial && (needs_reload || is_behind || before.reload_pending);
+                memory.reload_pending =
+                    !is_trial && (needs_reload || is_behind || before.reload_pending);
                 memory.forget(release);
                 // Returning to an older release does not resolve a failure.
                 if is_trial || !self.request.has_mail_server {
@@ -360,7 +358,7 @@ impl AgentRun {
         let is_changing = (target != current || must_adopt) && !self.blocked.contains(&target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
-            return self.change(memory, current, target, false);
+            return self.change(memory, files, target, false);
         }
         let has_mail_server = self.request.has_mail_server;
         if has_mail_server && self.is_healthy.is_none() {
@@ -374,7 +372,7 @@ impl AgentRun {
         }
         if is_changing {
             let is_trial = has_mail_server && self.is_healthy == Some(true);
-            return self.change(memory, current, target, is_trial);
+            return self.change(memory, files, target, is_trial);
         }
 
         let assigned = self.assignment.release.id();
@@ -431,14 +429,17 @@ impl AgentRun {
     fn change(
         &self,
         memory: &AgentMemory,
-        current: ReleaseId,
+        files: &impl NodeFiles,
         target: ReleaseId,
         is_trial: bool,
     ) -> AgentAction {
         let is_in_wave =
             self.assignment.kind == AssignmentKind::Wave && target == self.assignment.release.id();
-        let may_restart = is_trial && !self.is_held() && (is_in_wave || memory.may_have_restarted);
-        match target == current {
+        let restores_options = memory.restores_options(files, target);
+        let may_restart = is_trial
+            && !self.is_held()
+            && (is_in_wave || memory.may_have_restarted || restores_options);
+        match target == files.current() {
             true => AgentAction::Adopt { is_trial, may_restart },
             false => AgentAction::Install { release: target, is_trial, may_restart },
         }
@@ -725,8 +726,9 @@ mod tests {
             release == other
         }
 
-        fn may_need_restart(&self, _: ReleaseId, _: ReleaseId) -> bool {
-            false
+        /// Revisions have the same options if they end in the same digit.
+        fn may_need_restart(&self, before: ReleaseId, after: ReleaseId) -> bool {
+            before.own.as_bytes()[0] % 10 != after.own.as_bytes()[0] % 10
         }
 
         fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
@@ -808,6 +810,20 @@ mod tests {
         assert!(was_blocked);
         assert_eq!(memory.installed, Some(assigned.id()));
         assert_eq!(run.next(&mut memory, &files), AgentAction::Done(AgentOutcome::Current));
+    }
+
+    #[test]
+    fn undo_restarts_on_trial_and_only_for_earlier_options() {
+        for (revision, may_restart) in [(11, true), (12, true), (13, false), (14, false)] {
+            let current = release(3);
+            let mut memory = AgentMemory::bootstrapped(current.id(), None);
+            memory.installed = Some(current.id());
+            memory.earlier_options = vec![release(1).id(), release(2).id()];
+            let target = release(revision);
+            let undo = Assignment { reverted_at: 1, ..assignment_of(target) };
+            let trial = AgentAction::Install { release: target.id(), is_trial: true, may_restart };
+            assert_eq!(update(&mut memory, current, undo, &[HEALTHY]), trial);
+        }
     }
 
     #[test]
