@@ -14,6 +14,8 @@ use crate::{AgentEvent, Error};
 
 /// Maximum number of edited files that a failure names.
 const MAX_LISTED: usize = 5;
+/// Maximum number of edits that are left out one at a time to find the one that fails the check.
+const MAX_CHECKED_ALONE: usize = 8;
 
 /// Carries out `AgentAction::Force`.
 pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<ActionResult, Error> {
@@ -30,7 +32,13 @@ pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<Actio
     let mut outcome = update_without(run, release, &[], checks);
     if let Ok(UpdateOutcome::Rejected { .. }) = outcome {
         let edits = run.working_copy.edits_since(&run.state.stable_edits)?;
-        outcome = update_without(run, release, &edits, checks);
+        // Usually one draft is at fault, and the other edits may be in use.
+        let single = edits.chunks(1).take(MAX_CHECKED_ALONE);
+        for suspects in single.chain((edits.len() > 1).then_some(&edits[..])) {
+            if let Ok(UpdateOutcome::Rejected { .. }) = outcome {
+                outcome = update_without(run, release, suspects, checks);
+            }
+        }
     }
     // The check rejects what it has accepted before, so it is broken and says nothing about the edits.
     if has_worked && let Ok(UpdateOutcome::Rejected { .. }) = outcome {

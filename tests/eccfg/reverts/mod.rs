@@ -286,9 +286,10 @@ fn abort_does_not_load_a_draft_that_the_check_rejects() {
     site.use_commands(&["reload", "check"]);
     site.deploy("a2");
     site.node.write("b.txt", "invalid\n");
+    site.node.write("c.txt", "hotfix\n");
     site.node.ok("rollout abort");
     succeeds(site.pull());
-    assert_eq!(site.loaded(), "a1 b1");
+    assert_eq!(site.loaded(), "a1 b1 hotfix");
     assert_eq!(site.loads("invalid"), 0);
     assert_eq!(site.set_aside("b.txt"), ["invalid\n"]);
 }
