@@ -68,11 +68,14 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
         return Ok(ActionResult::Blocked);
     }
     run.store()?;
-    let is_dead = !has_reloaded && mail_server.check_health().is_err();
+    // A dead mail server fails both commands, and one of them has just failed.
+    let response =
+        if has_reloaded { mail_server.load(false, time_limit) } else { mail_server.check_health() };
+    let is_dead = response.is_err();
     let restarts = is_dead && mail_server.can_restart();
     let current = run.current;
     // It has just died, and nothing can be tried. Whoever starts it must get the files that are known to work.
-    if is_dead && !restarts && run.events.failed.is_some() {
+    if is_dead && !restarts && (has_reloaded || run.events.failed.is_some()) {
         update_without(run, current, &edits, Validators::default())?;
         return Ok(ActionResult::Failed);
     }
