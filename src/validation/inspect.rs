@@ -122,9 +122,10 @@ pub fn inspect_change(
     Ok(diff)
 }
 
-/// The names of the `known` nodes that are not known to read one of the `changed` paths on either side. Empty if none is.
+/// The names of the `known` nodes that are not known to read one of the `changed` paths on either side.
 ///
-/// Only includes can be followed. A file that no node includes has a known reader only in that node's directory.
+/// Only includes can be followed. Unless an included file has changed too, any node may read another file, except in
+/// another node's directory.
 ///
 /// # Errors
 /// If a file cannot be read.
@@ -147,12 +148,15 @@ pub fn unaffected_nodes(
         }
         not_included.retain(|path| !site.configurations.is_read(path));
     }
+    let has_included_file = not_included.len() < changed.len();
     let directories = not_included.iter().filter_map(|path| path.split('/').next());
     for directory in BTreeSet::from_iter(directories.map(str::to_ascii_lowercase)) {
+        if !has_included_file && !known.iter().any(|node| is_same_node(&node.name, &directory)) {
+            return Ok(BTreeSet::new());
+        }
         unaffected.retain(|node| !is_same_node(node, &directory));
     }
-    let has_known_reader = known.iter().any(|node| !unaffected.contains(&node.name));
-    Ok(if has_known_reader { unaffected } else { BTreeSet::new() })
+    Ok(unaffected)
 }
 
 /// The statements whose revision and author belong in the result. Reading the history is slow, so a list of all
@@ -352,7 +356,7 @@ mod tests {
             ("mta3/ecelerity.conf", "mta1 mta2"),
             ("mta2/main.cf", "mta1 mta3"),
             ("mta2/main.cf mta1/ecelerity.conf", "mta3"),
-            ("default/policy.lua", ""),
+            ("default/policy.lua mta2/notes.txt", ""),
             ("README.md default/ecelerity.conf", "mta1"),
         ] {
             let changed = paths.split(' ').map(str::to_owned).collect();
