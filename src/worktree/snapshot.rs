@@ -11,12 +11,11 @@ use git2::Oid;
 use serde::{Deserialize, Serialize};
 
 use crate::merge::merge;
-use crate::recover::remove_tree::remove_tree;
 use crate::recover::set_aside::link_file;
 use crate::swap::single_file::create_private_directory;
 use crate::{
     Checkout, Error, FileStatus, FileVersion, LINK, LocalChange, MergeStrategy, TreeFiles,
-    UpdateOutcome, Updater, Validators, WorkingCopy, WorkingCopyPaths, disk, read_tree, write_tree,
+    WorkingCopy, WorkingCopyPaths, disk, read_tree, write_tree,
 };
 
 /// Maximum size of an untracked file whose content is recorded, in bytes.
@@ -42,7 +41,7 @@ pub struct NewEdit {
     /// The tree path.
     pub path: Vec<u8>,
     /// What takes its place.
-    earlier: Option<FileVersion>,
+    pub(crate) earlier: Option<FileVersion>,
 }
 
 /// Edits that have been taken out of the tree.
@@ -60,7 +59,10 @@ impl SavedEdits {
     }
 
     /// Links the files into a new directory, which is named after the Unix time.
-    fn save(working_copy: &WorkingCopy, paths: BTreeSet<Vec<u8>>) -> Result<Self, Error> {
+    pub(crate) fn save(
+        working_copy: &WorkingCopy,
+        paths: BTreeSet<Vec<u8>>,
+    ) -> Result<Self, Error> {
         let parent = working_copy.paths.set_aside();
         let mut time = unix_now();
         while parent.join(time.to_string()).exists() {
@@ -167,98 +169,48 @@ impl WorkingCopy {
                     }
                     None => change.status == FileStatus::Unknown && untracked.is_none(),
                 };
-                if is_unknown || self.version_on_disk(change)? == recorded {
+                if is_unknown || version_on_disk(self, change)? == recorded {
                     continue;
                 }
                 let earlier =
-                    if self.has_discarded(change, recorded)? { change.before } else { recorded };
+                    if has_discarded(self, change, recorded)? { change.before } else { recorded };
                 edits.push(NewEdit { path: self.path_of(change), earlier });
             }
         }
         Ok(edits)
     }
+}
 
-    /// Whether the user has since taken back a line of the recorded edit, which then must not go live again.
-    fn has_discarded(
-        &self,
-        change: &LocalChange,
-        recorded: Option<FileVersion>,
-    ) -> Result<bool, Error> {
-        let Some(committed) = change.before else { return Ok(false) };
-        let Some(recorded) = recorded else { return Ok(true) };
-        let repository = &self.checkouts[change.checkout].repository;
-        let lines = |content: &[u8]| -> BTreeSet<Vec<u8>> {
-            content.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
-        };
-        let committed = lines(repository.find_blob(committed.id)?.content());
-        let recorded = lines(repository.find_blob(recorded.id)?.content());
-        let current = lines(&self.content(change)?.unwrap_or_default());
-        Ok(recorded
-            .symmetric_difference(&committed)
-            .any(|line| current.contains(line) != recorded.contains(line)))
-    }
+/// Whether the user has since taken back a line of the recorded edit, which then must not go live again.
+fn has_discarded(
+    working_copy: &WorkingCopy,
+    change: &LocalChange,
+    recorded: Option<FileVersion>,
+) -> Result<bool, Error> {
+    let Some(committed) = change.before else { return Ok(false) };
+    let Some(recorded) = recorded else { return Ok(true) };
+    let repository = &working_copy.checkouts[change.checkout].repository;
+    let lines = |content: &[u8]| -> BTreeSet<Vec<u8>> {
+        content.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
+    };
+    let committed = lines(repository.find_blob(committed.id)?.content());
+    let recorded = lines(repository.find_blob(recorded.id)?.content());
+    let current = lines(&working_copy.content(change)?.unwrap_or_default());
+    Ok(recorded
+        .symmetric_difference(&committed)
+        .any(|line| current.contains(line) != recorded.contains(line)))
+}
 
-    fn version_on_disk(&self, change: &LocalChange) -> Result<Option<FileVersion>, Error> {
-        let path = self.path_of(change);
-        let Some(metadata) = disk::file_at(&self.paths.tree, &path)? else { return Ok(None) };
-        disk::version(&disk::join(&self.paths.tree, &path), &metadata)
-    }
+fn version_on_disk(
+    working_copy: &WorkingCopy,
+    change: &LocalChange,
+) -> Result<Option<FileVersion>, Error> {
+    let path = working_copy.path_of(change);
+    let Some(metadata) = disk::file_at(&working_copy.paths.tree, &path)? else { return Ok(None) };
+    disk::version(&disk::join(&working_copy.paths.tree, &path), &metadata)
 }
 
 /// A link without a target, which cannot exist on disk.
 fn name_only(checkout: &Checkout) -> Result<FileVersion, Error> {
     Ok(FileVersion { id: checkout.repository.blob(b"")?, mode: LINK })
-}
-
-impl Updater<'_> {
-    /// Like [`Updater::update`], but takes `edits` out of the tree, and also the local changes that conflict with
-    /// `targets`. Returns where they are, unless the update is rejected and they are back in place.
-    ///
-    /// # Errors
-    /// The same as for [`Updater::update`].
-    pub fn update_without(
-        &mut self,
-        targets: &[Oid],
-        edits: &[NewEdit],
-        validators: Validators<'_>,
-    ) -> Result<(UpdateOutcome, Option<SavedEdits>), Error> {
-        self.ensure_recovered()?;
-        let working_copy = &*self.working_copy;
-        let mut plan = working_copy.plan(targets, MergeStrategy::Abort)?;
-        let mut edits = edits.to_vec();
-        for conflict in plan.conflicts.drain(..) {
-            // After a rename, the local file has another path.
-            let local = conflict.local.as_ref().map(|(path, _)| path.as_slice());
-            for path in local.into_iter().chain([conflict.path()]) {
-                let (number, inner) = working_copy.locate_index(path);
-                edits.push(NewEdit {
-                    path: path.to_vec(),
-                    earlier: plan.checkouts[number].upstream.get(inner).copied(),
-                });
-            }
-        }
-        for edit in &edits {
-            let (number, path) = working_copy.locate_index(&edit.path);
-            let part = &mut plan.checkouts[number];
-            part.merged.conflicts.clear();
-            part.merged.files.remove(path);
-            let upstream = part.upstream.get(path);
-            let version =
-                if upstream == part.base.get(path) { edit.earlier } else { upstream.copied() };
-            part.merged.files.extend(version.map(|version| (path.to_vec(), version)));
-            part.omitted.extend(part.scanned.untracked.remove_entry(path));
-        }
-
-        let paths: BTreeSet<Vec<u8>> = edits.into_iter().map(|edit| edit.path).collect();
-        let mut saved =
-            (!paths.is_empty()).then(|| SavedEdits::save(working_copy, paths)).transpose()?;
-        let generation = working_copy.generation;
-        let outcome = self.apply(plan, validators).map(UpdateOutcome::Updated);
-        let outcome = self.undo_if_rejected(outcome);
-        if let Some(unused) = saved.take_if(|_| self.working_copy.generation == generation) {
-            // Copies that stay do no harm.
-            let _ = remove_tree(&unused.directory);
-        }
-        Ok((outcome?, saved))
-    }
 }

@@ -3,7 +3,7 @@
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_fleet::agent::{ActionResult, AgentAction, NodeFiles};
-use ecconfigd_worktree::{NewEdit, TreeRejection, UpdateOutcome, Validators};
+use ecconfigd_worktree::{NewEdit, Standby, TreeRejection, UpdateOutcome, Validators};
 
 use super::Execution;
 use crate::assignment::{CheckedOutFiles, commits_of};
@@ -162,10 +162,10 @@ pub(super) fn prepare_standby(run: &mut Execution<'_>) {
     let commits = way_back
         .filter(|_| run.is_node && run.commands.mail_server.is_some())
         .map(|release| commits_of(run.working_copy, release));
-    let mut updater = run.working_copy.updater(lock);
+    let mut standby = Standby::of(run.working_copy, lock);
     let prepared = match commits {
-        Some(commits) => updater.prepare_standby(&commits),
-        None => updater.discard_standby(),
+        Some(commits) => standby.prepare(&commits),
+        None => standby.discard(),
     };
     if let Err(error) = prepared {
         tracing::debug!("cannot prepare a revert: {error}");
@@ -183,7 +183,7 @@ pub(super) fn has_obsolete_standby(run: &Execution<'_>) -> bool {
 /// Reverts without writing any file. `None` if that has not been prepared, or fails too.
 pub(super) fn apply_standby(run: &mut Execution<'_>, release: ReleaseId) -> Option<UpdateOutcome> {
     let commits = commits_of(run.working_copy, release);
-    let applied = run.working_copy.updater(run.lock.as_ref()?).apply_standby(&commits);
+    let applied = Standby::of(run.working_copy, run.lock.as_ref()?).apply(&commits);
     let applied =
         applied.inspect_err(|error| tracing::debug!("cannot apply the prepared revert: {error}"));
     applied.ok()?.map(UpdateOutcome::Updated)

@@ -10,9 +10,10 @@ mod extended_attributes;
 pub mod new_file;
 pub mod plan;
 pub mod single_file;
-mod standby;
+pub mod standby;
 mod tree;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use ecconfigd_api::NodeFailure;
@@ -20,7 +21,8 @@ use git2::Oid;
 use serde::{Deserialize, Serialize};
 
 use self::single_file::FileSwap;
-use crate::{Error, FileStatus, MergeConflict, MergeStrategy, WorkingCopy};
+use crate::recover::remove_tree::remove_tree;
+use crate::{Error, FileStatus, MergeConflict, MergeStrategy, NewEdit, SavedEdits, WorkingCopy};
 
 /// Updates a locked working copy atomically, and recovers from interrupted updates.
 pub struct Updater<'a> {
@@ -43,7 +45,58 @@ impl Updater<'_> {
         self.undo_if_rejected(outcome)
     }
 
-    pub(crate) fn undo_if_rejected(
+    /// Like [`Updater::update`], but takes `edits` out of the tree, and also the local changes that conflict with
+    /// `targets`. Returns where they are, unless the update is rejected and they are back in place.
+    ///
+    /// # Errors
+    /// The same as for [`Updater::update`].
+    pub fn update_without(
+        &mut self,
+        targets: &[Oid],
+        edits: &[NewEdit],
+        validators: Validators<'_>,
+    ) -> Result<(UpdateOutcome, Option<SavedEdits>), Error> {
+        self.ensure_recovered()?;
+        let working_copy = &*self.working_copy;
+        let mut plan = working_copy.plan(targets, MergeStrategy::Abort)?;
+        let mut edits = edits.to_vec();
+        for conflict in plan.conflicts.drain(..) {
+            // After a rename, the local file has another path.
+            let local = conflict.local.as_ref().map(|(path, _)| path.as_slice());
+            for path in local.into_iter().chain([conflict.path()]) {
+                let (number, inner) = working_copy.locate_index(path);
+                edits.push(NewEdit {
+                    path: path.to_vec(),
+                    earlier: plan.checkouts[number].upstream.get(inner).copied(),
+                });
+            }
+        }
+        for edit in &edits {
+            let (number, path) = working_copy.locate_index(&edit.path);
+            let part = &mut plan.checkouts[number];
+            part.merged.conflicts.clear();
+            part.merged.files.remove(path);
+            let upstream = part.upstream.get(path);
+            let version =
+                if upstream == part.base.get(path) { edit.earlier } else { upstream.copied() };
+            part.merged.files.extend(version.map(|version| (path.to_vec(), version)));
+            part.omitted.extend(part.scanned.untracked.remove_entry(path));
+        }
+
+        let paths: BTreeSet<Vec<u8>> = edits.into_iter().map(|edit| edit.path).collect();
+        let mut saved =
+            (!paths.is_empty()).then(|| SavedEdits::save(working_copy, paths)).transpose()?;
+        let generation = working_copy.generation;
+        let outcome = self.apply(plan, validators).map(UpdateOutcome::Updated);
+        let outcome = self.undo_if_rejected(outcome);
+        if let Some(unused) = saved.take_if(|_| self.working_copy.generation == generation) {
+            // Copies that stay do no harm.
+            let _ = remove_tree(&unused.directory);
+        }
+        Ok((outcome?, saved))
+    }
+
+    fn undo_if_rejected(
         &mut self,
         outcome: Result<UpdateOutcome, Error>,
     ) -> Result<UpdateOutcome, Error> {

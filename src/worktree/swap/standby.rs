@@ -15,23 +15,36 @@ use crate::generation::Generation;
 use crate::paths::remove_file;
 use crate::recover::intent::UpdateIntent;
 use crate::recover::remove_tree::{discard_other_tree, remove_tree};
-use crate::{Error, FileStatus, MergeStrategy, UpdatedFiles, Updater, WorkingCopy, difference};
+use crate::{
+    Error, FileStatus, MergeStrategy, UpdatedFiles, Updater, WorkingCopy, WorkingCopyLock,
+    difference,
+};
 
 const INTENT: &str = "intent";
 /// Names the commits before and after the update. It exists only while the rest is complete.
 const LABEL: &str = "label";
 
-impl Updater<'_> {
+/// The prepared update of a locked working copy.
+pub struct Standby<'a> {
+    working_copy: &'a mut WorkingCopy,
+}
+
+impl<'a> Standby<'a> {
+    /// Does not access the disk.
+    pub fn of(working_copy: &'a mut WorkingCopy, _lock: &'a WorkingCopyLock) -> Self {
+        Self { working_copy }
+    }
+
     /// Builds the update to `targets`, unless that has been done or local edits conflict with it.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the tree cannot be read or written.
-    pub fn prepare_standby(&mut self, targets: &[Oid]) -> Result<(), Error> {
+    pub fn prepare(&mut self, targets: &[Oid]) -> Result<(), Error> {
         if self.working_copy.is_moving || self.working_copy.has_standby(targets)? {
             return Ok(());
         }
-        self.ensure_recovered()?;
-        self.discard_standby()?;
+        self.updater().ensure_recovered()?;
+        self.discard()?;
         let plan = self.working_copy.plan(targets, MergeStrategy::Abort)?;
         if !plan.conflicts.is_empty() {
             return Ok(());
@@ -41,8 +54,8 @@ impl Updater<'_> {
         let directory = paths.standby();
         create_private_directory(&directory)?;
         let generation = self.working_copy.next_generation();
-        self.build_tree(&plan.checkouts, generation)?;
-        for part in self.standby_parts() {
+        self.updater().build_tree(&plan.checkouts, generation)?;
+        for part in self.parts() {
             rename(&part.in_use, &part.parked)?;
         }
         let seen = plan.checkouts.iter().map(CheckoutPlan::scanned_files).collect();
@@ -57,8 +70,8 @@ impl Updater<'_> {
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the trees cannot be read or swapped.
-    pub fn apply_standby(&mut self, targets: &[Oid]) -> Result<Option<UpdatedFiles>, Error> {
-        self.ensure_recovered()?;
+    pub fn apply(&mut self, targets: &[Oid]) -> Result<Option<UpdatedFiles>, Error> {
+        self.updater().ensure_recovered()?;
         if self.working_copy.is_moving || !self.working_copy.has_standby(targets)? {
             return Ok(None);
         }
@@ -67,7 +80,7 @@ impl Updater<'_> {
         ensure_no_mount_points(&paths.tree)?;
         discard_other_tree(paths)?;
         remove_file(&paths.standby().join(LABEL))?;
-        for part in self.standby_parts() {
+        for part in self.parts() {
             remove_tree(&part.in_use)?;
             rename(&part.parked, &part.in_use)?;
         }
@@ -75,7 +88,7 @@ impl Updater<'_> {
         exchange_trees(paths)?;
         self.working_copy.generation = Some(self.working_copy.next_generation());
         sync_exchange(&self.working_copy.paths)?;
-        let set_aside = self.finish_revert();
+        let set_aside = self.updater().finish_revert();
         Ok(Some(UpdatedFiles { files, conflicts: Vec::new(), set_aside, is_new_tree: true }))
     }
 
@@ -83,13 +96,17 @@ impl Updater<'_> {
     ///
     /// # Errors
     /// [`Error::File`] if it cannot be deleted.
-    pub fn discard_standby(&self) -> Result<(), Error> {
+    pub fn discard(&self) -> Result<(), Error> {
         let directory = self.working_copy.paths.standby();
         remove_file(&directory.join(LABEL))?;
         remove_tree(&directory)
     }
 
-    fn standby_parts(&self) -> Vec<StandbyPart> {
+    fn updater(&mut self) -> Updater<'_> {
+        Updater { working_copy: self.working_copy }
+    }
+
+    fn parts(&self) -> Vec<StandbyPart> {
         let paths = &self.working_copy.paths;
         let mut parts = vec![StandbyPart {
             in_use: paths.other_tree.clone(),
