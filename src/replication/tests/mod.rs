@@ -4,4 +4,5 @@ mod deleted_subclusters;
 mod formats;
 pub(super) mod idempotency;
 pub(super) mod openraft_suite;
+pub(super) mod server;
 mod several_subclusters;

@@ -3,37 +3,21 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::AtomicU16;
 use std::thread::{scope, sleep};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_changes::ConfigStore;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{InlinePack, Quarantine};
 use ecconfigd_state::{Operation, RefTransaction, Rejection, SubclusterChange};
-use ecconfigd_tls::{KeyId, Names, ServerTls, ensure};
 use git2::{Buf, Repository, Signature};
-use tokio::runtime::Runtime;
-use tokio_rustls::TlsAcceptor;
 
-use crate::{Error, Log, LogConfig, Submission};
+use super::server::{LogServer, tls};
+use crate::{Error, Submission};
 
 const BOTH: [&str; 2] = ["global", "west"];
-
-struct Server {
-    log: Arc<Log>,
-    store: Arc<ConfigStore>,
-    runtime: Runtime,
-}
-
-fn tls(root: &Path) -> Arc<ServerTls> {
-    let names = Names::for_machine("mgr.example.com").unwrap();
-    Arc::new(ServerTls::new(ensure(root, &names, SystemTime::now()).unwrap().0).unwrap())
-}
 
 fn change(subcluster: &str, change: Operation) -> SubclusterChange {
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
@@ -49,27 +33,7 @@ fn eventually(mut condition: impl FnMut() -> bool) {
     }
 }
 
-impl Server {
-    fn start(root: &Path, name: &str) -> Self {
-        let layout = Layout::new(root);
-        [layout.repositories(), layout.spool()]
-            .iter()
-            .for_each(|dir| fs::create_dir_all(dir).unwrap());
-        let store = Arc::new(ConfigStore::open(layout.repositories()).unwrap());
-        let runtime = Runtime::new().unwrap();
-        let config = LogConfig {
-            layout,
-            store: store.clone(),
-            tls: tls(root),
-            runtime: runtime.handle().clone(),
-            is_witness: false,
-            is_read_replica: false,
-            has_lost_log: false,
-            port: Arc::new(AtomicU16::new(0)),
-        };
-        Self { log: Arc::new(Log::start(config, name.into()).unwrap()), store, runtime }
-    }
-
+impl LogServer {
     /// Starts a standalone server with both subclusters, which are empty.
     fn first(root: &Path) -> Self {
         let server = Self::start(root, "m0");
@@ -77,24 +41,6 @@ impl Server {
             BOTH.map(|name| change(name, Operation::Create(RefTransaction::default())));
         server.log.propose_all(Submission::by_server(), &[(&global, None), (&west, None)]).unwrap();
         server
-    }
-
-    fn serve_members(&self, listener: TcpListener) {
-        let log = self.log.clone();
-        listener.set_nonblocking(true).unwrap();
-        self.runtime.spawn(async move {
-            let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-            while let Ok((stream, from)) = listener.accept().await {
-                let log = log.clone();
-                tokio::spawn(async move {
-                    let Ok(stream) = TlsAcceptor::from(log.tls()).accept(stream).await else {
-                        return;
-                    };
-                    let key = KeyId::of(&stream.get_ref().1.peer_certificates().unwrap()[0]);
-                    log.serve(stream, key.unwrap(), from.ip()).await;
-                });
-            }
-        });
     }
 
     fn repository(&self, subcluster: &str) -> Repository {
@@ -170,7 +116,7 @@ fn too_large_for_an_entry() -> Vec<u8> {
 #[test]
 fn change_that_was_authorized_under_outdated_rules_is_rejected() {
     let root = tempfile::tempdir().unwrap();
-    let server = Server::first(root.path());
+    let server = LogServer::first(root.path());
     // The repository on disk may be written after the acknowledgment.
     let propose = |rules, (change, quarantine): (SubclusterChange, Quarantine)| {
         let mut submission = Submission::by_server();
@@ -196,7 +142,7 @@ fn change_that_was_authorized_under_outdated_rules_is_rejected() {
 #[test]
 fn both_repositories_change_or_neither() {
     let root = tempfile::tempdir().unwrap();
-    let server = Server::first(root.path());
+    let server = LogServer::first(root.path());
     let outdated = server.commit("west", b"outdated");
     assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#1"))).unwrap(), [1, 1]);
     let before = server.contents();
@@ -221,7 +167,7 @@ fn both_repositories_change_or_neither() {
 #[test]
 fn command_interrupted_between_repositories_completes_after_a_restart() {
     let root = tempfile::tempdir().unwrap();
-    let server = Server::first(root.path());
+    let server = LogServer::first(root.path());
     let large = too_large_for_an_entry();
     let commits = [server.commit("global", b"#1"), server.commit("west", &large)];
     let lock = server.lock("west");
@@ -234,7 +180,7 @@ fn command_interrupted_between_repositories_completes_after_a_restart() {
     drop((commits, server));
     fs::remove_file(lock).unwrap();
 
-    let server = Server::start(root.path(), "m0");
+    let server = LogServer::start(root.path(), "m0");
     eventually(|| server.contents() == [Some(b"#1".into()), Some(large.clone())]);
     eventually(|| server.log.members().check_commits_are_whole().is_ok());
     assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#2"))).unwrap(), [2, 2]);
@@ -246,7 +192,7 @@ fn other_member_receives_both_packs() {
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [a, b] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
     let list = format!("msgc_server {{\npeers = [\nm0 = \"{a}\"\nm1 = \"{b}\"\n]\n}}\n");
-    let first = Server::first(roots[0].path());
+    let first = LogServer::first(roots[0].path());
     first.propose(&[first.commit("global", list.as_bytes())]).unwrap();
     let introduction = first
         .log
@@ -255,7 +201,7 @@ fn other_member_receives_both_packs() {
     let layout = Layout::new(roots[1].path());
     fs::create_dir_all(layout.cluster()).unwrap();
     fs::write(layout.introduction(), serde_json::to_vec(&introduction).unwrap()).unwrap();
-    let servers = [first, Server::start(roots[1].path(), "m1")];
+    let servers = [first, LogServer::start(roots[1].path(), "m1")];
     servers.iter().zip(listeners).for_each(|(server, listener)| server.serve_members(listener));
     eventually(|| {
         servers[1].log.member.machine.state.current().membership.voter_ids().count() == 2

@@ -53,8 +53,9 @@ pub async fn serve(
     let right = access.right(&key);
     let is_address_noted = AtomicBool::new(right < KeyRight::Member);
     let service = service_fn(move |request: Request<Incoming>| {
-        if !is_address_noted.swap(true, Ordering::Relaxed)
-            && let Some(port) = port_of(&request)
+        // A member that is starting sends requests before it knows its port.
+        if let Some(port) = port_of(&request)
+            && !is_address_noted.swap(true, Ordering::Relaxed)
         {
             log.member.machine.peers.addresses.announced(&key.to_string(), from, port);
         }

@@ -1,4 +1,5 @@
-//! Delayed responses and snapshots.
+//! Responses, snapshots and addresses that arrive late.
 
 mod late_snapshot;
+mod source_address;
 mod timeouts;
