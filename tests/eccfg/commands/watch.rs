@@ -3,6 +3,8 @@
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -42,6 +44,30 @@ fn catches_up_at_startup_and_follows_global() {
     assert_eq!(machine.read("new.conf"), "new\n");
     server.git().clone_of("global").push_file("all.conf", "all\n");
     eventually("the change is applied", || machine.has("global/all.conf"));
+}
+
+#[test]
+#[ignore = "waits for the real interval of the health check"]
+fn mail_server_that_fails_between_rollouts_is_unhealthy_within_a_minute() {
+    let server = Server::start();
+    let machine = machine(&server);
+    let down = machine.root.join("down");
+    let mut command = machine.eccfg(&["watch"]);
+    command.env("ECCFG_HEALTH", format!("test ! -e {}", down.display()));
+    let _watch = Watch::of(&machine, &mut command);
+    server.wait_for_log("waiting for a change");
+    let row = || server.curl("/nodes").send().json()[0].clone();
+    let before = row();
+    assert_eq!(before["state"], "ok");
+
+    fs::write(down, "").unwrap();
+    let start = Instant::now();
+    while row()["state"] != "unhealthy" {
+        assert!(start.elapsed() < Duration::from_secs(60), "{}", row());
+        sleep(Duration::from_secs(1));
+    }
+    assert!(row()["health_checked"].as_u64().unwrap() > before["health_checked"].as_u64().unwrap());
+    machine.fails(1, "nodes --failed");
 }
 
 #[test]
