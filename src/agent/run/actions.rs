@@ -91,12 +91,11 @@ impl<'a> Execution<'a> {
             return Ok(Some(ActionResult::Succeeded));
         };
         self.working_copy.ensure_no_conflicts()?;
-        // As long as the mail server runs the failed release, that may be what fails the check.
-        let memory = &self.state.memory;
-        let is_revert = memory.is_recovering
-            || !memory.failures.is_empty() && recovery::untested_edits(self).is_empty();
         // The files may have passed only with local edits that are gone, or the check may have changed since.
-        if !self.events.is_checked && !is_revert && self.run_check().is_err() {
+        if !self.events.is_checked
+            && !recovery::may_skip_check(self, &self.state.memory, self.current)
+            && self.run_check().is_err()
+        {
             self.state.memory.installed = None;
             return Ok(None);
         }
@@ -163,10 +162,8 @@ impl<'a> Execution<'a> {
         self.record_restart(true);
         let (previous, mut change) = (self.current, self.change_to(release, before)?);
         let prepared = self.prepare_trial(release, (is_trial, may_restart), &change)?;
-        // These very files have passed the check, which may now lack the network, disk space or a mail server.
-        let has_passed =
-            is_way_back && before.is_recovering && recovery::untested_edits(self).is_empty();
-        let (staged, live_check) = if has_passed { (None, None) } else { self.commands.checks() };
+        let skips_check = !is_trial && recovery::may_skip_check(self, before, release);
+        let (staged, live_check) = if skips_check { (None, None) } else { self.commands.checks() };
         let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
         let live: Vec<&dyn TreeValidator> = live_check.into_iter().chain(trial).collect();
         let outcome = match self.swap(release, Validators { staged, live: &live }) {
@@ -221,11 +218,10 @@ impl<'a> Execution<'a> {
         if let Some(cause) = self.repeated_failure(self.current) {
             return Ok(self.note_rejection(self.current, &cause));
         }
-        let is_way_back = before.last_stable == Some(self.current);
-        let has_passed =
-            is_way_back && before.is_recovering && recovery::untested_edits(self).is_empty();
-        if !has_passed && let Err(cause) = self.run_check() {
-            if is_way_back {
+        if !recovery::may_skip_check(self, before, self.current)
+            && let Err(cause) = self.run_check()
+        {
+            if before.last_stable == Some(self.current) {
                 return Ok(recovery::block_on_check(self, &cause));
             }
             return Ok(self.note_rejection(self.current, &cause));

@@ -2,7 +2,7 @@
 
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
-use ecconfigd_fleet::agent::{ActionResult, AgentAction, NodeFiles};
+use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
 use ecconfigd_worktree::{NewEdit, Standby, TreeRejection, UpdateOutcome, Validators};
 
 use super::Execution;
@@ -197,7 +197,8 @@ pub(super) fn block_on_check(run: &mut Execution<'_>, cause: &TreeRejection) -> 
 
 /// Names the local edits that may be to blame instead of the release.
 pub(super) fn with_suspects(run: &Execution<'_>, cause: &TreeRejection) -> TreeRejection {
-    let paths = untested_edits(run);
+    let edits = run.working_copy.edits_since(&run.state.stable_edits).unwrap_or_default();
+    let paths = Vec::from_iter(edits.into_iter().map(|edit| edit.path));
     if paths.is_empty() {
         return cause.clone();
     }
@@ -229,8 +230,15 @@ pub(super) fn record_working_edits(run: &mut Execution<'_>) {
     }
 }
 
-/// The tree paths of the local edits that are not known to work.
-pub(super) fn untested_edits(run: &Execution<'_>) -> Vec<Vec<u8>> {
-    let edits = run.working_copy.edits_since(&run.state.stable_edits).unwrap_or_default();
-    edits.into_iter().map(|edit| edit.path).collect()
+/// See [`AgentMemory::may_skip_check`]. A tree that cannot be scanned may have any edit.
+pub(super) fn may_skip_check(
+    run: &Execution<'_>,
+    memory: &AgentMemory,
+    release: ReleaseId,
+) -> bool {
+    let files = CheckedOutFiles(run.working_copy, run.current);
+    memory.may_skip_check(&files, release, || {
+        let edits = run.working_copy.edits_since(&run.state.stable_edits);
+        !edits.is_ok_and(|edits| edits.is_empty())
+    })
 }

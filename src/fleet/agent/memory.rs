@@ -134,6 +134,20 @@ impl AgentMemory {
         })
     }
 
+    /// Whether the mail server may load `release` without the node's check. A revert to the very files that have passed
+    /// must not depend on it, because the bad release may have taken away the network, disk space or mail server that it
+    /// needs. `has_new_edits` is called only during a revert.
+    pub fn may_skip_check(
+        &self,
+        files: &impl NodeFiles,
+        release: ReleaseId,
+        has_new_edits: impl FnOnce() -> bool,
+    ) -> bool {
+        let may_run_failed_release = self.reload_pending && !self.failures.is_empty();
+        let is_revert = self.is_recovering || may_run_failed_release;
+        is_revert && self.has_worked(files, release) && !has_new_edits()
+    }
+
     /// Whether the trial of `release`, or of another release with the same change, has been interrupted before.
     pub(super) fn was_interrupted(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
         self.interrupted.iter().any(|&interrupted| {

@@ -320,3 +320,20 @@ fn mail_server_that_a_draft_has_crashed_can_be_started_by_hand() {
     assert_eq!(site.node.read("b.txt"), "b1\n");
     assert_eq!(site.set_aside("b.txt"), ["crash\n"]);
 }
+
+#[test]
+fn retried_revert_does_not_load_a_new_draft_that_the_check_rejects() {
+    let site = Site::new(WAVES);
+    site.use_commands(&["reload", "health", "check"]);
+    site.deploy("a2");
+    site.node.ok("rollout abort");
+    fs::write(site.node.root.join("down"), "").unwrap();
+    site.pull();
+
+    site.node.write("b.txt", "invalid\n");
+    fs::remove_file(site.node.root.join("down")).unwrap();
+    let printed = text(&site.pull());
+    assert_eq!(site.loads("invalid"), 0, "{printed}");
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
+    assert_eq!(site.set_aside("b.txt"), ["invalid\n"]);
+}
