@@ -47,10 +47,13 @@ impl WorkingCopyPaths {
             .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * BALLAST_BYTES)
     }
 
-    /// Frees the reserve, if there is one.
-    pub fn release_space(&self) {
-        // The next write reports what is wrong with the disk.
-        let _ = fs::remove_file(self.state.join(BALLAST));
+    /// Frees half of what is left of the reserve. Whatever has filled the disk may take that before the next step.
+    ///
+    /// # Errors
+    /// If the disk cannot be written.
+    pub fn release_space(&self) -> io::Result<()> {
+        let ballast = create(&self.state.join(BALLAST))?;
+        ballast.set_len(ballast.metadata()?.len() / 2)
     }
 }
 

@@ -162,6 +162,8 @@ pub struct MailServerTrial<'a> {
     pub restarts: bool,
     pub time_limit: Duration,
     pub baseline: Option<ProbeBaseline>,
+    /// If so, a full disk says nothing about the new files.
+    pub was_disk_full: bool,
 }
 
 impl TreeValidator for MailServerTrial<'_> {
@@ -170,8 +172,9 @@ impl TreeValidator for MailServerTrial<'_> {
         let result = self.mail_server.load_and_wait(self.restarts, self.time_limit, baseline);
         result.map_err(|failure| reject(*failure))?;
         let paths = self.mail_server.context.host.working_copy_paths();
-        // The node could neither record the release as accepted nor fetch a fix.
+        // The node could not fetch a fix.
         if let Ok(paths) = paths
+            && !self.was_disk_full
             && paths.is_disk_full()
         {
             let output =

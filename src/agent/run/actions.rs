@@ -13,7 +13,7 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
-use super::{Execution, older_error, probe, recovery, secrets};
+use super::{Execution, older_error, probe, recovery, reserve, secrets};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
 use crate::mail_server::confirm::MailServerTrial;
@@ -40,7 +40,7 @@ impl<'a> Execution<'a> {
         action: AgentAction,
         before: &AgentMemory,
     ) -> Result<Option<ActionResult>, Error> {
-        recovery::manage_reserve(self, action);
+        reserve::before_action(self, action);
         let checked_out = self.current;
         let result = match action {
             AgentAction::CheckHealth => return Ok(Some(self.check_health())),
@@ -361,14 +361,12 @@ impl<'a> Execution<'a> {
         release: ReleaseId,
         validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
-        let lock = self.lock.as_ref().expect("files change only under the lock");
-        let (commits, was_moving) =
-            (commits_of(self.working_copy, release), self.working_copy.is_moving());
-        let outcome = self.working_copy.updater(lock).update(
-            &commits,
-            self.update.mode.strategy,
-            validators,
-        )?;
+        let commits = commits_of(self.working_copy, release);
+        let was_moving = self.working_copy.is_moving();
+        let outcome = reserve::around_update(self, validators, |run, validators| {
+            let lock = run.lock.as_ref().expect("files change only under the lock");
+            run.working_copy.updater(lock).update(&commits, run.update.mode.strategy, validators)
+        })?;
         // After a failed switch, the commits belong to the other subcluster.
         let is_own = !was_moving || matches!(outcome, UpdateOutcome::Updated(_));
         if is_own && self.response.find(release).is_some() {
@@ -543,6 +541,7 @@ impl<'a> Execution<'a> {
             restarts: pending.is_some(),
             time_limit: self.time_limit(),
             baseline: self.events.baseline.clone(),
+            was_disk_full: self.events.uses_reserve,
         };
         // Stored first, so that the revert after a crash restarts the mail server too.
         let replaced = if trial.restarts {

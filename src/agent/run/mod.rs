@@ -3,6 +3,7 @@
 mod actions;
 mod probe;
 mod recovery;
+mod reserve;
 mod secrets;
 
 use std::env;
@@ -101,6 +102,8 @@ struct RunEvents {
     /// Whether the checked-out files are known to pass the check.
     is_checked: bool,
     has_reported_revisions: bool,
+    /// Whether the disk was full before the current action, which therefore spends the reserve.
+    uses_reserve: bool,
     /// The release that has failed in this run.
     failed: Option<ReleaseId>,
     /// Why it failed. Unlike the stored cause, this has the complete output.

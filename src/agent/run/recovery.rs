@@ -2,10 +2,10 @@
 
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
-use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
+use ecconfigd_fleet::agent::{ActionResult, AgentMemory, NodeFiles};
 use ecconfigd_worktree::{NewEdit, Standby, TreeRejection, UpdateOutcome, Validators};
 
-use super::Execution;
+use super::{Execution, reserve};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::mail_server::confirm::MailServerTrial;
 use crate::mail_server::restart;
@@ -79,7 +79,13 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
         update_without(run, current, &edits, Validators::default())?;
         return Ok(ActionResult::Failed);
     }
-    let trial = MailServerTrial { mail_server, restarts, time_limit, baseline: None };
+    let trial = MailServerTrial {
+        mail_server,
+        restarts,
+        time_limit,
+        baseline: None,
+        was_disk_full: run.events.uses_reserve,
+    };
     let outcome =
         update_without(run, current, &edits, Validators { staged: None, live: &[&trial] });
     let updated = match outcome {
@@ -103,10 +109,11 @@ fn update_without(
     edits: &[NewEdit],
     validators: Validators<'_>,
 ) -> Result<UpdateOutcome, Error> {
-    let lock = run.lock.as_ref().expect("files change only under the lock");
     let commits = commits_of(run.working_copy, release);
-    let (outcome, saved) =
-        run.working_copy.updater(lock).update_without(&commits, edits, validators)?;
+    let (outcome, saved) = reserve::around_update(run, validators, |run, validators| {
+        let lock = run.lock.as_ref().expect("files change only under the lock");
+        run.working_copy.updater(lock).update_without(&commits, edits, validators)
+    })?;
     if let Some(saved) = saved {
         run.update.context.emit(AgentEvent::UntestedEditsSetAside(&saved));
     }
@@ -133,26 +140,6 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
     }
     restart::clear(&run.working_copy.paths)?;
     Ok(ActionResult::Succeeded)
-}
-
-/// Reserves disk space before new files go live, and frees it just before a revert may need it.
-pub(super) fn manage_reserve(run: &Execution<'_>, action: AgentAction) {
-    let paths = &run.working_copy.paths;
-    let changes_files = matches!(
-        action,
-        AgentAction::Install { .. }
-            | AgentAction::Adopt { .. }
-            | AgentAction::Force(_)
-            | AgentAction::TryWithoutEdits
-    );
-    if !changes_files || !run.is_node || run.commands.mail_server.is_none() {
-        return;
-    }
-    if run.state.memory.is_recovering && (paths.is_space_short() || paths.is_disk_full()) {
-        paths.release_space();
-    } else if let Err(error) = paths.reserve_space() {
-        tracing::debug!("cannot reserve disk space: {error}");
-    }
 }
 
 /// Builds the revert to the last stable release while there is disk space for it, or deletes one that is of no use.

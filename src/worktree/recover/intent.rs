@@ -136,7 +136,10 @@ impl UpdateIntent {
             Self::Trial { .. } | Self::SingleTrial { .. } => {
                 reserved.reserve(text.len()).and_then(|()| replace())
             }
-            Self::Trees { .. } | Self::SingleFile(..) => replace(),
+            // Using the spare costs another sync to restore it.
+            Self::Trees { .. } | Self::SingleFile(..) => {
+                replace().or_else(|_| reserved.replace(&text))
+            }
         };
         written.map_err(Error::file(&file))
     }

@@ -10,14 +10,16 @@ use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 const WAVES: &str = "rollout { waves = ( \"100%\" ) bake = 600 }";
 
-/// A reload reads the `*.txt` files into `loaded`, and words in them have effects.
+/// A reload reads the `*.txt` files into `loaded`, and words in them have effects. While `writing` exists, the disk
+/// fills up during each check and reload.
 const MAIL_SERVER: &str = r#"
 cd "${0%/*}"
 case $1 in
 health) ! [ -e down ] && ! grep -f poison loaded; exit ;;
 restart) rm -f down ;;
-check) ! grep invalid "$ECCFG_TREE"/*.txt; exit ;;
+check) ! [ -e writing ] || cat /dev/zero >>opt/flood; ! grep invalid "$ECCFG_TREE"/*.txt; exit ;;
 esac
+! [ -e writing ] || cat /dev/zero >>opt/flood
 ! [ -e down ] || exit 1
 cat opt/msys/ecelerity/etc/conf/*.txt | tee -a ever >loaded
 ! grep refused loaded || exit 1
@@ -271,13 +273,21 @@ fn undo_restarts_a_mail_server_that_died_after_its_trial() {
 }
 
 #[test]
-fn undo_of_a_stable_release_is_fetched_on_a_full_disk() {
-    let site = Site::new("");
-    site.deploy("a2");
-    site.node.ok("rollout wait");
-    site.clone.push_file("a.txt", "a1\n");
-    let Some(printed) = site.on_small_disk("cat /dev/zero >opt/flood; pull") else { return };
-    assert_eq!(site.loaded(), "a1 b1", "{printed}");
+fn stable_release_is_undone_while_it_keeps_filling_the_disk() {
+    // One file is swapped alone, and two take a new tree.
+    for other_file in ["b1\n", "b2\n"] {
+        let site = Site::new("");
+        site.use_commands(&["reload", "health", "check"]);
+        site.clone.write("b.txt", other_file);
+        site.deploy("a2");
+        site.node.ok("rollout wait");
+        site.clone.write("b.txt", "b1\n");
+        site.clone.push_file("a.txt", "a1\n");
+        let script = "touch writing; cat /dev/zero >opt/flood; pull; echo status $?";
+        let Some(printed) = site.on_small_disk(script) else { return };
+        assert_eq!(site.loaded(), "a1 b1", "{printed}");
+        assert!(printed.contains("status 0"), "{printed}");
+    }
 }
 
 #[test]

@@ -1,0 +1,69 @@
+//! Keeps disk space in reserve, and spends it on a revert that could not be prepared.
+//!
+//! The bad release may still be filling the disk. So a part is freed just before each step that writes, and none is left
+//! free for a later step while a command runs.
+
+use std::path::Path;
+
+use ecconfigd_fleet::agent::AgentAction;
+use ecconfigd_worktree::{TreeRejection, TreeValidator, Validators, WorkingCopyPaths};
+
+use super::Execution;
+
+/// Reserves disk space before new files go live, or frees some for the fetch of a revert.
+pub(super) fn before_action(run: &mut Execution<'_>, action: AgentAction) {
+    let paths = &run.working_copy.paths;
+    let changes_files = matches!(
+        action,
+        AgentAction::Install { .. }
+            | AgentAction::Adopt { .. }
+            | AgentAction::Force(_)
+            | AgentAction::TryWithoutEdits
+    );
+    if !changes_files || !run.is_node || run.commands.mail_server.is_none() {
+        return;
+    }
+    run.events.uses_reserve =
+        run.state.memory.is_recovering && (paths.is_space_short() || paths.is_disk_full());
+    if run.events.uses_reserve {
+        release(paths);
+    } else if let Err(error) = paths.reserve_space() {
+        tracing::debug!("cannot reserve disk space: {error}");
+    }
+}
+
+/// Runs an update of the files. If the action uses the reserve, frees some before the update and some after its check.
+pub(super) fn around_update<'a, T>(
+    run: &mut Execution<'a>,
+    validators: Validators<'_>,
+    update: impl FnOnce(&mut Execution<'a>, Validators<'_>) -> T,
+) -> T {
+    if !run.events.uses_reserve {
+        return update(run, validators);
+    }
+    let paths = run.working_copy.paths.clone();
+    release(&paths);
+    let check = validators.staged.map(|check| ReleasingCheck { check, paths });
+    let staged = check.as_ref().map(|check| check as &dyn TreeValidator);
+    update(run, Validators { staged, live: validators.live })
+}
+
+struct ReleasingCheck<'a> {
+    check: &'a dyn TreeValidator,
+    paths: WorkingCopyPaths,
+}
+
+impl TreeValidator for ReleasingCheck<'_> {
+    fn validate(&self, tree: &Path) -> Result<(), TreeRejection> {
+        self.check.validate(tree)?;
+        release(&self.paths);
+        Ok(())
+    }
+}
+
+fn release(paths: &WorkingCopyPaths) {
+    // The next write reports what is wrong with the disk.
+    if let Err(error) = paths.release_space() {
+        tracing::debug!("cannot free the reserved disk space: {error}");
+    }
+}
