@@ -31,7 +31,6 @@ use crate::mail_server::confirm::MailServer;
 use crate::mail_server::reload::ReloadError;
 use crate::mail_server::traffic::MailCounters;
 use crate::mail_server::{reload, restart};
-use crate::node::moment::Moment;
 use crate::report::report_status;
 use crate::{AgentEvent, Error};
 
@@ -244,8 +243,10 @@ impl Execution<'_> {
         let assigned = self.response.assignment.release.id();
         let memory = &self.state.memory;
         if (memory.is_undoing || !memory.interrupted.is_empty()) && assigned != self.current {
-            if let Some(end) = self.ensure_locked()? {
-                return Ok(end);
+            match self.ensure_locked() {
+                Ok(None) => {}
+                Ok(Some(end)) => return Ok(end),
+                Err(error) => return self.abandon(run, error),
             }
             if let Err(error) = self.fetch_commits(assigned) {
                 tracing::debug!("cannot fetch the assigned release yet: {error}");
@@ -289,6 +290,7 @@ impl Execution<'_> {
             };
             let files = CheckedOutFiles(self.working_copy, self.current);
             run.finish((&mut self.state.memory, &before), &files, action, result);
+            recovery::update_watch(self);
             let failed = self
                 .state
                 .memory
@@ -454,18 +456,8 @@ impl Execution<'_> {
     fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
         recovery::prepare_standby(self);
         recovery::record_working_edits(self);
-        let (context, files) =
-            (self.update.context, CheckedOutFiles(self.working_copy, self.current));
-        let memory = &self.state.memory;
-        let is_watched = |release| memory.is_watched(&self.response.assignment, &files, release);
-        // After a revert, the mail server may need some time to recover.
-        let may_recover = self.events.failed.is_some() && memory.health == NodeHealth::Unhealthy;
-        let is_watched = memory.installed.is_some_and(is_watched);
-        self.update.is_watched.set(may_recover || is_watched);
-        if self.remote.is_some() || !is_watched {
-            self.state.watched_until =
-                is_watched.then(|| Moment::in_seconds(self.response.assignment.bake));
-        }
+        recovery::update_watch(self);
+        let context = self.update.context;
         // A health check alone neither retries nor resolves what the last update has left.
         let is_update =
             self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;

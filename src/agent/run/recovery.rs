@@ -9,6 +9,7 @@ use super::{Execution, reserve};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::mail_server::confirm::MailServerTrial;
 use crate::mail_server::restart;
+use crate::node::moment::Moment;
 use crate::rejection::{failure_of, reject};
 use crate::{AgentEvent, Error};
 
@@ -140,6 +141,21 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
     }
     restart::clear(&run.working_copy.paths)?;
     Ok(ActionResult::Succeeded)
+}
+
+/// Records whether the installed release needs frequent health checks, and until when if the node loses the servers.
+pub(super) fn update_watch(run: &mut Execution<'_>) {
+    let files = CheckedOutFiles(run.working_copy, run.current);
+    let memory = &run.state.memory;
+    let assignment = &run.response.assignment;
+    let is_watched =
+        memory.installed.is_some_and(|release| memory.is_watched(assignment, &files, release));
+    // After a revert, the mail server may need some time to recover.
+    let may_recover = run.events.failed.is_some() && memory.health == NodeHealth::Unhealthy;
+    run.update.is_watched.set(may_recover || is_watched);
+    if run.remote.is_some() || !is_watched {
+        run.state.watched_until = is_watched.then(|| Moment::in_seconds(assignment.bake));
+    }
 }
 
 /// Builds the revert to the last stable release while there is disk space for it, or deletes one that is of no use.
