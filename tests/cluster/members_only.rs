@@ -26,7 +26,7 @@ fn client_without_a_certificate_is_rejected() {
 fn password_gives_no_access_to_member_requests() {
     let machines = Machines::cluster(2);
     for path in
-        ["/v8/append", "/v8/vote", "/v8/propose", "/packs/0", "/objects", "/v8/announce", "/lead"]
+        ["/v9/append", "/v9/vote", "/v9/propose", "/packs/0", "/objects", "/v9/announce", "/lead"]
     {
         assert_eq!(machines.curl(0, path).json("POST", "{}").status, 404, "{path}");
     }

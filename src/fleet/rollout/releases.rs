@@ -150,7 +150,7 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     }
     state.revert_nodes();
     if let Some(rollout) = rollout.filter(|_| is_visible) {
-        state.record(input, name, &rollout, RolloutOutcome::Superseded, None);
+        state.record(&rollout, input.now, RolloutOutcome::Superseded, None);
     }
     if is_undo {
         if is_visible {
@@ -306,7 +306,7 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
     }
     track.rollout = Some(rollout);
     if let Some(before) = before.filter(|_| !track.follows_newest) {
-        state.record(input, name, &before, RolloutOutcome::Superseded, None);
+        state.record(&before, input.now, RolloutOutcome::Superseded, None);
     }
 }
 
@@ -372,7 +372,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         _ => (RolloutOutcome::Complete, None),
     };
     if is_visible {
-        state.record(input, name, &rollout, outcome, reason);
+        state.record(&rollout, input.now, outcome, reason);
     }
     let event = RolloutEvent::Stable(rollout.candidate.release(), outcome);
     draft.events.push((name.to_owned(), event));
@@ -716,9 +716,11 @@ mod tests {
             };
             nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
         }
-        for global in 1..=6 {
+        for global in 1..=5 {
             step_with_nodes(&mut states, global, &["east"], None, (&nodes, &["east"]));
         }
+        // The last of them ends under a new leader, which has no reports yet.
+        step(&mut states, 6, &["east"], None);
         let samples = states["east"].history().iter().map(|record| &record.waves[0].nodes);
         let sizes = Vec::from_iter(samples.map(|nodes| (nodes.count, nodes.names.len())));
         assert_eq!(sizes, [(8, 8), (8, 8), (8, 8), (8, 5)]);

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use super::change::{ChangeLog, reverts_part_of};
 use super::plan::{Plan, bucket_of};
-use super::planner::PlannerInput;
 
 /// Maximum number of finished rollouts that are remembered.
 const MAX_HISTORY: usize = 30;
@@ -185,6 +184,8 @@ pub(crate) struct StartedWave {
     pub(crate) added: Vec<String>,
     /// Whether the wave has reached a counted node. Otherwise there is nothing to bake.
     pub(crate) has_nodes: bool,
+    /// The nodes that have been assigned the candidate, for the history.
+    pub(crate) nodes: NodeSample,
 }
 
 /// What the current wave is doing, or why there is none.
@@ -450,31 +451,28 @@ impl RolloutState {
     /// Adds a rollout that has ended to the history.
     pub(crate) fn record(
         &mut self,
-        input: &PlannerInput<'_>,
-        subcluster: &str,
         rollout: &Rollout,
+        now: Timestamp,
         outcome: RolloutOutcome,
         reason: Option<String>,
     ) {
         // Of several equal verdicts, this is the first, which compared the wave with the most other nodes.
         let gates = rollout.verdicts.iter().rev().max_by_key(|wave| wave.verdict).cloned();
-        let (release, started, ended) =
-            (rollout.candidate.release(), rollout.started.seconds(), input.now.seconds());
-        let mut waves = Vec::new();
-        for (wave, started) in rollout.plan.waves.iter().zip(rollout.wave_starts()) {
-            waves.push(WaveRecord { name: wave.name(), started, nodes: NodeSample::default() });
-        }
-        for (bucket, node) in input.nodes.of(subcluster) {
-            if let Some(index) = rollout.wave_of(&node.node, bucket)
-                && self
-                    .held
-                    .get(&node.node)
-                    .is_none_or(|hold| hold.release.id() == rollout.candidate.id())
-            {
-                waves[index].nodes.add(&node.node);
-            }
-        }
-        self.add_record(RolloutRecord { release, started, ended, waves, outcome, reason, gates });
+        let waves =
+            rollout.plan.waves.iter().zip(&rollout.waves).map(|(planned, wave)| WaveRecord {
+                name: planned.name(),
+                started: wave.started.seconds(),
+                nodes: wave.nodes.clone(),
+            });
+        self.add_record(RolloutRecord {
+            release: rollout.candidate.release(),
+            started: rollout.started.seconds(),
+            ended: now.seconds(),
+            waves: waves.collect(),
+            outcome,
+            reason,
+            gates,
+        });
     }
 
     pub(crate) fn record_undo(&mut self, release: Release, now: Timestamp) {

@@ -177,7 +177,7 @@ fn record_stop(
     if name != stop.subcluster {
         reason = format!("in {}: {reason}", stop.subcluster);
     }
-    state.record(input, name, rollout, outcome, Some(reason));
+    state.record(rollout, input.now, outcome, Some(reason));
 }
 
 /// Ends each stop that is stored with a repository if each of its changes has been reverted, or its files have their

@@ -182,6 +182,30 @@ fn take_census(input: &PlannerInput<'_>, plan: &Plan, nodes: &[NodeProgress<'_>]
     }
 }
 
+/// Notes who is in each wave. A list never shrinks, because a new leader has not heard of every node.
+fn record_members(
+    input: &PlannerInput<'_>,
+    state: &RolloutState,
+    rollout: &mut Rollout,
+    nodes: &[NodeProgress<'_>],
+) {
+    let mut members = vec![NodeSample::default(); rollout.waves.len()];
+    for NodeProgress { node, wave, .. } in nodes {
+        let Some(index) = *wave else { continue };
+        let hold = state.held.get(&node.node);
+        let is_assigned = hold.is_none_or(|hold| hold.release.id() == rollout.candidate.id());
+        // Forged reports must not cause writes to the log.
+        if is_assigned && (node.has_key || !input.requires_keys) {
+            members[index].add(&node.node);
+        }
+    }
+    for (wave, members) in rollout.waves.iter_mut().zip(members) {
+        if members.count > wave.nodes.count {
+            wave.nodes = members;
+        }
+    }
+}
+
 /// Whether these nodes can prove a revision of `global`. A cluster manager cannot, unless the site has no mail server.
 pub(super) fn is_evidence<'a>(
     input: &PlannerInput<'_>,
@@ -398,6 +422,7 @@ pub(super) fn advance(
             timers.knows_all_nodes = true;
             rollout.lost = if input.has_heard_all_members { 0 } else { rollout.lost + missing };
         }
+        record_members(input, state, &mut rollout, &nodes);
         // Stricter settings may have arrived after this step counted the failures. The next step then stops the rollout.
         let failed = nodes.iter().filter(|node| node.has_failed()).count();
         let is_halted = state.is_paused()
@@ -579,6 +604,7 @@ fn start_next_wave(rollout: &mut Rollout, nodes: &[NodeProgress<'_>], now: Times
                 reached: None,
                 added,
                 has_nodes: false,
+                nodes: NodeSample::default(),
             });
             Stage::Updating
         }

@@ -16,13 +16,13 @@ use crate::raft::{LogId, MemberInfo};
 use crate::state_machine::state::SnapshotManifest;
 
 /// Log entries and heartbeats. The target's log ID is appended to this path and the next two.
-pub const APPEND: &str = "/v8/append";
+pub const APPEND: &str = "/v9/append";
 /// A request for a vote in an election.
-pub const VOTE: &str = "/v8/vote";
+pub const VOTE: &str = "/v9/vote";
 /// A snapshot for a member that is too far behind.
-pub const SNAPSHOT: &str = "/v8/snapshot";
+pub const SNAPSHOT: &str = "/v9/snapshot";
 /// A change for the leader, as [`Propose`].
-pub const PROPOSE: &str = "/v8/propose";
+pub const PROPOSE: &str = "/v9/propose";
 /// The index that must be applied for a linearizable read.
 pub const READ: &str = "/read";
 /// Makes the member apply every committed entry before it responds.
@@ -34,13 +34,13 @@ pub const LOG_POSITION: &str = "/promise";
 /// Compares a subcluster's repository with the log, and repairs it.
 pub const COMPARE: &str = "/compare";
 /// A change to a subcluster that is pinned to the responding member, as [`Propose`].
-pub const FORWARD: &str = "/v8/forward";
+pub const FORWARD: &str = "/v9/forward";
 /// Makes the leader transfer leadership to the named member.
 pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
 /// Makes the member start an election, as part of a leadership transfer.
 pub const LEAD: &str = "/lead";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
-pub const ANNOUNCE: &str = "/v8/announce";
+pub const ANNOUNCE: &str = "/v9/announce";
 /// A request from a subcommand on the same host.
 pub const HOST: &str = "/host";
 /// Removes the reports of the named node.
