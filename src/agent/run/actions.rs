@@ -86,7 +86,8 @@ impl<'a> Execution<'a> {
     }
 
     fn reload(&mut self, may_restart: bool) -> Result<Option<ActionResult>, Error> {
-        let (context, commands) = (self.update.context, self.commands);
+        let context = self.update.context;
+        let commands = self.commands;
         let Some(mail_server) = &commands.mail_server else {
             return Ok(Some(ActionResult::Succeeded));
         };
@@ -111,16 +112,15 @@ impl<'a> Execution<'a> {
         if may_restart {
             self.record_restart(false);
         }
-        let result = match may_restart && restart::is_pending(&self.working_copy.paths) {
-            false => mail_server.load(false, self.time_limit()),
-            true => {
-                let result = mail_server.load_and_wait(true, self.time_limit(), None);
-                if result.is_ok() {
-                    restart::clear(&self.working_copy.paths)?;
-                }
-                result
-            }
+        let restarts = may_restart && restart::is_pending(&self.working_copy.paths);
+        let result = if restarts {
+            mail_server.load_and_wait(true, self.time_limit(), None)
+        } else {
+            mail_server.load(false, self.time_limit())
         };
+        if restarts && result.is_ok() {
+            restart::clear(&self.working_copy.paths)?;
+        }
         self.events.reload_failure = result.err();
         Ok(Some(if self.events.reload_failure.is_some() {
             ActionResult::Failed
@@ -160,7 +160,8 @@ impl<'a> Execution<'a> {
             && files.has_same_files(release, self.current);
         let is_trial = is_trial && !is_settings_only;
         self.record_restart(true);
-        let (previous, mut change) = (self.current, self.change_to(release, before)?);
+        let previous = self.current;
+        let mut change = self.change_to(release, before)?;
         let prepared = self.prepare_trial(release, (is_trial, may_restart), &change)?;
         let skips_check = !is_trial && recovery::may_skip_check(self, before, release);
         let (staged, live_check) = if skips_check { (None, None) } else { self.commands.checks() };
@@ -199,7 +200,8 @@ impl<'a> Execution<'a> {
         }
         self.note_files(release, &updated)?;
         if !updated.files.is_empty() {
-            (self.events.is_checked, self.events.reload_failure) = (true, None);
+            self.events.is_checked = true;
+            self.events.reload_failure = None;
             return Ok(ActionResult::Installed {
                 needs_reload: !is_trial && !is_settings_only && self.update.reloads(),
             });
@@ -508,7 +510,8 @@ impl<'a> Execution<'a> {
         (is_trial, may_restart): (bool, bool),
         change: &restart::FileChange,
     ) -> Result<Option<PreparedTrial<'a>>, Error> {
-        let (context, commands) = (self.update.context, self.commands);
+        let context = self.update.context;
+        let commands = self.commands;
         let Some(mail_server) = &commands.mail_server else { return Ok(None) };
         // Taken first, because a crash during the baseline has not interrupted a trial.
         if is_trial && self.events.baseline.is_none() {

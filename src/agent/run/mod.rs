@@ -190,8 +190,8 @@ impl Execution<'_> {
         if !self.is_node && !self.state.memory.reload_pending {
             self.state.memory.installed = Some(self.current);
         }
-        let (files, memory) =
-            (CheckedOutFiles(self.working_copy, self.current), &mut self.state.memory);
+        let files = CheckedOutFiles(self.working_copy, self.current);
+        let memory = &mut self.state.memory;
         let subcluster = &self.working_copy.checkouts[0].subcluster;
         let mut start = |is_confirmed| {
             let has_mail_server = self.commands.mail_server.is_some();
@@ -253,7 +253,8 @@ impl Execution<'_> {
             }
         }
         loop {
-            let (before, previous) = (self.state.memory.clone(), self.current);
+            let before = self.state.memory.clone();
+            let previous = self.current;
             let action =
                 run.next(&mut self.state.memory, &CheckedOutFiles(self.working_copy, self.current));
             let needs_lock = match action {
@@ -345,7 +346,9 @@ impl Execution<'_> {
         if self.state == self.stored && self.stored.write_error.is_none() {
             return Ok(true);
         }
-        let (state, stored, mut is_stored) = (&self.state, &self.stored, false);
+        let state = &self.state;
+        let stored = &self.stored;
+        let mut is_stored = false;
         let written = AgentState::update(&self.working_copy.paths.state, |record| {
             is_stored = self.lock.is_some() || is_same_for_updates(record, stored);
             if is_stored {

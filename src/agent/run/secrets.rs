@@ -19,7 +19,8 @@ impl RunEvents {
 
 /// Caches the plaintexts for these commits. Returns false if the update is blocked.
 pub(super) fn fetch_secrets(run: &mut Execution<'_>, commits: &[Oid]) -> Result<bool, Error> {
-    let (context, working_copy) = (run.update.context, &*run.working_copy);
+    let context = run.update.context;
+    let working_copy = &*run.working_copy;
     let lock = run.lock.as_ref().expect("files change only under the lock");
     let needed = needed_for(context, working_copy, commits)?;
     let Some(remote) = run.remote.as_deref_mut() else {
@@ -57,7 +58,8 @@ pub(super) fn repair_secrets(run: &mut Execution<'_>) -> Result<Option<RunEnd>, 
 }
 
 fn fetch_and_sync(run: &mut Execution<'_>) -> Result<(), Error> {
-    let (context, working_copy) = (run.update.context, &*run.working_copy);
+    let context = run.update.context;
+    let working_copy = &*run.working_copy;
     let lock = run.lock.as_ref().expect("files change only under the lock");
     let remote = run.remote.as_deref_mut().ok_or_else(needs_server)?;
     let fetched = fetch(context, remote, (lock, working_copy), &needed_now(context, working_copy)?);
@@ -88,7 +90,8 @@ fn fetch_and_sync(run: &mut Execution<'_>) -> Result<(), Error> {
 /// Deletes the plaintexts that no revert can need. Their hashes stay, for redaction.
 pub(super) fn prune_secrets(run: &Execution<'_>) {
     let Some(lock) = run.lock.as_ref() else { return };
-    let (memory, assignment) = (&run.state.memory, &run.response.assignment);
+    let memory = &run.state.memory;
+    let assignment = &run.response.assignment;
     let may_be_loaded = memory.reload_pending && run.commands.mail_server.is_some();
     if may_be_loaded || !SecretCache::of(&run.working_copy.paths).exists() {
         return;

@@ -104,9 +104,10 @@ impl AgentRun {
         let may_restart = is_trial
             && !self.is_held()
             && (is_in_wave || memory.may_have_restarted || restores_options);
-        match target == files.current() {
-            true => AgentAction::Adopt { is_trial, may_restart },
-            false => AgentAction::Install { release: target, is_trial, may_restart },
+        if target == files.current() {
+            AgentAction::Adopt { is_trial, may_restart }
+        } else {
+            AgentAction::Install { release: target, is_trial, may_restart }
         }
     }
 

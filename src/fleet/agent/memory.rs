@@ -244,7 +244,8 @@ impl AgentMemory {
     }
 
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {
-        (self.trial, self.reload_pending) = (Some(release), true);
+        self.trial = Some(release);
+        self.reload_pending = true;
         self.may_have_restarted |= may_restart;
     }
 
@@ -261,7 +262,8 @@ impl AgentMemory {
         files: &impl NodeFiles,
         assignment: &Assignment,
     ) {
-        let (current, newest) = (files.current(), assignment.newest.map(|newest| newest.id()));
+        let current = files.current();
+        let newest = assignment.newest.map(|newest| newest.id());
         // A fallback resolves nothing, although after a restore it can be newer than the release that failed.
         if current != assignment.release.id() && Some(current) != newest {
             return;

@@ -98,7 +98,8 @@ impl AgentRun {
         let order = seen.map(|seen| {
             if seen.epoch == epoch { generation.cmp(&seen.generation) } else { Ordering::Less }
         });
-        let (current, release) = (files.current(), assignment.release.id());
+        let current = files.current();
+        let release = assignment.release.id();
         // The node's own commit may not have reached this server, or its planner.
         let is_behind = !request.is_offline
             && assignment.kind == AssignmentKind::Newest
@@ -115,12 +116,14 @@ impl AgentRun {
                 } else {
                     assignment.attempt
                 };
-                (failed.attempt, failed.generation) = (attempt, 0);
+                failed.attempt = attempt;
+                failed.generation = 0;
             }
             for change in &mut memory.failed_changes {
                 change.attempt = assignment.attempt;
             }
-            (memory.reverted_at, memory.handled) = (0, None);
+            memory.reverted_at = 0;
+            memory.handled = None;
         }
         memory.seen = Some(SeenAssignment { subcluster: subcluster.to_owned(), epoch, generation });
         // The order to revert stands until it has been carried out, even if there is a local commit in the meantime.
@@ -134,7 +137,9 @@ impl AgentRun {
             memory.last_stable = memory.installed;
         }
         if request.retries {
-            (memory.failures, memory.past_failures, memory.interrupted) = Default::default();
+            memory.failures.clear();
+            memory.past_failures.clear();
+            memory.interrupted.clear();
             memory.failed_changes.clear();
         }
         let run = Self {
@@ -188,12 +193,14 @@ impl AgentRun {
         action: AgentAction,
         result: ActionResult,
     ) {
-        let (current, succeeded) = (files.current(), result == ActionResult::Succeeded);
+        let current = files.current();
+        let succeeded = result == ActionResult::Succeeded;
         let previous = std::mem::replace(&mut self.checked_out, current);
         let (release, is_trial) = match action {
             AgentAction::CheckHealth => return self.record_health(memory, files, succeeded),
             AgentAction::Reload { .. } => {
-                (memory.reload_pending, self.has_reload_failed) = (!succeeded, !succeeded);
+                memory.reload_pending = !succeeded;
+                self.has_reload_failed = !succeeded;
                 self.is_healthy = (!succeeded).then_some(false);
                 memory.health = if succeeded { NodeHealth::Unknown } else { NodeHealth::Unhealthy };
                 return;
@@ -213,7 +220,8 @@ impl AgentRun {
             AgentAction::Install { release, is_trial, .. } => (release, is_trial),
             AgentAction::Adopt { is_trial, .. } => (current, is_trial),
         };
-        (memory.trial, memory.reload_pending) = (None, before.reload_pending);
+        memory.trial = None;
+        memory.reload_pending = before.reload_pending;
         match result {
             ActionResult::Installed { needs_reload } => {
                 // A fallback that was blocked on the way here is no longer needed.
@@ -229,7 +237,8 @@ impl AgentRun {
                 memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
                 memory.note_restart_options(files, release);
                 memory.recovery_runs = 0;
-                (memory.installed, memory.withdrawn) = (Some(release), None);
+                memory.installed = Some(release);
+                memory.withdrawn = None;
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
                 memory.reload_pending =
@@ -239,14 +248,16 @@ impl AgentRun {
                 if is_trial || !self.request.has_mail_server {
                     memory.clear_failures_before(files, &self.assignment);
                 }
-                (self.is_healthy, self.has_reload_failed) = (is_trial.then_some(true), false);
+                self.is_healthy = is_trial.then_some(true);
+                self.has_reload_failed = false;
                 memory.health = if is_trial { NodeHealth::Healthy } else { NodeHealth::Unknown };
             }
             ActionResult::Failed => {
                 self.record_mail_server_failure(memory, release);
                 self.measures.clear();
                 memory.health = NodeHealth::Unknown;
-                (self.is_healthy, self.has_reload_failed) = (None, false);
+                self.is_healthy = None;
+                self.has_reload_failed = false;
             }
             ActionResult::Rejected => {
                 self.record_failure(memory, release);
