@@ -26,6 +26,8 @@ const RECOVERY_SECONDS: f64 = 20.0;
 const SPIKE_SECONDS: f64 = 30.0;
 /// A failure takes at least this many readings.
 const MIN_SLICES: usize = 3;
+/// Among fewer other nodes, one is so large a part that an outage may well hit no second one.
+const MIN_NODES_FOR_OUTLIER: usize = 4;
 /// A share of fewer messages is too uncertain to be used without a test.
 const FEW_MESSAGES: f64 = 20.0;
 
@@ -136,6 +138,28 @@ fn discount_clusters(track: &mut MetricTrack) {
     }
 }
 
+/// Reduces the weight of a node that shows an outage which none of the rest shows. It has a problem of its own, or its
+/// report is forged.
+fn discount_outlier(tracks: &mut [MetricTrack]) {
+    if tracks.len() < MIN_NODES_FOR_OUTLIER {
+        return;
+    }
+    let excess = |track: &MetricTrack| {
+        let current = total(&track.current);
+        (current.events - current.messages * usual(&track.baseline).share()).max(0.0)
+    };
+    let excesses: Vec<f64> = tracks.iter().map(excess).collect();
+    let all: f64 = excesses.iter().sum();
+    for (track, own) in tracks.iter_mut().zip(excesses) {
+        let limit = (MAX_EXPOSURE * (all - own)).max(FEW_MESSAGES);
+        if own > limit {
+            for period in track.baseline.iter_mut().chain(&mut track.current) {
+                period.sample = period.sample.scaled(limit / own);
+            }
+        }
+    }
+}
+
 /// The usual share of a node: that of its whole baseline, or of the latest part if it was much worse before.
 ///
 /// So an earlier outage cannot hide the next failure.
@@ -185,6 +209,7 @@ pub(super) struct ShareTest {
 impl ShareTest {
     pub fn new(window: &Window, mut tracks: Tracks, percentage_points: u32) -> Self {
         tracks.updated.iter_mut().chain(&mut tracks.others).for_each(discount_clusters);
+        discount_outlier(&mut tracks.others);
         let others: Vec<Sample> =
             tracks.others.iter().map(|track| usual(&track.baseline)).collect();
         let current = tracks.others.iter().map(|track| total(&track.current));

@@ -107,6 +107,19 @@ fn figures_cover_the_same_window() {
 }
 
 #[test]
+fn one_of_several_nodes_cannot_feign_an_outage() {
+    let bad = [50, 0, 20, 30, 0];
+    for volume in [1, 1000] {
+        let scaled = |mail: Mail| mail.map(|count| count * volume);
+        let forged = node(0, &[(60, scaled(NORMAL)), (60, scaled(bad))]);
+        let others = [steady(), steady(), steady(), forged];
+        assert_eq!(verdict(&[becomes(bad)], &others), Failed, "{volume}");
+    }
+    let others = [steady(), steady(), becomes(bad), becomes(bad)];
+    assert_eq!(verdict(&[becomes(bad)], &others), Passed);
+}
+
+#[test]
 fn small_rise_passes_however_significant() {
     let rises = |from, to| {
         let mail = |deferred: u64| [100_000, 0, 100_000 - deferred, deferred, 0];
