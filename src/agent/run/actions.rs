@@ -21,7 +21,7 @@ use crate::mail_server::reload::may_load_node_files;
 use crate::mail_server::restart::PendingRestart;
 use crate::mail_server::{check, restart};
 use crate::node::moment::Moment;
-use crate::rejection::{IncomingRevisions, failure_of, reject};
+use crate::rejection::{IncomingRevisions, failure_of, quote_details, reject};
 use crate::report::node_name;
 use crate::state::ids;
 use crate::{AgentEvent, Error};
@@ -460,6 +460,16 @@ impl<'a> Execution<'a> {
         release: ReleaseId,
         cause: &TreeRejection,
     ) -> ActionResult {
+        // The check may need disk space. As a failure, that would rule out the release even after space has been freed.
+        if cause.by == RejectedBy::Check && self.events.uses_reserve {
+            let tree = self.working_copy.paths.tree.display();
+            let details = quote_details(&failure_of(cause));
+            let message =
+                format!("the configuration check failed, and the disk of {tree} is full{details}");
+            self.events.obstacle =
+                Some(Error::refused(message, ["free some disk space and try again"]));
+            return ActionResult::Blocked;
+        }
         self.note_failure(release, cause);
         match cause.by {
             RejectedBy::Check => ActionResult::Rejected,

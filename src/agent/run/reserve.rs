@@ -1,7 +1,6 @@
 //! Keeps disk space in reserve, and spends it on a revert that could not be prepared.
 //!
-//! The bad release may still be filling the disk. So a part is freed just before each step that writes, and none is left
-//! free for a later step while a command runs.
+//! The bad release may still be filling the disk. So a part is freed just before each step that writes.
 
 use std::path::Path;
 
@@ -23,8 +22,8 @@ pub(super) fn before_action(run: &mut Execution<'_>, action: AgentAction) {
     if !changes_files || !run.is_node || run.commands.mail_server.is_none() {
         return;
     }
-    run.events.uses_reserve =
-        run.state.memory.is_recovering && (paths.is_space_short() || paths.is_disk_full());
+    let is_going_back = run.state.memory.is_recovering || run.state.memory.is_undoing;
+    run.events.uses_reserve = is_going_back && (paths.is_space_short() || paths.is_disk_full());
     if run.events.uses_reserve {
         release(paths);
     } else if let Err(error) = paths.reserve_space() {
