@@ -7,13 +7,15 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use nix::libc::O_NOFOLLOW;
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::fs::{FallocateFlags, StatVfs, fallocate, statvfs};
 
 use crate::WorkingCopyPaths;
 
 /// The file that occupies the reserve.
 const BALLAST: &str = "ballast";
-const BALLAST_BYTES: u64 = 2 << 20;
+// The reserve is a sixteenth of the disk, within these limits in bytes.
+const MIN_RESERVE: u64 = 2 << 20;
+const MAX_RESERVE: u64 = 16 << 20;
 
 impl WorkingCopyPaths {
     /// Whether a small file no longer fits on the disk. Only a write takes quotas and root's reserve into account.
@@ -33,18 +35,17 @@ impl WorkingCopyPaths {
     /// If the file system cannot allocate it.
     pub fn reserve_space(&self) -> io::Result<()> {
         let path = self.state.join(BALLAST);
-        if self.is_space_short()
-            || path.metadata().is_ok_and(|metadata| metadata.len() == BALLAST_BYTES)
-        {
+        let size = reserve_size(&statvfs(&self.state)?);
+        if self.is_space_short() || path.metadata().is_ok_and(|metadata| metadata.len() >= size) {
             return Ok(());
         }
-        Ok(fallocate(create(&path)?, FallocateFlags::empty(), 0, BALLAST_BYTES)?)
+        Ok(fallocate(create(&path)?, FallocateFlags::empty(), 0, size)?)
     }
 
     /// Whether the free space is less than twice the reserve.
     pub fn is_space_short(&self) -> bool {
         statvfs(&self.state)
-            .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * BALLAST_BYTES)
+            .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * reserve_size(&disk))
     }
 
     /// Frees half of what is left of the reserve. Whatever has filled the disk may take that before the next step.
@@ -55,6 +56,10 @@ impl WorkingCopyPaths {
         let ballast = create(&self.state.join(BALLAST))?;
         ballast.set_len(ballast.metadata()?.len() / 2)
     }
+}
+
+fn reserve_size(disk: &StatVfs) -> u64 {
+    (disk.f_blocks.saturating_mul(disk.f_frsize) / 16).clamp(MIN_RESERVE, MAX_RESERVE)
 }
 
 fn create(path: &Path) -> io::Result<File> {

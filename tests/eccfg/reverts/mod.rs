@@ -107,6 +107,7 @@ impl Site {
     fn on_small_disk(&self, script: &str) -> Option<String> {
         let wrapper = private_mounts()?;
         let setup = r#"
+            find opt -name ballast -exec truncate -s 2M {} +
             cp -a opt copy && mount -t tmpfs -o size=6m small opt && cp -a --sparse=never copy/. opt || exit
             pull() { ECCFG_PROBE=off "$0" --root "$PWD" pull --auto; }
         "#;
