@@ -376,6 +376,8 @@ impl AgentRun {
         let is_loaded = memory.installed == Some(current) && !is_suspect;
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
+        }
+        if memory.last_stable == Some(current) && is_loaded {
             memory.may_have_restarted &= memory.reload_pending;
         }
     }
