@@ -199,7 +199,13 @@ fn record_members(
             members[index].add(&node.node);
         }
     }
-    for (wave, members) in rollout.waves.iter_mut().zip(members) {
+    for (wave, mut members) in rollout.waves.iter_mut().zip(members) {
+        for name in &wave.nodes.names {
+            // Only a complete list shows who is missing.
+            if members.count < NodeSample::MAX_NAMES && !members.names.contains(name) {
+                members.add(name);
+            }
+        }
         if members.count > wave.nodes.count {
             wave.nodes = members;
         }
