@@ -1,5 +1,6 @@
 //! Runs the configuration check on the new files before the mail server reloads them.
 
+use std::cell::Cell;
 use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub struct TreeCheck<'a> {
     command: String,
     /// Whether the new tree has to be installed before the command can check it.
     pub is_live: bool,
+    failed_on_full_disk: Cell<bool>,
 }
 
 impl<'a> TreeCheck<'a> {
@@ -60,7 +62,12 @@ impl<'a> TreeCheck<'a> {
         if is_live && !is_node_working_copy(context, working_copy)? {
             return Ok(None);
         }
-        Ok(Some(Self { context, command, is_live }))
+        Ok(Some(Self { context, command, is_live, failed_on_full_disk: Cell::default() }))
+    }
+
+    /// Whether the last run has failed while the working copy's disk was full.
+    pub(crate) fn has_failed_on_full_disk(&self) -> bool {
+        self.failed_on_full_disk.get()
     }
 
     fn has_accepted(&self, output: &Output) -> bool {
@@ -77,7 +84,11 @@ impl TreeValidator for TreeCheck<'_> {
             time_limit: TIME_LIMIT.get(),
             ..ShellCommand::new(self.context, "check", &self.command)
         };
+        self.failed_on_full_disk.set(false);
         let Err(failure) = command.run(|output| self.has_accepted(output)) else { return Ok(()) };
+        // Tested now, because deleting the rejected files frees some space.
+        let paths = self.context.host.working_copy_paths();
+        self.failed_on_full_disk.set(paths.is_ok_and(|paths| paths.is_disk_full()));
         Err(reject(*failure.at_stage(FailureStage::Check)))
     }
 }

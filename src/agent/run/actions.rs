@@ -16,6 +16,7 @@ use git2::Oid;
 use super::{Execution, older_error, probe, recovery, reserve, secrets};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
+use crate::mail_server::check::TreeCheck;
 use crate::mail_server::confirm::MailServerTrial;
 use crate::mail_server::reload::may_load_node_files;
 use crate::mail_server::restart::PendingRestart;
@@ -461,7 +462,9 @@ impl<'a> Execution<'a> {
         cause: &TreeRejection,
     ) -> ActionResult {
         // The check may need disk space. As a failure, that would rule out the release even after space has been freed.
-        if cause.by == RejectedBy::Check && self.events.uses_reserve {
+        let lacks_space =
+            self.commands.check.as_ref().is_some_and(TreeCheck::has_failed_on_full_disk);
+        if cause.by == RejectedBy::Check && self.events.uses_reserve && lacks_space {
             let tree = self.working_copy.paths.tree.display();
             let details = quote_details(&failure_of(cause));
             let message =

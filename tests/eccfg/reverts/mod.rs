@@ -308,6 +308,17 @@ fn undo_that_fails_for_lack_of_space_is_retried_with_the_rest_of_the_reserve() {
 }
 
 #[test]
+fn check_that_fails_with_space_left_still_fails_the_release() {
+    let site = Site::new("");
+    site.deploy("a2");
+    site.node.ok("rollout wait");
+    site.clone.push_file("a.txt", "a1\n");
+    let script = "cat /dev/zero >opt/flood; export ECCFG_CHECK=false; pull; echo status $?";
+    let Some(printed) = site.on_small_disk(script) else { return };
+    assert!(printed.contains("status 9"), "{printed}");
+}
+
+#[test]
 fn abort_does_not_load_a_draft_that_the_check_rejects() {
     let site = Site::new(WAVES);
     site.use_commands(&["reload", "check"]);
