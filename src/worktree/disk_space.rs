@@ -7,13 +7,13 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use nix::libc::O_NOFOLLOW;
-use rustix::fs::{FallocateFlags, StatVfs, fallocate, statvfs};
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use crate::WorkingCopyPaths;
 
 /// The file that occupies the reserve.
 const BALLAST: &str = "ballast";
-// The reserve is a sixteenth of the disk, within these limits in bytes.
+// The limits of the reserve, in bytes.
 const MIN_RESERVE: u64 = 2 << 20;
 const MAX_RESERVE: u64 = 16 << 20;
 
@@ -35,17 +35,22 @@ impl WorkingCopyPaths {
     /// If the file system cannot allocate it.
     pub fn reserve_space(&self) -> io::Result<()> {
         let path = self.state.join(BALLAST);
-        let size = reserve_size(&statvfs(&self.state)?);
-        if self.is_space_short() || path.metadata().is_ok_and(|metadata| metadata.len() >= size) {
+        let existing = path.metadata().map_or(0, |metadata| metadata.len());
+        let size = reserve_size(self.free_space()?.saturating_add(existing));
+        if size <= existing {
             return Ok(());
         }
         Ok(fallocate(create(&path)?, FallocateFlags::empty(), 0, size)?)
     }
 
-    /// Whether the free space is less than twice the reserve.
+    /// Whether there is too little free space for the smallest reserve.
     pub fn is_space_short(&self) -> bool {
-        statvfs(&self.state)
-            .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < 2 * reserve_size(&disk))
+        self.free_space().is_ok_and(|free| reserve_size(free) == 0)
+    }
+
+    fn free_space(&self) -> io::Result<u64> {
+        let disk = statvfs(&self.state)?;
+        Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
     /// Frees half of what is left of the reserve. Whatever has filled the disk may take that before the next step.
@@ -58,10 +63,22 @@ impl WorkingCopyPaths {
     }
 }
 
-fn reserve_size(disk: &StatVfs) -> u64 {
-    (disk.f_blocks.saturating_mul(disk.f_frsize) / 16).clamp(MIN_RESERVE, MAX_RESERVE)
+/// How many of the `available` bytes to reserve. The update that follows needs space too.
+fn reserve_size(available: u64) -> u64 {
+    if available < 2 * MIN_RESERVE { 0 } else { (available / 4).clamp(MIN_RESERVE, MAX_RESERVE) }
 }
 
 fn create(path: &Path) -> io::Result<File> {
     File::options().create(true).append(true).custom_flags(O_NOFOLLOW).open(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reserve_shrinks_with_the_free_space() {
+        let sizes = [3, 4, 28, 9000].map(|mebibytes| reserve_size(mebibytes << 20) >> 20);
+        assert_eq!(sizes, [0, 2, 7, 16]);
+    }
 }
