@@ -334,6 +334,8 @@ impl AgentRun {
         result: ActionResult,
     ) {
         self.measures.push(action);
+        // Either measure can start the mail server with the options of an unproven release.
+        memory.may_have_restarted |= result != ActionResult::Blocked;
         let must_reload = action == AgentAction::TryWithoutEdits && result == ActionResult::Failed;
         if must_reload || matches!(result, ActionResult::Succeeded | ActionResult::Installed { .. })
         {

@@ -317,6 +317,13 @@ fn node_restarts_when_it_leaves_a_stopped_release_on_a_site_without_waves() {
 }
 
 #[test]
+fn node_restarts_when_it_leaves_a_release_that_a_recovery_has_started() {
+    for seed in [751_587_500_757_763, 751_587_500_804_154] {
+        explore(seed..seed + 1, Scenario::draw);
+    }
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
