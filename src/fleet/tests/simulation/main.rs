@@ -324,6 +324,12 @@ fn node_restarts_when_it_leaves_a_release_that_a_recovery_has_started() {
 }
 
 #[test]
+fn promoting_global_ends_the_pause_of_a_frozen_subcluster() {
+    let seed = 751_587_500_813_348;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

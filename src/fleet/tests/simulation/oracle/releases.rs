@@ -583,7 +583,12 @@ impl Oracle {
         let has_own_change =
             own_files != step.history.tree(self.ledger.subclusters[index].stable.own);
         let is_frozen = step.history.policy(step.view.heads[GLOBAL]).frozen[index];
-        let is_skipped = (has_own_change || is_frozen) && step.is(RolloutAction::Promote, GLOBAL);
+        // A freeze can keep a subcluster on an older revision of `global` than the command has named.
+        let named = step.control.map(|(_, _, release)| step.history.tree(release.global));
+        let ended = step.view.state(index).history().first();
+        let is_older = is_frozen
+            && ended.map(|record| step.history.tree(record.release.global.commit)) != named;
+        let is_skipped = (has_own_change || is_older) && step.is(RolloutAction::Promote, GLOBAL);
         let stays_paused = || match step.view.status(step.history, index).state {
             RolloutPhase::Paused => true,
             // A command for `global` skips a subcluster that was already stopped.
