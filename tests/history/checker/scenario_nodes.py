@@ -81,7 +81,7 @@ def key_is_copied_to_another_machine_and_both_are_renamed(fleet):
     shutil.copy(victim.etc / ".eccfg/key", thief.etc / ".eccfg/key")
     thief.eccfg("pull", "--auto")
     victim.eccfg("pull", "--auto")
-    assert "one of 2 nodes with this name" in victim.eccfg("nodes", victim.name, code=None)
+    assert "2 machines use this name" in victim.eccfg("nodes", victim.name, code=None)
     key = thief.etc / ".eccfg/key"
     key.write_text(key.read_text().replace(victim.name, "mta0", 1))
     assert "can only write to" in thief.eccfg("put", "running", "--running-command", "echo a = 1", code=3)
