@@ -25,12 +25,14 @@ check_equal "" "$(at_neighbor job 1)" "cron does nothing before the bootstrap"
 check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "a node bootstraps from another machine" at_neighbor strict_bootstrap
 check_code 0 "ecuser can pull although root's umask is 0077" at_neighbor as ecuser pull
 check_equal "" "$(at_neighbor job 1)" "the cron job is silent without changes"
+reload="ecuser: /tmp/2025 config reload"
+check_equal "$reload" "$(received_commands "$neighbor_root")" "only the first pull loads the bootstrapped files"
 
 sh_in_host "echo '# changed' >$etc/conf/default/new.conf"
 check_output '^Committed revision 2' "the manager commits" eccfg commit --add-all --message 'For all'
 check_equal "" "$(at_neighbor job 1)" "the cron job pulls silently"
 check "the other node has the change" at_neighbor has default/new.conf '# changed'
-check_equal "ecuser: /tmp/2025 config reload" "$(received_commands "$neighbor_root")" "its mail server is reloaded"
+check_equal "$reload" "$(received_commands "$neighbor_root")" "its mail server is reloaded"
 sh_in_host "echo '# changed again' >$etc/conf/default/new.conf"
 check "the manager commits" eccfg commit --message 'For all again'
 touch "$neighbor_root$mail_server/hangs"
