@@ -2,15 +2,16 @@
 
 use ecconfigd_api::SelfReportedStatus;
 use ecconfigd_state::Authority;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::host::HostRequest;
 use super::raft::{MemberInfo, Types};
 use super::transport::wire::{
-    ANNOUNCE, APPEND, FORWARD, HOST, LOG_POSITION, LogPosition, MissingObjects, OBJECTS, PROPOSE,
-    Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, VOTE,
+    ANNOUNCE, APPEND, AppendResponse, FORWARD, HOST, LOG_POSITION, LogPosition, MissingObjects,
+    OBJECTS, PRE_VOTE, PROPOSE, Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SUCCESSOR,
+    SnapshotRequest, VOTE,
 };
 
 /// Parses a message between members: the request path on the first line, then the JSON of a request or response.
@@ -20,11 +21,12 @@ pub fn member_message(data: &[u8]) {
     match std::str::from_utf8(address).unwrap_or_default() {
         APPEND => {
             read::<AppendEntriesRequest<Types>>(json);
-            read::<AppendEntriesResponse<u64>>(json);
+            read::<AppendResponse>(json);
         }
-        VOTE => {
-            read::<VoteRequest<u64>>(json);
-            read::<VoteResponse<u64>>(json);
+        SUCCESSOR => read::<TransferLeaderRequest<Types>>(json),
+        PRE_VOTE | VOTE => {
+            read::<VoteRequest<Types>>(json);
+            read::<VoteResponse<Types>>(json);
         }
         SNAPSHOT => read::<SnapshotRequest>(json),
         PROPOSE => {

@@ -44,7 +44,7 @@ mod membership;
 mod node_reports;
 mod proposal;
 mod raft;
-mod raft_runtime;
+
 mod recover;
 mod repair;
 mod shutdown;

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor;
+use openraft::ReadPolicy;
+use openraft::rt::WatchReceiver;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, broadcast};
 
@@ -85,16 +87,14 @@ impl Member {
         let is_suspect = stale_log.is_suspect();
         let config = config(!is_suspect).validate().map_err(io::Error::other)?;
         let peers = machine.peers.clone();
-        let network =
-            NetworkFactory { peers: peers.clone(), leader_append: log.leader_append.clone() };
+        let network = NetworkFactory { peers: peers.clone() };
         let raft = Raft::new(id, config.into(), network, log, machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
         membership.access.opened(raft.metrics());
-        let leadership =
-            Leadership::new(id, raft.clone(), peers, is_suspect, is_witness, is_read_replica);
+        let leadership = Leadership::new(id, raft.clone(), peers, is_witness, is_read_replica);
         if !is_suspect && is_only_voter(&raft, id).await? {
             // No other leader's lease has to expire first.
-            leadership.candidacy.start_election().await.map_err(io::Error::other)?;
+            raft.trigger().elect(false).await.map_err(io::Error::other)?;
         }
         Ok(Self {
             id,
@@ -193,7 +193,7 @@ impl Member {
 
     /// The members by ID, and whether each is a voter.
     pub(super) fn members(&self) -> BTreeMap<u64, (MemberInfo, bool)> {
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         let state = self.machine.state.current();
         // openraft's metrics are empty until it has read the log.
         let membership = match metrics.membership_config.nodes().next() {
@@ -221,8 +221,8 @@ impl Member {
     pub(super) async fn read_index(&self) -> Option<u64> {
         let leader = self.leader()?;
         if leader.0 == self.id {
-            let log_id = self.raft.ensure_linearizable().await.ok()?;
-            return Some(log_id.map_or(0, |id| id.index));
+            let log_id = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.ok()?;
+            return Some(log_id.index());
         }
         let response = call_leader(self, &leader, READ, Vec::new(), REQUEST_TIMEOUT).await?;
         let ReadIndex(index) = serde_json::from_slice(&response).ok()?;

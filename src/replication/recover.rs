@@ -10,12 +10,12 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::{Inbox, Snapshot, SubclusterName, repair};
 use ecconfigd_tls::{Pair, ServerTls};
-use openraft::storage::RaftStateMachine;
-use openraft::{Entry, EntryPayload};
+
+use openraft::EntryPayload;
 use tokio::runtime;
 
 use super::log::{Database, LOST, LogStore, wal};
-use super::raft::{LogId, Types};
+use super::raft::{LogId, RaftEntry};
 use super::state_machine::{AppliedState, ApplyObstacle, StateMachine, StateStore};
 use super::transport::Peers;
 
@@ -104,11 +104,11 @@ fn apply_remaining(
         return Ok(0);
     }
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut machine = machine(layout, database, state)?;
+    let machine = machine(layout, database, state)?;
     let start = StartingPoint::of(&machine);
     for entry in entries {
         let index = entry.log_id.index;
-        match runtime.block_on(apply_once(&mut machine, entry)) {
+        match runtime.block_on(apply_once(&machine, entry)) {
             None => remaining -= 1,
             Some(ApplyObstacle::MissingPack) => break,
             Some(ApplyObstacle::Local(cause)) => {
@@ -122,7 +122,7 @@ fn apply_remaining(
 }
 
 /// Applies an entry, or returns the first obstacle instead of retrying.
-async fn apply_once(machine: &mut StateMachine, entry: Entry<Types>) -> Option<ApplyObstacle> {
+async fn apply_once(machine: &StateMachine, entry: RaftEntry) -> Option<ApplyObstacle> {
     // The state machine would delete a damaged pack to fetch it again, and then report it as never received.
     if let EntryPayload::Normal(proposal) = &entry.payload {
         for change in proposal.request.command.subcluster_changes() {
@@ -135,7 +135,7 @@ async fn apply_once(machine: &mut StateMachine, entry: Entry<Types>) -> Option<A
     let mut obstacles = machine.obstacles.subscribe();
     tokio::select! {
         _ = obstacles.changed() => {}
-        applied = machine.apply([entry]) => {
+        applied = machine.apply_committed(entry) => {
             if let Err(error) = applied {
                 return Some(ApplyObstacle::Local(error.to_string()));
             }
@@ -201,7 +201,7 @@ fn machine(
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
     let key = tls.key().map_err(io::Error::other)?.to_string();
     let store = ConfigStore::open_for_member(layout.repositories()).map_err(io::Error::other)?;
-    let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
+    let log = LogStore::new(database, Arc::new(Inbox::open(store.dir())?))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
     let machine = StateMachine::new(layout, &log, Arc::new(store), state, peers);
     Ok(StateMachine { is_recovering: true, ..machine })

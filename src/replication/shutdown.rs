@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use openraft::rt::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -90,7 +91,7 @@ impl Member {
     pub(super) async fn failed(&self) -> String {
         let mut metrics = self.raft.metrics();
         let ended = tokio::select! {
-            ended = metrics.wait_for(|latest| latest.running_state.is_err()) => ended,
+            ended = metrics.wait_until(|latest| latest.running_state.is_err()) => ended,
             cause = self.machine.state.log_failed() => return cause,
         };
         let cause = ended

@@ -12,15 +12,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use openraft::Vote;
 use openraft::raft::VoteRequest;
+use openraft::rt::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::task;
 use tokio::time::sleep;
 
 use super::log::{Database, FileIdentity, LOST, last_log_id, metadata_row};
 use super::member::Member;
-use super::raft::{LogId, MemberInfo};
+use super::raft::{LogId, MemberInfo, Types, Vote};
 use super::transport::{LOG_POSITION, LinkPurpose, LogPosition};
 
 /// The metadata key under which the database stores the identity of its own file.
@@ -39,7 +39,7 @@ pub(super) struct StaleLog {
     /// The last entry that the log has lost.
     lost: Option<LogId>,
     /// The vote of the leader that may be followed while the log is suspect.
-    followed: Mutex<Option<Vote<u64>>>,
+    followed: Mutex<Option<Vote>>,
 }
 
 impl StaleLog {
@@ -108,7 +108,7 @@ pub(super) async fn verify_log_loop(local: Arc<Member>) {
 }
 
 /// Whether this server may vote for a candidate, which must have every entry that may be missing here.
-pub(super) async fn may_vote(local: &Member, request: &VoteRequest<u64>) -> bool {
+pub(super) async fn may_vote(local: &Member, request: &VoteRequest<Types>) -> bool {
     if !local.stale_log.is_suspect() || local.stale_log.is_covered_by(request.last_log_id) {
         return true;
     }
@@ -118,7 +118,7 @@ pub(super) async fn may_vote(local: &Member, request: &VoteRequest<u64>) -> bool
 
 /// Whether this server may follow a leader. A vote missing from the log may have elected a later leader, so this
 /// queries enough voters to overlap with any quorum that included this server.
-pub(super) async fn may_follow(local: &Member, vote: &Vote<u64>) -> bool {
+pub(super) async fn may_follow(local: &Member, vote: &Vote) -> bool {
     let followed = || local.stale_log.followed.lock();
     // A server whose log was damaged still knows its vote.
     if !local.stale_log.is_suspect() || !local.stale_log.is_copy {
@@ -194,5 +194,5 @@ fn possible_voters(local: &Member) -> Vec<MemberInfo> {
 pub(super) async fn own_position(local: &Member) -> io::Result<LogPosition> {
     let database = local.stale_log.database.clone();
     let last = task::spawn_blocking(move || last_log_id(&database)).await??;
-    Ok(LogPosition { last, vote: local.raft.metrics().borrow().vote })
+    Ok(LogPosition { last, vote: local.raft.metrics().borrow_watched().vote })
 }

@@ -10,7 +10,6 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::Inbox;
 use ecconfigd_tls::ServerTls;
-use openraft::Entry;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
@@ -18,7 +17,7 @@ use super::log::{
     Database, IDENTITY, IfDamaged, LogStore, discard, metadata_row, open_or, packs, wal,
 };
 use super::member::{Member, MemberParts};
-use super::raft::Types;
+use super::raft::RaftEntry;
 use super::stale_log::StaleLog;
 use crate::membership::{Introduction, KeyRights, LocalMembership};
 use crate::state_machine::{StateMachine, StateStore};
@@ -98,7 +97,7 @@ impl LogConfig {
         let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
         let membership = LocalMembership::new(access, tls.into(), introductions, is_clustered);
-        let log = LogStore::new(identity.id, database, inbox)?;
+        let log = LogStore::new(database, inbox)?;
         let machine = StateMachine::new(&self.layout, &log, self.store.clone(), state, peers);
         let parts = MemberParts {
             id: identity.id,
@@ -177,7 +176,7 @@ fn identity(
 
 /// Removes packs that no entry refers to.
 fn remove_orphaned_packs(inbox: &Inbox, database: &Database) -> io::Result<()> {
-    let entries: Vec<Entry<Types>> = database.entries(..)?;
+    let entries: Vec<RaftEntry> = database.entries(..)?;
     let referenced = packs(&entries);
     inbox.remove_expired(|pack| referenced.contains(pack))
 }

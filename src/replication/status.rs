@@ -6,12 +6,13 @@ use std::time::Duration;
 use ecconfigd_api::{Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::time::unix_now;
-use openraft::RaftMetrics;
+use openraft::Instant;
+use openraft::rt::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
 use super::member::Member;
 use super::membership::clocks;
-use super::raft::MemberInfo;
+use super::raft::{MemberInfo, RaftMetrics};
 use super::transport::{LinkPurpose, STATUS};
 use crate::Error;
 
@@ -91,7 +92,7 @@ impl Member {
 
     /// The status that this member reports to the others.
     pub(super) fn own_status(&self) -> SelfReportedStatus {
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         SelfReportedStatus {
             version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
@@ -105,10 +106,8 @@ impl Member {
 
     pub(super) async fn log_status(&self) -> LogStatus {
         let applied = self.own_status().applied;
-        let committed =
-            timeout(REQUEST_TIMEOUT, self.raft.with_raft_state(|state| state.committed)).await;
-        let committed =
-            committed.ok().and_then(Result::ok).flatten().map_or(applied, |id| id.index);
+        let committed = self.raft.metrics().borrow_watched().cluster_committed;
+        let committed = committed.map_or(applied, |id| id.index);
         LogStatus { has_leader: !self.has_no_leader(), committed, applied }
     }
 
@@ -145,12 +144,10 @@ impl Member {
     /// openraft keeps reporting a leader until it learns of another.
     pub(super) fn has_no_leader(&self) -> bool {
         let has_lost_quorum = || {
-            let since = self.raft.metrics().borrow().millis_since_quorum_ack;
-            since.is_some_and(|millis| Duration::from_millis(millis) > REQUEST_TIMEOUT)
+            let acknowledged = self.raft.metrics().borrow_watched().last_quorum_acked;
+            acknowledged.is_some_and(|at| at.elapsed() > REQUEST_TIMEOUT)
         };
-        // A member that starts no elections would remember its leader forever.
-        let has_lost_contact =
-            || self.observation.has_lost_leader_contact() && !self.leadership.starts_elections();
+        let has_lost_contact = || self.observation.has_lost_leader_contact();
         self.leader().is_none_or(
             |(id, _)| if id == self.id { has_lost_quorum() } else { has_lost_contact() },
         )
@@ -188,12 +185,11 @@ impl Member {
     /// Returns when [`Self::status`] may have changed.
     pub(super) async fn status_changed(&self) {
         let mut metrics = self.raft.metrics();
-        let of = |metrics: &RaftMetrics<u64, MemberInfo>| {
-            (metrics.current_leader, *metrics.membership_config.log_id())
-        };
+        let of =
+            |metrics: &RaftMetrics| (metrics.current_leader, *metrics.membership_config.log_id());
         let before = of(&metrics.borrow_and_update());
         // The status cannot change once the log is closed.
-        let closed = async { metrics.wait_for(|latest| of(latest) != before).await.is_err() };
+        let closed = async { metrics.wait_until(|latest| of(latest) != before).await.is_err() };
         // openraft does not notify a leader that loses its quorum, so callers must also poll.
         if timeout(REQUEST_TIMEOUT, closed).await == Ok(true) {
             std::future::pending::<()>().await;

@@ -10,13 +10,13 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{BOOT, RefUpdate};
 use ecconfigd_repository::RepositoryFiles;
 use ecconfigd_state::{AuditAppend, AuditIndex, Effect, State, apply};
-use openraft::{Entry, EntryPayload};
+use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::AuditFiles;
 use crate::log::{APPLIED, read_checkpoint};
 use crate::member::Member;
-use crate::raft::{LogId, Types};
+use crate::raft::{LogId, RaftEntry};
 use crate::repair::retained;
 use crate::sync::node_keys::CredentialsCopy;
 use crate::sync::secret_keys;
@@ -123,7 +123,7 @@ impl Cut {
     fn replay(&mut self, layout: &Layout) -> io::Result<State> {
         let mut entries = BTreeMap::new();
         let rows = read_checkpoint(&layout.cluster_log(), |entry| {
-            let parsed = serde_json::from_slice::<Entry<Types>>(entry).ok();
+            let parsed = serde_json::from_slice::<RaftEntry>(entry).ok();
             entries.extend(parsed.map(|entry| (entry.log_id.index, entry)));
         })?;
         let rows_of = |table: &str| {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ecconfigd_fleet::rollout::TrafficSeries;
 use ecconfigd_state::Command;
 use hyper::StatusCode;
+use openraft::rt::WatchReceiver;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -73,7 +74,7 @@ impl LeaderChannel {
     /// The current leader, as far as this member knows.
     pub fn term(&self) -> Option<LeaderTerm> {
         let metrics = self.0.raft.server_metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let (leader, term) = (metrics.current_leader?, metrics.vote.leader_id.term);
         Some(LeaderTerm { leader, term, is_local: leader == self.0.id })
     }

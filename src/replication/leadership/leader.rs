@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
+use openraft::rt::WatchReceiver;
 use tokio::sync::RwLock;
 use tokio::time::sleep;
 
-use super::candidacy::Candidacy;
 use crate::membership::MembershipView;
 use crate::raft::{MemberInfo, Raft};
 use crate::state_machine::StateStore;
@@ -21,8 +21,8 @@ pub struct Leadership {
     pub(super) id: u64,
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
-    pub candidacy: Candidacy,
-    /// Read-locked to append to the log, and write-locked during a leadership transfer.
+
+    /// Read-locked to append to the log, and write-locked while manual changes are adopted.
     pub append_gate: RwLock<()>,
     pub is_witness: bool,
     pub is_read_replica: bool,
@@ -33,41 +33,26 @@ impl Leadership {
         id: u64,
         raft: Raft,
         peers: Arc<Peers>,
-        has_stale_log: bool,
+
         is_witness: bool,
         is_read_replica: bool,
     ) -> Self {
-        let candidacy = Candidacy::new(raft.clone(), has_stale_log);
-        Self {
-            id,
-            raft,
-            peers,
-            candidacy,
-            append_gate: RwLock::default(),
-            is_witness,
-            is_read_replica,
-        }
+        Self { id, raft, peers, append_gate: RwLock::default(), is_witness, is_read_replica }
     }
 
     /// The leader's ID and address, as far as this member knows.
     pub fn leader(&self) -> Option<(u64, MemberInfo)> {
-        let metrics = self.raft.metrics().borrow().clone();
+        let metrics = self.raft.metrics().borrow_watched().clone();
         let id = metrics.current_leader?;
         Some((id, metrics.membership_config.membership().get_node(&id)?.clone()))
     }
 
     pub fn is_leader(&self) -> bool {
-        self.raft.metrics().borrow().state == ServerState::Leader
-    }
-
-    /// Whether this member starts an election when it loses contact with the leader.
-    pub fn starts_elections(&self) -> bool {
-        let membership = self.raft.metrics().borrow().membership_config.clone();
-        membership.voter_ids().any(|id| id == self.id) && self.candidacy.is_allowed()
+        self.raft.metrics().borrow_watched().state == ServerState::Leader
     }
 
     pub(super) fn other_voters(&self) -> BTreeMap<u64, MemberInfo> {
-        let view = MembershipView::of(&self.raft.metrics().borrow(), self.id);
+        let view = MembershipView::of(&self.raft.metrics().borrow_watched(), self.id);
         let mut others = view.members;
         others.retain(|id, _| *id != self.id && view.voters.contains(id));
         others
@@ -75,7 +60,7 @@ impl Leadership {
 
     /// Allows this member to be elected, now that its log is known to be complete.
     pub fn mark_log_complete(&self) {
-        self.candidacy.update(|obstacles| obstacles.has_stale_log = false);
+        self.raft.runtime_config().elect(true);
     }
 
     /// Keeps this member from leading while it cannot apply a committed entry.
@@ -83,14 +68,12 @@ impl Leadership {
         loop {
             sleep(CHECK_INTERVAL).await;
             let is_stuck = state.is_stuck();
-            self.candidacy.update(|obstacles| obstacles.is_stuck = is_stuck);
+
             if is_stuck && self.is_leader() {
                 tracing::warn!(
                     "transferring leadership because this server cannot apply a committed change",
                 );
-                self.transfer_before_stop().await;
-                // Without a successor, this member remains the leader.
-                self.candidacy.update(|obstacles| obstacles.is_transferring = false);
+                self.transfer_to_any(|_, _| true).await;
             }
         }
     }
@@ -103,7 +86,7 @@ impl Leadership {
         }
         loop {
             sleep(CHECK_INTERVAL).await;
-            let view = MembershipView::of(&self.raft.metrics().borrow(), self.id);
+            let view = MembershipView::of(&self.raft.metrics().borrow_watched(), self.id);
             self.transfer_to_any(|id, _| view.current.contains(&id)).await;
         }
     }

@@ -3,22 +3,20 @@
 use std::collections::VecDeque;
 use std::ops::{Bound, RangeBounds};
 
-use openraft::Entry;
-
-use crate::raft::Types;
+use crate::raft::RaftEntry;
 
 const MAX_CACHED_ENTRIES: usize = 256;
 
 /// A contiguous suffix of the log.
 #[derive(Default)]
 pub(super) struct EntryCache {
-    entries: VecDeque<Entry<Types>>,
+    entries: VecDeque<RaftEntry>,
     /// The index of the last entry that is known to be committed.
     pub(super) committed: u64,
 }
 
 impl EntryCache {
-    pub(super) fn append(&mut self, entries: Vec<Entry<Types>>) {
+    pub(super) fn append(&mut self, entries: Vec<RaftEntry>) {
         self.entries.extend(entries);
         let excess = self.entries.len().saturating_sub(MAX_CACHED_ENTRIES);
         self.entries.drain(..excess);
@@ -35,7 +33,7 @@ impl EntryCache {
     }
 
     /// The entries in a range; `None` unless all of them are cached.
-    pub(super) fn get(&self, range: &impl RangeBounds<u64>) -> Option<Vec<Entry<Types>>> {
+    pub(super) fn get(&self, range: &impl RangeBounds<u64>) -> Option<Vec<RaftEntry>> {
         let start = match range.start_bound() {
             Bound::Included(&start) => start,
             Bound::Excluded(&start) => start + 1,
@@ -50,14 +48,15 @@ impl EntryCache {
 
 #[cfg(test)]
 mod tests {
-    use openraft::{CommittedLeaderId, EntryPayload};
+    use openraft::EntryPayload;
+    use openraft::vote::leader_id_adv::LeaderId;
 
     use super::*;
     use crate::raft::LogId;
 
-    fn entries(indexes: impl IntoIterator<Item = u64>) -> Vec<Entry<Types>> {
-        let log_id = |index| LogId::new(CommittedLeaderId::new(1, 1), index);
-        let entry = |index| Entry { log_id: log_id(index), payload: EntryPayload::Blank };
+    fn entries(indexes: impl IntoIterator<Item = u64>) -> Vec<RaftEntry> {
+        let log_id = |index| LogId::new(LeaderId { term: 1, node_id: 1 }, index);
+        let entry = |index| RaftEntry { log_id: log_id(index), payload: EntryPayload::Blank };
         indexes.into_iter().map(entry).collect()
     }
 

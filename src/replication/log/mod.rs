@@ -2,15 +2,15 @@
 //!
 //! [`LogStore`] implements openraft's interface. Below it, [`Database`] is a redb file (`tables`) with a write-ahead
 //! log (`wal`, `wal_record`). Each write goes to both in parallel, so that `open` can replay what the database has
-//! lost. [`LeaderAppend`] lets a leader replicate entries while it is still writing them.
+//! lost. [`AppendQueue`] lets a leader replicate entries while it is still writing them.
 
+pub(super) mod append_queue;
 pub(super) mod checksum;
 mod committed;
 pub(super) mod database;
 pub(super) mod entry_cache;
 pub(super) mod file_identity;
 pub(super) mod last_entry;
-pub(super) mod leader_append;
 pub(super) mod newer;
 pub(super) mod open;
 mod read_only;
@@ -21,11 +21,11 @@ pub(super) mod tables;
 pub(super) mod wal;
 pub(super) mod wal_record;
 
+pub(super) use append_queue::AppendQueue;
 pub(super) use committed::CommittedEntries;
 pub(super) use database::{Database, IDENTITY, metadata_row};
 pub(super) use file_identity::FileIdentity;
 pub(super) use last_entry::{APPLIED, LOST};
-pub(super) use leader_append::LeaderAppend;
 pub(super) use open::{IfDamaged, discard, open_or};
 pub(super) use read_only::{read_checkpoint, read_intact};
 pub(super) use store::{LogStore, last_log_id, packs};

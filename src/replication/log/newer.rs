@@ -10,10 +10,9 @@ use std::path::PathBuf;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_state::State;
-use openraft::Entry;
 
 use crate::log::{APPLIED, Row, read_intact};
-use crate::raft::{LogId, Membership, Types};
+use crate::raft::{LogId, Membership, RaftEntry};
 use crate::state_machine::state::MEMBERSHIP;
 
 /// The log has intact content that this version cannot read. A restart does not help.
@@ -39,7 +38,7 @@ pub fn check_log_is_readable(layout: &Layout) -> Result<(), NewerLog> {
     let mut unknown = None;
     let rows = read_intact(&path, |entry| {
         if unknown.is_none() {
-            unknown = serde_json::from_slice::<Entry<Types>>(entry).err();
+            unknown = serde_json::from_slice::<RaftEntry>(entry).err();
         }
     });
     let checked = match unknown {

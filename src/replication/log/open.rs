@@ -207,28 +207,29 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    use openraft::{CommittedLeaderId, Entry, EntryPayload, Vote};
+    use openraft::EntryPayload;
+    use openraft::vote::leader_id_adv::LeaderId;
     use tempfile::TempDir;
 
     use super::*;
     use crate::log::database::{IDENTITY, VOTE, metadata_row};
     use crate::log::last_entry::LOST;
     use crate::log::store::PURGED;
-    use crate::raft::{LogId, Types};
+    use crate::raft::{LogId, RaftEntry, Vote};
 
     const PAGE: usize = 4096;
     const ENTRIES: u64 = 6;
 
     fn log_id(index: u64) -> LogId {
-        LogId::new(CommittedLeaderId::new(3, 1), index)
+        LogId::new(LeaderId { term: 3, node_id: 1 }, index)
     }
 
     fn entry(index: u64) -> (u64, Vec<u8>) {
-        let entry: Entry<Types> = Entry { log_id: log_id(index), payload: EntryPayload::Blank };
+        let entry: RaftEntry = RaftEntry { log_id: log_id(index), payload: EntryPayload::Blank };
         (index, serde_json::to_vec(&entry).unwrap())
     }
 
-    fn vote() -> Vote<u64> {
+    fn vote() -> Vote {
         Vote::new(4, 2)
     }
 
@@ -258,7 +259,7 @@ mod tests {
     }
 
     fn indexes(database: &Database) -> Vec<u64> {
-        let entries: Vec<Entry<Types>> = database.entries(..).unwrap();
+        let entries: Vec<RaftEntry> = database.entries(..).unwrap();
         entries.iter().map(|entry| entry.log_id.index).collect()
     }
 

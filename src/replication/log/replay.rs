@@ -2,7 +2,6 @@
 
 use std::io;
 
-use openraft::Vote;
 use redb::{Database, Error};
 
 use super::database::{LogChange, VOTE, metadata_row};
@@ -10,7 +9,7 @@ use super::last_entry::{self, LOST};
 use super::store::PURGED;
 use super::tables::{self, METADATA, Row};
 use super::wal_record::{NamedValue, Record};
-use crate::raft::LogId;
+use crate::raft::{LogId, Vote};
 
 /// The metadata key for the sequence number of the last [`Record`] in the database.
 const WRITTEN: &str = "written";
@@ -95,6 +94,6 @@ pub(super) fn record_loss(
 }
 
 fn is_later(vote: &[u8], stored: Option<&[u8]>) -> bool {
-    let vote_of = |value: &[u8]| serde_json::from_slice::<Vote<u64>>(value).ok();
+    let vote_of = |value: &[u8]| serde_json::from_slice::<Vote>(value).ok();
     vote_of(vote) > stored.and_then(vote_of)
 }

@@ -15,10 +15,11 @@
 use std::sync::{Arc, OnceLock};
 
 use ecconfigd_tls::{KeyId, KnownKeys};
-use openraft::RaftMetrics;
-use tokio::sync::{Notify, watch};
+use openraft::rt::WatchReceiver;
+use openraft::type_config::alias::WatchReceiverOf;
+use tokio::sync::Notify;
 
-use crate::raft::{MemberInfo, Membership};
+use crate::raft::{Membership, RaftMetrics, Types};
 use crate::state_machine::StateStore;
 
 /// The requests that a key may make, from least to most privileged.
@@ -33,7 +34,7 @@ pub enum KeyRight {
     Member,
 }
 
-type Metrics = watch::Receiver<RaftMetrics<u64, MemberInfo>>;
+type Metrics = WatchReceiverOf<Types, RaftMetrics>;
 
 /// Returns the key that this server presents. It can be replaced while the server runs.
 type OwnKey = Box<dyn Fn() -> Option<KeyId> + Send + Sync>;
@@ -98,7 +99,7 @@ impl KeyRights {
     /// only source until openraft has read the log.
     pub fn with_newest<T>(&self, inspect: impl FnOnce(&Membership) -> T) -> T {
         let state = self.state.current();
-        let metrics = self.metrics.get().map(watch::Receiver::borrow);
+        let metrics = self.metrics.get().map(Metrics::borrow_watched);
         match metrics.as_ref().map(|metrics| &*metrics.membership_config) {
             Some(written) if written.log_id() >= state.membership.log_id() => inspect(written),
             _ => inspect(&state.membership),
@@ -130,8 +131,8 @@ impl KeyRights {
         loop {
             let now = *metrics.borrow_and_update().membership_config.log_id();
             self.state.notify_members_changed();
-            let other = |m: &RaftMetrics<u64, MemberInfo>| *m.membership_config.log_id() != now;
-            if metrics.wait_for(other).await.is_err() {
+            let other = |m: &RaftMetrics| *m.membership_config.log_id() != now;
+            if metrics.wait_until(other).await.is_err() {
                 return;
             }
         }
@@ -155,12 +156,14 @@ mod tests {
 
     use base64::Engine as _;
     use base64::engine::general_purpose::STANDARD;
-    use openraft::{CommittedLeaderId, StoredMembership};
+    use openraft::StoredMembership;
+    use openraft::vote::leader_id_adv::LeaderId;
     use tempfile::TempDir;
 
     use super::*;
     use crate::log::database::Database;
     use crate::raft::LogId;
+    use crate::raft::MemberInfo;
     use crate::state_machine::AppliedState;
 
     fn key(number: u8) -> KeyId {
@@ -176,7 +179,7 @@ mod tests {
     }
 
     fn log_id(index: u64) -> LogId {
-        LogId::new(CommittedLeaderId::new(1, 1), index)
+        LogId::new(LeaderId { term: 1, node_id: 1 }, index)
     }
 
     /// A state whose membership was written at this index.
@@ -184,7 +187,7 @@ mod tests {
         let nodes: BTreeMap<u64, MemberInfo> =
             members.iter().map(|number| (u64::from(*number), member(*number))).collect();
         let voters = nodes.keys().copied().collect();
-        let membership = openraft::Membership::new(vec![voters], nodes);
+        let membership = openraft::Membership::new(vec![voters], nodes).unwrap();
         AppliedState {
             membership: StoredMembership::new(Some(log_id(index)), membership),
             ..AppliedState::default()

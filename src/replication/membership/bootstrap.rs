@@ -7,6 +7,7 @@ use std::time::Duration;
 use ecconfigd_momentum::DEFAULT_PORT;
 use ecconfigd_state::Command;
 use openraft::ChangeMembers;
+use openraft::rt::WatchReceiver;
 use tokio::task;
 
 use super::introduction::Introduction;
@@ -58,15 +59,15 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
 
 /// Replaces the first entries with a snapshot. No entry contains the initial state, which new members need.
 async fn purge_bootstrap_entries(local: &Member) -> io::Result<()> {
-    let applied = local.raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
+    let applied = local.raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index);
     // Purged entries cannot be replayed.
     local.machine.checkpoint().await?;
     local.raft.trigger().snapshot().await.map_err(io::Error::other)?;
     let mut metrics = local.raft.metrics();
-    let taken = metrics.wait_for(|latest| latest.snapshot.is_some_and(|id| id.index >= applied));
+    let taken = metrics.wait_until(|latest| latest.snapshot.is_some_and(|id| id.index >= applied));
     taken.await.map_err(io::Error::other)?;
     local.raft.trigger().purge_log(applied).await.map_err(io::Error::other)?;
-    let purged = metrics.wait_for(|latest| latest.purged.is_some_and(|id| id.index >= applied));
+    let purged = metrics.wait_until(|latest| latest.purged.is_some_and(|id| id.index >= applied));
     purged.await.map_err(io::Error::other)?;
     Ok(())
 }

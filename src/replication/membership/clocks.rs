@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_api::{MAX_CLOCK_SKEW, SelfReportedStatus};
 use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_state::{ClockReadings, ClusterTime};
+use openraft::rt::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -54,7 +55,7 @@ pub(crate) async fn time_for_entry(local: &Member) -> Option<ClusterTime> {
 
 fn readings(local: &Member) -> ClockReadings {
     let own = unix_now();
-    let metrics = local.raft.server_metrics().borrow().clone();
+    let metrics = local.raft.server_metrics().borrow_watched().clone();
     let readings = local.peer_clocks.readings.lock();
     let clock_of = |id: u64| {
         if id == local.id {

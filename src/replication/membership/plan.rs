@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::RaftMetrics;
-
-use crate::raft::MemberInfo;
+use crate::raft::{MemberInfo, RaftMetrics};
 
 /// Seven voters tolerate three failures, and more would slow down every commit.
 const MAX_VOTERS: usize = 7;
@@ -28,7 +26,7 @@ pub struct MembershipView {
 
 impl MembershipView {
     /// Builds the view from the metrics of the member `own_id`.
-    pub fn of(metrics: &RaftMetrics<u64, MemberInfo>, own_id: u64) -> Self {
+    pub fn of(metrics: &RaftMetrics, own_id: u64) -> Self {
         let membership = metrics.membership_config.membership();
         let last = metrics.last_log_index.unwrap_or_default();
         let replication = metrics.replication.iter().flatten();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use ecconfigd_base::tunable::Tunable;
 use ecconfigd_momentum::peers::Peer;
 use openraft::ChangeMembers;
+use openraft::rt::WatchReceiver;
 use tokio::task::{self, JoinSet};
 use tokio::time::sleep;
 
@@ -70,7 +71,7 @@ async fn reconcile_once(
     checks: &mut AddressChecks,
     replicas: &mut ReadReplicaTracker,
 ) -> Result<(), String> {
-    let mut view = MembershipView::of(&local.raft.metrics().borrow(), local.id);
+    let mut view = MembershipView::of(&local.raft.metrics().borrow_watched(), local.id);
     replicas.add_to(&mut view, local).await;
     let wanted = wanted_members(&local.machine.state.current().admissions, listed);
     let wanted = checks.confirm(&local.machine.peers, wanted, &view.members).await;

@@ -58,6 +58,13 @@ pub(crate) struct Proposal {
     pub(crate) time: ClusterTime,
 }
 
+/// For openraft's diagnostics. It omits the command, which may contain password hashes.
+impl std::fmt::Display for Proposal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "request {}", self.request.id.nonce)
+    }
+}
+
 impl Proposal {
     pub(crate) fn new(request: LogRequest) -> Self {
         Self { request, packs: BTreeMap::new(), time: ClusterTime::default() }

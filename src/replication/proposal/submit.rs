@@ -16,7 +16,9 @@ use ecconfigd_repository::{Applied, InlinePack, Quarantine};
 use ecconfigd_state::{
     AuditEvent, Authority, Command, LogRequest, Operation, RequestId, SubclusterChange, describe,
 };
-use openraft::error::ClientWriteError;
+use openraft::errors::ClientWriteError;
+use openraft::impls::ProgressResponder;
+use openraft::rt::WatchReceiver;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -250,13 +252,12 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
     };
     proposal.time = time;
     let gate = local.leadership.append_gate.read().await;
-    let appended = local.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
+    let (responder, appended) = ProgressResponder::complete_only();
+    local.raft.client_write_ff(proposal, Some(responder)).await.map_err(|e| closed(&e))?;
     drop(gate);
-    // openraft logs a warning for every response whose receiver was dropped.
-    let appended = tokio::spawn(appended);
     let applied = tokio::select! {
         biased;
-        applied = appended => applied.map_err(|e| closed(&e))?.map_err(|e| closed(&e))?,
+        applied = appended => applied.map_err(|e| closed(&e))?,
         // The change is proposed again to the next leader, which returns the outcome.
         () = local.leadership.wait_until_stuck_follower(&local.machine.state) => return Ok(Proposed::NotLeader(None)),
     };
@@ -286,7 +287,7 @@ pub(crate) async fn call_leader(
     let response = tokio::spawn(async move { link.call(&path, request, limit).await });
     tokio::select! {
         response = response => response.ok()?.inspect_err(|e| tracing::debug!("{e}")).ok(),
-        _ = metrics.wait_for(|latest| is_other(latest.current_leader)) => None,
+        _ = metrics.wait_until(|latest| is_other(latest.current_leader)) => None,
     }
 }
 
@@ -298,7 +299,8 @@ pub(crate) async fn wait_applied_within(local: &Member, index: u64, limit: Durat
 /// Waits until this member has applied the log up to `index`. Returns false if the log is closed.
 pub(crate) async fn wait_applied_to(local: &Member, index: u64) -> bool {
     let mut metrics = local.raft.metrics();
-    let reached = metrics.wait_for(|latest| latest.last_applied.map_or(0, |id| id.index) >= index);
+    let reached =
+        metrics.wait_until(|latest| latest.last_applied.map_or(0, |id| id.index) >= index);
     reached.await.is_ok()
 }
 

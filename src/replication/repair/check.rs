@@ -254,7 +254,7 @@ async fn compare_at(local: &Member, member: &MemberInfo, request: Vec<u8>) -> Re
 
 #[cfg(test)]
 mod tests {
-    use openraft::testing::StoreBuilder;
+    use openraft::testing::log::StoreBuilder;
 
     use super::*;
     use crate::tests::openraft_suite::Builder;

@@ -70,7 +70,7 @@ mod tests {
 
     use ecconfigd_git::protocol::Id;
     use ecconfigd_state::{Operation, RefTransaction};
-    use openraft::testing::StoreBuilder;
+    use openraft::testing::log::StoreBuilder;
 
     use super::*;
     use crate::tests::idempotency::{commits, moves, outcomes};

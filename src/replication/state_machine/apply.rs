@@ -11,13 +11,13 @@ use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, Snapsho
 use ecconfigd_state::{
     AuditAppend, Effect, Operation, Outcome, RefTransaction, Rejection, State, SubclusterChange,
 };
-use openraft::{Entry, EntryPayload};
+use openraft::EntryPayload;
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
 use super::machine::{ApplyObstacle, StateMachine};
 use crate::proposal::entry::{CommandResult, Proposal};
-use crate::raft::Types;
+use crate::raft::RaftEntry;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Delays between checks of a repository to which an entry cannot be applied.
@@ -306,7 +306,7 @@ impl StateMachine {
     /// # Errors
     /// If the log cannot be read.
     pub(crate) fn last_interrupted_joint_commit(&self) -> io::Result<u64> {
-        let is_interrupted = |entry: &Entry<Types>| {
+        let is_interrupted = |entry: &RaftEntry| {
             let EntryPayload::Normal(proposal) = &entry.payload else { return false };
             let changes = proposal.request.command.subcluster_changes();
             changes.len() > 1 && changes.iter().any(|it| self.is_in_history(it).unwrap_or(false))

@@ -16,11 +16,9 @@ use ecconfigd_changes::{ConfigStore, stored_overrides};
 use ecconfigd_repository::repair;
 use ecconfigd_repository::{Inbox, SnapshotHold};
 use ecconfigd_state::{Command, Operation, State, SubclusterState};
-use openraft::storage::RaftStateMachine;
-use openraft::{
-    Entry, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, Snapshot,
-    SnapshotMeta, StoredMembership,
-};
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StoredMembership};
 use tokio::sync::{Mutex, watch};
 use tokio::task;
 use tokio::time::sleep;
@@ -28,10 +26,10 @@ use tokio::time::sleep;
 use super::state::{AppliedState, SnapshotManifest};
 use super::state_store::StateStore;
 use crate::audit::AuditFiles;
-use crate::log::{CommittedEntries, LeaderAppend, LogStore};
+use crate::log::{AppendQueue, CommittedEntries, LogStore};
 use crate::proposal::entry::CommandResult;
 use crate::proposal::pending::PendingProposals;
-use crate::raft::{LogId, MemberInfo, Membership, StorageError, Types};
+use crate::raft::{LogId, Membership, RaftEntry, RaftSnapshot, SnapshotMeta, Types};
 use crate::transport::Peers;
 
 /// The delay between a change and the next checkpoint, which also covers the changes made in between.
@@ -58,7 +56,7 @@ pub(crate) struct StateMachine {
     pub(crate) state: Arc<StateStore>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) pending: Arc<PendingProposals>,
-    pub(crate) leader_append: Arc<LeaderAppend>,
+    pub(crate) append_queue: Arc<AppendQueue>,
     pub(crate) committed: CommittedEntries,
     /// Held while an entry is applied, and while a repository is compared with the state.
     pub(crate) apply_lock: Arc<Mutex<()>>,
@@ -86,7 +84,7 @@ impl StateMachine {
             state,
             peers,
             pending: Arc::default(),
-            leader_append: log.leader_append.clone(),
+            append_queue: log.append_queue.clone(),
             committed: log.committed(),
             apply_lock: Arc::default(),
             obstacles: watch::Sender::default(),
@@ -125,18 +123,64 @@ impl StateMachine {
         task::spawn_blocking(saved).await.map_err(io::Error::other)?
     }
 
-    fn snapshot(&self) -> Snapshot<Types> {
+    /// Applies the next entry of the log.
+    ///
+    /// # Errors
+    /// If a checkpoint has failed.
+    pub(crate) async fn apply_committed(&self, entry: RaftEntry) -> io::Result<CommandResult> {
+        let RaftEntry { log_id, payload } = entry;
+        // Other members can commit an entry first, and the saved state must never be ahead of the local log.
+        self.append_queue.written(log_id.index).await;
+        let _lock = self.apply_lock.lock().await;
+        let mut state = (*self.state.current()).clone();
+        state.applied = Some(log_id);
+        // Earlier entries cannot be replayed without the repository, and a replayed deletion must not hit a later
+        // subcluster of the same name. So a deletion gets a checkpoint before and after it.
+        let mut is_deletion = false;
+        // A replayed creation resets the references, so readers would lose sight of later commits.
+        let mut is_creation = false;
+        // After a restart, a new member that is missing from its saved membership would seem to be removed.
+        let is_membership = matches!(payload, EntryPayload::Membership(_));
+        let mut result = CommandResult::Applied(Vec::new());
+        match payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Membership(membership) => {
+                state.membership = StoredMembership::new(Some(log_id), membership);
+            }
+            EntryPayload::Normal(proposal) => {
+                is_deletion = matches!(proposal.request.command, Command::DeleteSubcluster { .. });
+                let changes = proposal.request.command.subcluster_changes();
+                is_creation =
+                    changes.iter().any(|change| matches!(change.change, Operation::Create(_)));
+                if is_deletion {
+                    self.checkpoint().await?;
+                }
+                let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
+                result = self.apply_entry(next, log_id.index, &proposal, is_replay).await;
+            }
+        }
+        // An abandoned command must not take effect when the log is replayed.
+        let has_failed = result == CommandResult::Failed;
+        self.store.set_deleted(&state);
+        let changes_credentials = self.state.advance(state)?;
+        self.committed.note_applied(log_id.index);
+        let is_due =
+            changes_credentials || has_failed || is_deletion || is_creation || is_membership;
+        if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
+            self.checkpoint().await?;
+        }
+        self.state.check_sync_failure()?;
+        Ok(result)
+    }
+
+    fn snapshot(&self) -> RaftSnapshot {
         let AppliedState { applied, membership, state } = (*self.state.current()).clone();
-        let meta = SnapshotMeta {
-            last_log_id: applied,
-            last_membership: membership,
-            snapshot_id: applied.map_or_else(String::new, |id| id.to_string()),
-        };
-        Snapshot { meta, snapshot: Box::new(SnapshotManifest { format: FORMAT, state }) }
+        let meta = SnapshotMeta { last_log_id: applied, last_membership: membership };
+        RaftSnapshot { meta, snapshot: SnapshotManifest { format: FORMAT, state } }
     }
 
     /// Installs a snapshot whose objects have already been fetched. Blocks.
-    fn install(&self, meta: SnapshotMeta<u64, MemberInfo>, state: State) -> io::Result<()> {
+    fn install(&self, meta: SnapshotMeta, state: State) -> io::Result<()> {
         let subclusters = state.subcluster_states();
         let hold = SnapshotHold::new(&self.store, subclusters.iter().map(|s| s.name.as_str()));
         for SubclusterState { name, refs, overrides } in &subclusters {
@@ -163,64 +207,25 @@ impl StateMachine {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = SnapshotManifest;
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Membership)> {
         let state = self.state.current();
         Ok((state.applied, state.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<CommandResult>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        let mut results = Vec::new();
-        for Entry { log_id, payload } in entries {
-            self.leader_append.written(log_id.index).await;
-            let _lock = self.apply_lock.lock().await;
-            let mut state = (*self.state.current()).clone();
-            state.applied = Some(log_id);
-            // Earlier entries cannot be replayed without the repository, and a replayed deletion must not hit a later
-            // subcluster of the same name. So a deletion gets a checkpoint before and after it.
-            let mut is_deletion = false;
-            // A replayed creation resets the references, so readers would lose sight of later commits.
-            let mut is_creation = false;
-            // After a restart, a new member that is missing from its saved membership would seem to be removed.
-            let is_membership = matches!(payload, EntryPayload::Membership(_));
-            let mut result = CommandResult::Applied(Vec::new());
-            match payload {
-                EntryPayload::Blank => {}
-                EntryPayload::Membership(membership) => {
-                    state.membership = StoredMembership::new(Some(log_id), membership);
-                }
-                EntryPayload::Normal(proposal) => {
-                    is_deletion =
-                        matches!(proposal.request.command, Command::DeleteSubcluster { .. });
-                    let changes = proposal.request.command.subcluster_changes();
-                    is_creation =
-                        changes.iter().any(|change| matches!(change.change, Operation::Create(_)));
-                    if is_deletion {
-                        self.checkpoint().await.map_err(write_error)?;
-                    }
-                    let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
-                    result = self.apply_entry(next, log_id.index, &proposal, is_replay).await;
-                }
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let result = self.apply_committed(entry).await?;
+            if let Some(responder) = responder {
+                responder.send(result);
             }
-            // An abandoned command must not take effect when the log is replayed.
-            let has_failed = result == CommandResult::Failed;
-            self.store.set_deleted(&state);
-            let changes_credentials = self.state.advance(state).map_err(write_error)?;
-            self.committed.note_applied(log_id.index);
-            let is_due =
-                changes_credentials || has_failed || is_deletion || is_creation || is_membership;
-            if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
-                self.checkpoint().await.map_err(write_error)?;
-            }
-            self.state.check_sync_failure().map_err(write_error)?;
-            results.push(result);
         }
-        Ok(results)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -229,38 +234,32 @@ impl RaftStateMachine<Types> for StateMachine {
         SnapshotBuilder(self.snapshot())
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotManifest>, StorageError> {
-        Ok(Box::default())
-    }
-
     async fn install_snapshot(
         &mut self,
-        meta: &SnapshotMeta<u64, MemberInfo>,
-        snapshot: Box<SnapshotManifest>,
-    ) -> Result<(), StorageError> {
+        meta: &SnapshotMeta,
+        snapshot: SnapshotManifest,
+    ) -> io::Result<()> {
         let (this, meta) = (self.clone(), meta.clone());
         let started = std::time::Instant::now();
         let installed = task::spawn_blocking(move || this.install(meta, snapshot.state)).await;
-        installed.map_err(io::Error::other).flatten().map_err(write_error)?;
+        installed.map_err(io::Error::other).flatten()?;
         METRICS.snapshot_install.observe(started.elapsed().as_secs_f64());
         self.has_snapshot = true;
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
         Ok(self.has_snapshot.then(|| self.snapshot()))
     }
 }
 
 /// Holds a snapshot that has already been captured.
-pub(crate) struct SnapshotBuilder(Snapshot<Types>);
+pub(crate) struct SnapshotBuilder(RaftSnapshot);
 
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
-        Ok(Snapshot { meta: self.0.meta.clone(), snapshot: self.0.snapshot.clone() })
-    }
-}
+    type SnapshotData = SnapshotManifest;
 
-fn write_error(error: io::Error) -> StorageError {
-    StorageError::from_io_error(ErrorSubject::StateMachine, ErrorVerb::Write, error)
+    async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
+        Ok(self.0.clone())
+    }
 }

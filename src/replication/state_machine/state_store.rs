@@ -7,14 +7,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use ecconfigd_state::State;
-use openraft::Entry;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::member_directory::AnnouncedMembers;
 use super::state::AppliedState;
 use crate::log::{Database, Row};
-use crate::raft::{LogId, MemberInfo, Types};
+use crate::raft::{LogId, MemberInfo, RaftEntry};
 
 /// The replicated state, its watchers, and related state that is local to this member.
 pub(crate) struct StateStore {
@@ -55,7 +54,7 @@ impl StateStore {
         announced: Vec<MemberInfo>,
     ) -> io::Result<Self> {
         let state = AppliedState::load(&database)?;
-        let last: Option<Entry<Types>> = database.last()?;
+        let last: Option<RaftEntry> = database.last()?;
         let last_index_at_start = last.map_or(0, |entry| entry.log_id.index);
         let this = Self::with(database, id, state.into(), last_index_at_start);
         this.learn_members(announced);
@@ -264,7 +263,7 @@ impl StateStore {
     ///
     /// # Errors
     /// `InvalidData` if an entry is damaged.
-    pub(crate) fn unapplied_entries(&self) -> io::Result<Vec<Entry<Types>>> {
+    pub(crate) fn unapplied_entries(&self) -> io::Result<Vec<RaftEntry>> {
         let applied = self.current().applied.map_or(0, |id| id.index);
         self.database.entries(applied + 1..)
     }

@@ -78,9 +78,9 @@ pub(crate) async fn adopt_manual_changes(local: &Member) {
 async fn adopt_differences(local: &Member) {
     // Block new proposals, and wait until all earlier ones are applied.
     let _closed = local.leadership.append_gate.write().await;
-    let Some(metrics) = local.leadership.newest_metrics().await else { return };
-    let last = metrics.borrow().last_log_index.unwrap_or_default();
-    wait_applied_to(local, last).await;
+    let last = local.raft.with_raft_state(|state| state.log_ids.last().copied());
+    let Ok(last) = last.await else { return };
+    wait_applied_to(local, last.map_or(0, |id| id.index)).await;
     let (store, state) = (local.machine.store.clone(), local.machine.state.current());
     let found = task::spawn_blocking(move || differences(&store, &state));
     for change in found.await.unwrap_or_default() {

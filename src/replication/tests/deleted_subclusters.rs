@@ -3,7 +3,7 @@
 use ecconfigd_repository::RemovedRepository;
 use ecconfigd_state::{Command, Operation, RefTransaction};
 use openraft::storage::RaftStateMachine;
-use openraft::testing::StoreBuilder;
+use openraft::testing::log::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 
 use super::idempotency::{apply_commands, command};

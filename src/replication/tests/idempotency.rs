@@ -10,13 +10,13 @@ use ecconfigd_state::{
     Authority, Command, LogRequest, Overrides, RefTransaction, Rejection, RequestId,
 };
 use git2::{Repository, Signature, Time};
-use openraft::storage::RaftStateMachine;
-use openraft::testing::StoreBuilder;
-use openraft::{CommittedLeaderId, Entry, EntryPayload};
+use openraft::EntryPayload;
+use openraft::testing::log::StoreBuilder;
+use openraft::vote::leader_id_adv::LeaderId;
 
 use super::openraft_suite::Builder;
 use crate::proposal::entry::{CommandResult, Proposal};
-use crate::raft::LogId;
+use crate::raft::{LogId, RaftEntry};
 use crate::state_machine::machine::StateMachine;
 
 const BOOT: &str = "refs/heads/boot";
@@ -62,10 +62,14 @@ pub(super) async fn apply_commands(
     changes: impl Iterator<Item = Command>,
 ) -> Vec<CommandResult> {
     let entry = |(index, change): (usize, Command)| {
-        let log_id = LogId::new(CommittedLeaderId::new(1, 1), index as u64 + 1);
-        Entry { log_id, payload: EntryPayload::Normal(proposal(change)) }
+        let log_id = LogId::new(LeaderId { term: 1, node_id: 1 }, index as u64 + 1);
+        RaftEntry { log_id, payload: EntryPayload::Normal(proposal(change)) }
     };
-    machine.apply(changes.enumerate().map(entry).collect::<Vec<_>>()).await.unwrap()
+    let mut results = Vec::new();
+    for entry in changes.enumerate().map(entry) {
+        results.push(machine.apply_committed(entry).await.unwrap());
+    }
+    results
 }
 
 pub(crate) fn moves(old: Id, new: Id) -> ecconfigd_state::Operation {

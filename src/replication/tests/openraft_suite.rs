@@ -6,12 +6,12 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::Inbox;
 use ecconfigd_tls::{Names, ServerTls, ensure};
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use crate::log::database::Database;
 use crate::log::store::LogStore;
-use crate::raft::{StorageError, Types};
+use crate::raft::Types;
 use crate::state_machine::StateStore;
 use crate::state_machine::machine::StateMachine;
 use crate::transport::Peers;
@@ -19,7 +19,9 @@ use crate::transport::Peers;
 pub(crate) struct Builder;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
-    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
+    async fn build(
+        &self,
+    ) -> Result<(TempDir, LogStore, StateMachine), openraft::StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
         let repositories = dir.path().join("repo");
         std::fs::create_dir(&repositories).unwrap();
@@ -28,7 +30,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let (pair, _) = ensure(dir.path(), &names, std::time::SystemTime::now()).unwrap();
         let tls = Arc::new(ServerTls::new(pair).unwrap());
         let inbox = Arc::new(Inbox::open(&repositories).unwrap());
-        let log = LogStore::new(1, database.clone(), inbox).unwrap();
+        let log = LogStore::new(database.clone(), inbox).unwrap();
         let store = Arc::new(ConfigStore::open(repositories).unwrap());
         let state = Arc::new(StateStore::open(database, 1, Vec::new()).unwrap());
         let peers = Arc::new(Peers::new(tls, String::new(), dir.path().to_owned(), Arc::default()));
@@ -37,7 +39,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     }
 }
 
-#[test]
-fn store_passes_the_openraft_suite() {
-    Suite::test_all(Builder).unwrap();
+#[tokio::test(flavor = "multi_thread")]
+async fn store_passes_the_openraft_suite() {
+    Suite::test_all(Builder).await.unwrap();
 }

@@ -7,11 +7,11 @@ use hyper::{Request, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::server::ErrorResponse;
-use super::wire::{ANNOUNCE, APPEND, HOST, MAX_REQUEST_BYTES, SNAPSHOT, VOTE};
+use super::wire::{ANNOUNCE, APPEND, HOST, MAX_REQUEST_BYTES, PRE_VOTE, SNAPSHOT, SUCCESSOR, VOTE};
 use crate::membership::{KeyRight, KeyRights};
 
 /// Requests addressed to a specific log, whose ID is appended to the path.
-const LOG_PATHS: [&str; 3] = [APPEND, VOTE, SNAPSHOT];
+const LOG_PATHS: [&str; 5] = [APPEND, PRE_VOTE, VOTE, SUCCESSOR, SNAPSHOT];
 
 pub struct AuthorizedRequest<'a> {
     access: &'a KeyRights,

@@ -22,7 +22,6 @@ pub(super) use rpc::NetworkFactory;
 pub(super) use server::{ErrorResponse, unavailable};
 pub use wire::MAX_RESPONSE_BYTES;
 pub(super) use wire::{
-    ANNOUNCE, APPEND, CATCH_UP, COMPARE, FORWARD, LEAD, LOG_POSITION, LogPosition, NODE_REPORTS,
-    PROPOSE, Propose, Proposed, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, STATUS,
-    TRANSFER_LEADERSHIP,
+    ANNOUNCE, CATCH_UP, COMPARE, FORWARD, LOG_POSITION, LogPosition, NODE_REPORTS, PROPOSE,
+    Propose, Proposed, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, STATUS, TRANSFER_LEADERSHIP,
 };

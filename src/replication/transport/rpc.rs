@@ -1,39 +1,38 @@
 //! openraft's messages to the other members.
 
-use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ecconfigd_base::metrics::METRICS;
-use openraft::error::{
-    Fatal, NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError,
-    Unreachable,
-};
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::OptionalSend;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, Snapshot, Vote};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::link::PeerError;
 use super::peers::{LinkPurpose, Peers};
-use super::wire::{APPEND, SNAPSHOT, SnapshotRequest, VOTE};
-use crate::log::LeaderAppend;
-use crate::raft::{MemberInfo, SNAPSHOT_TIMEOUT_MILLIS, Types};
-use crate::raft_runtime::RPC_TIMEOUT;
+use super::wire::{APPEND, AppendResponse, PRE_VOTE, SNAPSHOT, SUCCESSOR, SnapshotRequest, VOTE};
+use crate::raft::{MemberInfo, RaftSnapshot, SNAPSHOT_TIMEOUT_MILLIS, Types, Vote};
+use crate::state_machine::state::SnapshotManifest;
+
+/// openraft suggests one heartbeat interval, which is less than the round trip between continents. The timeout must be
+/// shorter than the time after which a silent connection is replaced, because one late response does not mean that the
+/// connection is broken.
+pub(super) const RPC_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Creates openraft's connections to members.
 pub struct NetworkFactory {
     pub peers: Arc<Peers>,
-    pub leader_append: Arc<LeaderAppend>,
 }
 
 /// openraft's connection to one member.
 pub struct PeerNetwork {
     peers: Arc<Peers>,
-    leader_append: Arc<LeaderAppend>,
     id: u64,
     member: MemberInfo,
 }
@@ -42,100 +41,96 @@ impl RaftNetworkFactory<Types> for NetworkFactory {
     type Network = PeerNetwork;
 
     async fn new_client(&mut self, id: u64, member: &MemberInfo) -> PeerNetwork {
-        let Self { peers, leader_append } = self;
-        let (peers, leader_append) = (peers.clone(), leader_append.clone());
-        PeerNetwork { peers, leader_append, id, member: member.clone() }
+        PeerNetwork { peers: self.peers.clone(), id, member: member.clone() }
     }
 }
 
-type RpcResult<T> = Result<T, RPCError<u64, MemberInfo, RaftError<u64>>>;
+type RpcResult<T> = Result<T, RPCError<Types>>;
 
 impl PeerNetwork {
-    /// Appends the target's log ID, because the server may have started a new log.
-    fn path_of(&self, path: &str) -> String {
-        format!("{path}/{}", self.id)
-    }
-
     async fn call<T: DeserializeOwned>(
         &self,
         path: &str,
         request: &impl Serialize,
-        limit: Duration,
     ) -> RpcResult<T> {
-        let request =
-            serde_json::to_vec(request).map_err(|e| RPCError::Network(NetworkError::new(&e)))?;
-        let link = self.peers.link(&self.member, LinkPurpose::Control);
-        let response = link.call(&self.path_of(path), request, limit).await.map_err(rpc_error)?;
-        let response: Result<T, RaftError<u64>> = serde_json::from_slice(&response)
-            .map_err(|e| RPCError::Network(NetworkError::new(&e)))?;
-        response.map_err(|e| RPCError::RemoteError(RemoteError::new(self.id, e)))
+        Ok(self.call_over(LinkPurpose::Control, path, request, RPC_TIMEOUT).await?)
+    }
+
+    /// Every failure counts as unreachable, so that openraft backs off before it retries.
+    async fn call_over<T: DeserializeOwned>(
+        &self,
+        purpose: LinkPurpose,
+        path: &str,
+        request: &impl Serialize,
+        limit: Duration,
+    ) -> Result<T, Unreachable<Types>> {
+        let request = serde_json::to_vec(request).map_err(|error| Unreachable::new(&error))?;
+        // The path names the target's log, because the server may have started a new one.
+        let path = format!("{path}/{}", self.id);
+        let response = self.peers.link(&self.member, purpose).call(&path, request, limit).await;
+        let response = response.map_err(|error| Unreachable::new(&error))?;
+        serde_json::from_slice(&response).map_err(|error| Unreachable::new(&error))
     }
 }
 
-/// openraft backs off from an unreachable member, but retries other errors immediately. So a rejection is reported as
-/// unreachable.
-fn rpc_error<E: std::error::Error>(error: PeerError) -> RPCError<u64, MemberInfo, E> {
-    match error {
-        PeerError::Timeout(_) => RPCError::Network(NetworkError::new(&error)),
-        _ => RPCError::Unreachable(Unreachable::new(&error)),
-    }
-}
+impl RaftNetworkV2<Types> for PeerNetwork {
+    type SnapshotData = SnapshotManifest;
 
-impl RaftNetwork<Types> for PeerNetwork {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<u64>> {
-        if let Some(committed) = request.leader_commit {
-            // An entry must be on the leader's own disk before the leader reports it as committed.
-            self.leader_append.written(committed.index).await;
-        }
-        let started = std::time::Instant::now();
-        let response = self.call(APPEND, &request, option.hard_ttl().max(RPC_TIMEOUT)).await?;
+        _option: RPCOption,
+    ) -> RpcResult<AppendResult<Types>> {
+        let started = Instant::now();
+        let response: AppendResponse = self.call(APPEND, &request).await?;
         // With entries, the time would include the peer's disk write.
         if request.entries.is_empty() {
             let peer = [("peer", self.member.name.escape_default().to_string())];
             METRICS.peer_round_trip.get_or_create(&peer).observe(started.elapsed().as_secs_f64());
         }
-        Ok(response)
+        Ok(response.map_err(Into::into))
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _option: RPCOption,
+    ) -> RpcResult<VoteResponse<Types>> {
+        self.call(PRE_VOTE, &request).await
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
-        option: RPCOption,
-    ) -> RpcResult<VoteResponse<u64>> {
-        self.call(VOTE, &request, option.hard_ttl().max(RPC_TIMEOUT)).await
+        request: VoteRequest<Types>,
+        _option: RPCOption,
+    ) -> RpcResult<VoteResponse<Types>> {
+        self.call(VOTE, &request).await
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        _option: RPCOption,
+    ) -> RpcResult<TransferLeaderResponse<Types>> {
+        self.call(SUCCESSOR, &request).await
     }
 
     async fn full_snapshot(
         &mut self,
-        vote: Vote<u64>,
-        snapshot: Snapshot<Types>,
+        vote: Vote,
+        snapshot: RaftSnapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
-        let Snapshot { meta, snapshot } = snapshot;
-        let sent = SnapshotRequest { vote, meta, manifest: *snapshot };
-        let request = serde_json::to_vec(&sent)
-            .map_err(|e| StreamingError::Network(NetworkError::new(&e)))?;
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let request = SnapshotRequest { vote, meta: snapshot.meta, manifest: snapshot.snapshot };
         // The member responds only after fetching all objects. Heartbeats use another connection.
-        let link = self.peers.link(&self.member, LinkPurpose::Bulk);
-        let (path, limit) =
-            (self.path_of(SNAPSHOT), Duration::from_millis(SNAPSHOT_TIMEOUT_MILLIS));
+        let limit = Duration::from_millis(SNAPSHOT_TIMEOUT_MILLIS);
+        let response = self.call_over(LinkPurpose::Bulk, SNAPSHOT, &request, limit);
         METRICS.snapshots_sent.inc();
-        let response = tokio::select! {
+        let vote: Result<Vote, String> = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            response = link.call(&path, request, limit) => response,
+            response = response => response?,
         };
-        let response = response.map_err(|error| match error {
-            PeerError::Timeout(_) => StreamingError::Network(NetworkError::new(&error)),
-            _ => StreamingError::Unreachable(Unreachable::new(&error)),
-        })?;
-        let vote: Result<Vote<u64>, String> = serde_json::from_slice(&response)
-            .map_err(|e| StreamingError::Network(NetworkError::new(&e)))?;
-        let failed = |text| StreamingError::Network(NetworkError::new(&io::Error::other(text)));
-        Ok(SnapshotResponse::new(vote.map_err(failed)?))
+        Ok(SnapshotResponse::new(vote.map_err(Unreachable::from_string)?))
     }
 }

@@ -13,15 +13,16 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ANNOUNCE, APPEND, AUDIT_FILE, COMPARE, DELETED_OBJECTS, FORWARD, HOST, LEAD, LOG_POSITION,
-    MemberBody, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS,
-    ReadIndex, SNAPSHOT, STATUS, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
+    ANNOUNCE, APPEND, AUDIT_FILE, AppendResponse, COMPARE, DELETED_OBJECTS, FORWARD, HOST,
+    LOG_POSITION, MemberBody, NODE_REPORTS, OBJECTS, PACKS, PORT, PRE_VOTE, PROPOSE, Propose, READ,
+    REMOVE_NODE, ROLLOUTS, ReadIndex, SNAPSHOT, STATUS, SUCCESSOR, SnapshotRequest,
+    TRANSFER_LEADERSHIP, VOTE,
 };
 use super::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use super::{body, transfer};
@@ -91,15 +92,26 @@ async fn respond(
             let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
             let committed = append.leader_commit.map_or(0, |id| id.index);
-            let response = local.raft.append_entries(append).await;
+            let response = local.raft.append_entries(append).await.map_err(unavailable)?;
+            let response: AppendResponse = response.map_err(Into::into);
             let applied = local.machine.state.current().applied.map_or(0, |id| id.index);
             local.observation.record_leader_commit(committed, applied);
             json(&response)
         }
         (Method::POST, VOTE) => {
-            let vote: VoteRequest<u64> = authorized.json(request).await?;
+            let vote: VoteRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_vote(local, &vote).await)?;
-            json(&local.raft.vote(vote).await)
+            json(&local.raft.vote(vote).await.map_err(unavailable)?)
+        }
+        (Method::POST, PRE_VOTE) => {
+            let vote: VoteRequest<Types> = authorized.json(request).await?;
+            require_complete_log(stale_log::may_vote(local, &vote).await)?;
+            json(&local.raft.pre_vote(vote).await.map_err(unavailable)?)
+        }
+        (Method::POST, SUCCESSOR) => {
+            let transfer: TransferLeaderRequest<Types> = authorized.json(request).await?;
+            require_complete_log(!local.stale_log.is_suspect())?;
+            json(&local.raft.handle_transfer_leader(transfer).await.map_err(unavailable)?)
         }
         (Method::POST, LOG_POSITION) => {
             json(&stale_log::own_position(local).await.map_err(unavailable)?)
@@ -172,10 +184,6 @@ async fn respond(
             local.leadership.transfer_to_any(is_named).await;
             json(&())
         }
-        (Method::POST, LEAD) if local.stale_log.is_suspect() => Err(unavailable(STALE_LOG)),
-        // A new election would needlessly depose this leader.
-        (Method::POST, LEAD) if local.is_leader() => json(&()),
-        (Method::POST, LEAD) => json(&local.leadership.candidacy.start_election().await),
         (Method::POST, ANNOUNCE) => {
             let id: u64 = authorized.json(request).await?;
             announce::accept_announcement(local, key.to_string(), id).await.map_err(unavailable)?;

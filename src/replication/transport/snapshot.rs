@@ -5,12 +5,12 @@ use std::sync::Arc;
 use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_repository::Error;
 use ecconfigd_state::SubclusterState;
-use openraft::{Snapshot, Vote};
+use openraft::Snapshot;
 use tokio::task;
 
 use super::wire::SnapshotRequest;
 use crate::member::Member;
-use crate::raft::MemberInfo;
+use crate::raft::{MemberInfo, Vote};
 use crate::repair::retained;
 
 /// Fetches a snapshot's objects from the leader that sent it, and passes the snapshot to openraft. Returns this
@@ -21,7 +21,7 @@ use crate::repair::retained;
 pub(super) async fn receive_snapshot(
     local: &Arc<Member>,
     sent: SnapshotRequest,
-) -> Result<Vote<u64>, String> {
+) -> Result<Vote, String> {
     let SnapshotRequest { vote, meta, manifest } = sent;
     if manifest.format > FORMAT {
         let text = "cannot catch up with the leader because it runs a newer ecconfigd; upgrade this server";
@@ -51,7 +51,7 @@ pub(super) async fn receive_snapshot(
     let member = local.clone();
     let state = manifest.state.clone();
     let _ = task::spawn_blocking(move || retained::fetch_missing(&member, &state)).await;
-    let snapshot = Snapshot { meta, snapshot: Box::new(manifest) };
+    let snapshot = Snapshot { meta, snapshot: manifest };
     let installed = local.raft.install_full_snapshot(vote, snapshot).await;
     // The repositories may have been damaged before the snapshot arrived.
     local.repairer.request_check();

@@ -8,21 +8,25 @@ use std::io;
 use bytes::Bytes;
 use ecconfigd_git::protocol::Id;
 use http_body_util::combinators::UnsyncBoxBody;
-use openraft::{SnapshotMeta, Vote};
+use openraft::raft::StreamAppendError;
 use serde::{Deserialize, Serialize};
 
 use crate::proposal::entry::{CommandResult, Proposal};
-use crate::raft::{LogId, MemberInfo};
+use crate::raft::{LogId, SnapshotMeta, Types, Vote};
 use crate::state_machine::state::SnapshotManifest;
 
-/// Log entries and heartbeats. The target's log ID is appended to this path and the next two.
-pub const APPEND: &str = "/v9/append";
+/// Log entries and heartbeats. The target's log ID is appended to this path and the next four.
+pub const APPEND: &str = "/v10/append";
+/// Whether the member would vote for the sender. It changes nothing.
+pub const PRE_VOTE: &str = "/v10/pre-vote";
 /// A request for a vote in an election.
-pub const VOTE: &str = "/v9/vote";
+pub const VOTE: &str = "/v10/vote";
+/// The leader names its successor, which starts an election.
+pub const SUCCESSOR: &str = "/v10/successor";
 /// A snapshot for a member that is too far behind.
-pub const SNAPSHOT: &str = "/v9/snapshot";
+pub const SNAPSHOT: &str = "/v10/snapshot";
 /// A change for the leader, as [`Propose`].
-pub const PROPOSE: &str = "/v9/propose";
+pub const PROPOSE: &str = "/v10/propose";
 /// The index that must be applied for a linearizable read.
 pub const READ: &str = "/read";
 /// Makes the member apply every committed entry before it responds.
@@ -34,13 +38,11 @@ pub const LOG_POSITION: &str = "/promise";
 /// Compares a subcluster's repository with the log, and repairs it.
 pub const COMPARE: &str = "/compare";
 /// A change to a subcluster that is pinned to the responding member, as [`Propose`].
-pub const FORWARD: &str = "/v9/forward";
+pub const FORWARD: &str = "/v10/forward";
 /// Makes the leader transfer leadership to the named member.
 pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
-/// Makes the member start an election, as part of a leadership transfer.
-pub const LEAD: &str = "/lead";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
-pub const ANNOUNCE: &str = "/v9/announce";
+pub const ANNOUNCE: &str = "/v10/announce";
 /// A request from a subcommand on the same host.
 pub const HOST: &str = "/host";
 /// Removes the reports of the named node.
@@ -72,11 +74,14 @@ pub const MAX_REQUEST_BYTES: usize = 64 << 20;
 
 pub type MemberBody = UnsyncBoxBody<Bytes, io::Error>;
 
+/// The response to [`APPEND`]: the last entry that the member has accepted.
+pub type AppendResponse = Result<Option<LogId>, StreamAppendError<Types>>;
+
 /// A snapshot, and the vote of the leader that sends it.
 #[derive(Serialize, Deserialize)]
 pub struct SnapshotRequest {
-    pub vote: Vote<u64>,
-    pub meta: SnapshotMeta<u64, MemberInfo>,
+    pub vote: Vote,
+    pub meta: SnapshotMeta,
     pub manifest: SnapshotManifest,
 }
 
@@ -94,7 +99,7 @@ pub enum Proposed {
 pub struct LogPosition {
     pub last: Option<LogId>,
     /// The member's vote, either for the leader that it follows or for a candidate.
-    pub vote: Vote<u64>,
+    pub vote: Vote,
 }
 
 /// A change for the leader, or for the member that its subcluster is pinned to.

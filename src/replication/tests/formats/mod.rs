@@ -10,14 +10,13 @@ use std::{env, fs};
 
 use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_state::{State, apply};
-use openraft::Vote;
-use openraft::error::RaftError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::proposal::entry::{CommandResult, Proposal};
-use crate::raft::{MemberInfo, Types};
+use crate::raft::{MemberInfo, Types, Vote};
 use crate::state_machine::state::SnapshotManifest;
 use crate::transport::wire::*;
 
@@ -86,7 +85,7 @@ fn snapshot_round_trips() {
 
 #[test]
 fn paths_begin_with_the_format_number() {
-    for path in [APPEND, VOTE, SNAPSHOT, PROPOSE, FORWARD, ANNOUNCE] {
+    for path in [APPEND, PRE_VOTE, VOTE, SUCCESSOR, SNAPSHOT, PROPOSE, FORWARD, ANNOUNCE] {
         assert!(path.starts_with(&format!("/v{FORMAT}/")), "{path}");
     }
 }
@@ -115,16 +114,16 @@ fn rows_round_trip() {
 
 #[test]
 fn member_messages_round_trip() {
-    type Raft<T> = Result<T, RaftError<u64>>;
     for line in MESSAGES.lines() {
         let [path, direction, json] = line.splitn(3, ' ').collect::<Vec<_>>().try_into().unwrap();
         let rewritten = match (path, direction) {
             (APPEND, "request") => rewritten::<AppendEntriesRequest<Types>>,
-            (APPEND, "response") => rewritten::<Raft<AppendEntriesResponse<u64>>>,
-            (VOTE, "request") => rewritten::<VoteRequest<u64>>,
-            (VOTE, "response") => rewritten::<Raft<VoteResponse<u64>>>,
+            (APPEND, "response") => rewritten::<AppendResponse>,
+            (VOTE, "request") => rewritten::<VoteRequest<Types>>,
+            (VOTE, "response") => rewritten::<VoteResponse<Types>>,
+            (SUCCESSOR, "request") => rewritten::<TransferLeaderRequest<Types>>,
             (SNAPSHOT, "request") => rewritten::<SnapshotRequest>,
-            (SNAPSHOT, "response") => rewritten::<Result<Vote<u64>, String>>,
+            (SNAPSHOT, "response") => rewritten::<Result<Vote, String>>,
             (PROPOSE | FORWARD, "request") => rewritten::<Propose>,
             (PROPOSE, "response") => rewritten::<Proposed>,
             (FORWARD, "response") => rewritten::<(CommandResult, u64)>,

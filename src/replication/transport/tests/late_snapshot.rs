@@ -11,12 +11,13 @@ use ecconfigd_repository::{Author, BOOT};
 use ecconfigd_state::{Operation, Overrides, RefTransaction, SubclusterChange};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::storage::RaftStateMachine;
-use openraft::testing::StoreBuilder;
-use openraft::{RaftSnapshotBuilder, Snapshot, Vote};
+use openraft::testing::log::StoreBuilder;
+use openraft::{RaftSnapshotBuilder, Snapshot};
 use tokio::runtime::Runtime;
 
 use crate::LogConfig;
 use crate::membership::bootstrap;
+use crate::raft::Vote;
 use crate::tests::idempotency::commits;
 use crate::tests::openraft_suite::Builder;
 use crate::transport::snapshot;
@@ -73,11 +74,9 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
         set_boot(&store, second);
         repair::take_offline(&store, "default").unwrap();
         let vote = Vote::new_committed(0, member.id);
-        let response = snapshot::receive_snapshot(
-            &member,
-            SnapshotRequest { vote, meta, manifest: *snapshot },
-        )
-        .await;
+        let response =
+            snapshot::receive_snapshot(&member, SnapshotRequest { vote, meta, manifest: snapshot })
+                .await;
         assert!(response.unwrap() > vote);
         assert_eq!(boot(&store), second);
         member.stop().await;

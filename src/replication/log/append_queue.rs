@@ -1,8 +1,5 @@
-//! The thread that appends entries to the local log. A leader replicates its own entries while it is still writing them
-//! (section 10.2.1 of Ongaro's dissertation, "Writing to the leader's disk in parallel").
-//!
-//! openraft immediately counts those entries as durable on the leader. So nothing that depends on an unwritten entry
-//! may become visible: the entry is neither applied here nor reported to other members as committed.
+//! The thread that appends entries to the local log. openraft does not wait for it, so a leader replicates its entries
+//! while it is still writing them.
 
 use std::sync::Arc;
 use std::{io, thread};
@@ -11,20 +8,26 @@ use ecconfigd_base::supervisor;
 use tokio::sync::{mpsc, watch};
 
 use super::database::Database;
+use super::wal::OnDurable;
 
-pub(super) const MAX_QUEUED_ENTRIES: usize = 32;
+const MAX_QUEUED_ENTRIES: usize = 32;
 
 /// The index and JSON of an entry.
 pub(super) type EncodedEntry = (u64, Vec<u8>);
 
+struct Batch {
+    entries: Vec<EncodedEntry>,
+    on_durable: OnDurable,
+}
+
 /// The queue of entries that are not durable yet.
-pub(crate) struct LeaderAppend {
-    queue: mpsc::Sender<Vec<EncodedEntry>>,
+pub(crate) struct AppendQueue {
+    queue: mpsc::Sender<Batch>,
     /// The half-open range of indexes that are not durable yet.
     range: watch::Sender<Option<(u64, u64)>>,
 }
 
-impl LeaderAppend {
+impl AppendQueue {
     /// Starts the writer thread, which exits when the returned handle is dropped.
     pub(crate) fn start(database: Arc<Database>) -> io::Result<Arc<Self>> {
         let (queue, entries) = mpsc::channel(MAX_QUEUED_ENTRIES);
@@ -41,8 +44,14 @@ impl LeaderAppend {
     }
 
     /// Queues entries that continue the log without a gap. Waits for the disk if the queue is full.
-    pub(super) async fn write(&self, entries: Vec<EncodedEntry>) -> io::Result<()> {
+    pub(super) async fn write(
+        &self,
+        entries: Vec<EncodedEntry>,
+        on_durable: OnDurable,
+    ) -> io::Result<()> {
         let (Some(&(first, _)), Some(&(last, _))) = (entries.first(), entries.last()) else {
+            self.wait_all().await;
+            on_durable();
             return Ok(());
         };
         let end = last + 1;
@@ -50,7 +59,7 @@ impl LeaderAppend {
             self.wait_all().await;
         }
         self.range.send_modify(|range| *range = Some((range.map_or(first, |(from, _)| from), end)));
-        self.queue.send(entries).await.map_err(|_| {
+        self.queue.send(Batch { entries, on_durable }).await.map_err(|_| {
             io::Error::other(
                 "internal error: the thread that writes the replication log has exited",
             )
@@ -89,19 +98,27 @@ impl Drop for FailOnPanic<'_> {
 }
 
 fn write_all(
-    mut queue: mpsc::Receiver<Vec<EncodedEntry>>,
+    mut queue: mpsc::Receiver<Batch>,
     database: &Database,
     range: &watch::Sender<Option<(u64, u64)>>,
 ) {
     let mut batches = Vec::new();
     while queue.blocking_recv_many(&mut batches, MAX_QUEUED_ENTRIES) > 0 {
-        let entries: Vec<EncodedEntry> = batches.drain(..).flatten().collect();
+        let mut entries = Vec::new();
+        let mut callbacks = Vec::new();
+        for batch in batches.drain(..) {
+            entries.extend(batch.entries);
+            callbacks.push(batch.on_durable);
+        }
         let Some(end) = entries.last().map(|(last, _)| last + 1) else { continue };
         let range = range.clone();
         database.append(&entries, move || {
             range.send_modify(|range| {
                 *range = range.filter(|&(_, to)| to > end).map(|(_, to)| (end, to));
             });
+            for on_durable in callbacks {
+                on_durable();
+            }
         });
     }
 }
@@ -133,18 +150,18 @@ mod tests {
     async fn queued_entries_are_not_reported_as_written() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
-        let leader_append = LeaderAppend::start(database.clone()).unwrap();
-        assert!(is_ready(leader_append.wait_all()).await);
+        let append_queue = AppendQueue::start(database.clone()).unwrap();
+        assert!(is_ready(append_queue.wait_all()).await);
         let slow = database.block_writes();
         for part in [5..7, 7..8] {
-            leader_append.write(entries(part)).await.unwrap();
+            append_queue.write(entries(part), Box::new(|| ())).await.unwrap();
         }
-        assert!(is_ready(leader_append.written(4)).await);
-        assert!(!is_ready(leader_append.written(5)).await);
-        assert!(!is_ready(leader_append.wait_all()).await);
+        assert!(is_ready(append_queue.written(4)).await);
+        assert!(!is_ready(append_queue.written(5)).await);
+        assert!(!is_ready(append_queue.wait_all()).await);
         drop(slow);
-        leader_append.written(7).await;
-        leader_append.wait_all().await;
+        append_queue.written(7).await;
+        append_queue.wait_all().await;
         assert_eq!(stored_indexes(&database), [5, 6, 7]);
     }
 
@@ -152,14 +169,14 @@ mod tests {
     async fn wait_all_ignores_entries_queued_later() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
-        let leader_append = LeaderAppend::start(database).unwrap();
-        leader_append.range.send_replace(Some((5, 7)));
-        let all = leader_append.wait_all();
+        let append_queue = AppendQueue::start(database).unwrap();
+        append_queue.range.send_replace(Some((5, 7)));
+        let all = append_queue.wait_all();
         tokio::pin!(all);
         assert!(!is_ready(&mut all).await);
-        leader_append.range.send_replace(Some((6, 9)));
+        append_queue.range.send_replace(Some((6, 9)));
         assert!(!is_ready(&mut all).await);
-        leader_append.range.send_replace(Some((7, 9)));
+        append_queue.range.send_replace(Some((7, 9)));
         assert!(is_ready(&mut all).await);
     }
 
@@ -167,16 +184,16 @@ mod tests {
     async fn write_waits_when_the_queue_is_full() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
-        let leader_append = LeaderAppend::start(database.clone()).unwrap();
+        let append_queue = AppendQueue::start(database.clone()).unwrap();
         let slow = database.block_writes();
         let limit = MAX_QUEUED_ENTRIES as u64;
-        leader_append.write(entries(0..limit)).await.unwrap();
-        let more = leader_append.write(entries(limit..limit + 1));
+        append_queue.write(entries(0..limit), Box::new(|| ())).await.unwrap();
+        let more = append_queue.write(entries(limit..limit + 1), Box::new(|| ()));
         tokio::pin!(more);
         assert!(timeout(Duration::ZERO, &mut more).await.is_err());
         drop(slow);
         more.await.unwrap();
-        leader_append.wait_all().await;
+        append_queue.wait_all().await;
         assert_eq!(stored_indexes(&database), (0..=limit).collect::<Vec<_>>());
     }
 
@@ -184,9 +201,9 @@ mod tests {
     async fn writer_panic_fails_the_log() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
-        let leader_append = LeaderAppend::start(database.clone()).unwrap();
+        let append_queue = AppendQueue::start(database.clone()).unwrap();
         database.stop_wal();
-        leader_append.write(entries(5..7)).await.unwrap();
+        append_queue.write(entries(5..7), Box::new(|| ())).await.unwrap();
         assert!(database.failed().await.contains("panicked"));
     }
 }
