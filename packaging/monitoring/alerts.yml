@@ -7,13 +7,19 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no leader and cannot accept changes. Run `ecconfigd members`."
+          summary: "{{ $labels.instance }} has no leader: commits fail; mail is not affected. Run `ecconfigd members`."
       - alert: EcconfigdMemberDown
         expr: min by (job, member) (ecconfigd_member_up) == 0
         for: 3m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} is unreachable from another member. Run `systemctl status ecconfigd` on it."
+      - alert: EcconfigdMemberImpaired
+        expr: max by (job, member, status) (ecconfigd_member_status{status!~"ok|unreachable|no-leader"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} has the status {{ $labels.status }}. Run `ecconfigd members`."
       - alert: EcconfigdMemberBehind
         expr: max by (job, member) (ecconfigd_member_behind_entries) > 0
         for: 5m

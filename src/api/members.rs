@@ -72,7 +72,7 @@ pub enum MemberRole {
 }
 
 /// A member's self-reported status.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SelfReportedStatus {
     /// The ecconfigd version, such as `1.0.0+7db2718`.
@@ -109,6 +109,16 @@ impl MemberStatus {
         }
     }
 
+    /// `ok`, `unreachable`, `clock-skew`, or the word of the member's impairment.
+    pub fn word(&self) -> &'static str {
+        match self.impairment() {
+            Some(impairment) => impairment.word(),
+            None if self.own.is_none() => "unreachable",
+            None if self.clock_problem().is_some() => CLOCK_SKEW,
+            None => "ok",
+        }
+    }
+
     fn clock_problem(&self) -> Option<String> {
         let skew = self.clock_skew.filter(|skew| skew.unsigned_abs() > MAX_CLOCK_SKEW)?;
         let direction = if skew > 0 { "ahead of" } else { "behind" };
@@ -125,9 +135,7 @@ impl MemberStatus {
             (role, _) => role.into(),
         };
         let own = self.own.as_ref();
-        let unimpaired = self.clock_problem().map_or("ok", |_| CLOCK_SKEW);
-        let status =
-            own.map_or("unreachable", |own| own.impairment.map_or(unimpaired, Impairment::word));
+        let status = self.word();
         let number =
             |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
         let (log, behind) = (number(own.map(|own| own.log)), number(self.behind));
@@ -242,13 +250,17 @@ pub enum Impairment {
     Removed,
     /// The server's key differs from the one that the other members know.
     UnknownKey,
-    /// The server cannot apply a committed entry.
+    /// The server cannot write to its log, or cannot apply a committed entry.
     Stuck,
     /// The server has too little disk space to accept changes.
     DiskFull,
-    /// The server has no known leader, or is the leader and has no quorum.
+    /// The server has no repository that it can read.
+    Unreadable,
+    /// Neither the server nor any member that it reaches has a leader with a quorum.
     NoLeader,
-    /// The server has not applied changes that were committed several seconds ago.
+    /// Another member has a leader, but connections between this server and the leader fail in at least one direction.
+    CutOff,
+    /// The server has not applied changes that another member serves.
     Behind,
     /// An impairment added by a later version.
     #[serde(other)]
@@ -256,7 +268,8 @@ pub enum Impairment {
 }
 
 impl Impairment {
-    fn word(self) -> &'static str {
+    /// The status in `ecconfigd members`, the API and the metrics, such as `disk-full`.
+    pub fn word(self) -> &'static str {
         match self {
             Self::Joining => "joining",
             Self::Removed => "removed",
@@ -264,6 +277,8 @@ impl Impairment {
             Self::Stuck => "stuck",
             Self::DiskFull => "disk-full",
             Self::NoLeader => "no-leader",
+            Self::CutOff => "cut-off",
+            Self::Unreadable => "unreadable",
             Self::Behind => "behind",
             Self::Other => "impaired",
         }
@@ -276,9 +291,15 @@ impl Impairment {
             Self::UnknownKey => {
                 "the server's key has changed; to rejoin, run `eccfg join HOST` on it"
             }
-            Self::Stuck => "cannot apply a committed change; see the server's log",
+            Self::Stuck => "cannot store or apply a change; see the server's log",
             Self::DiskFull => "not enough disk space to accept changes",
-            Self::NoLeader => "cannot reach a majority of the cluster's servers",
+            Self::NoLeader => {
+                "cannot reach a majority of the cluster's servers, so commits fail; mail is not affected"
+            }
+            Self::CutOff => {
+                "connections to or from the leader fail; check the firewall and the network"
+            }
+            Self::Unreadable => "no repository can be read; see the server's log",
             Self::Behind => "has not applied the cluster's latest changes",
             Self::Other => "reports a problem that this version of ecconfigd does not recognize",
         }
@@ -362,6 +383,17 @@ mod tests {
             "m2: ecconfigd 1.0.0",
         ];
         assert_eq!(MemberList { members, admitted }.to_string(), expected.join("\n"));
+    }
+
+    #[test]
+    fn impairment_has_the_same_word_in_text_and_json() {
+        use Impairment::*;
+        for impairment in
+            [Joining, Removed, UnknownKey, Stuck, DiskFull, Unreadable, NoLeader, CutOff, Behind]
+        {
+            assert_eq!(serde_json::to_value(impairment).unwrap(), impairment.word());
+        }
+        assert_eq!(serde_json::from_str::<Impairment>("\"new\"").unwrap(), Other);
     }
 
     #[test]

@@ -82,6 +82,7 @@ error_codes! {
     Internal 500 "The server failed",
     UnknownMethod 501 "The method is unknown",
     Busy 503 "The server is busy",
+    Impaired 503 "The server is behind or unhealthy, and another one may not be",
     Joining 503 "The server is still joining the cluster",
     OutcomeUnknown 503 "The change may or may not have been committed",
     Removed 503 "The server was removed from the cluster",

@@ -59,6 +59,8 @@ pub enum Error {
     TooManyLogins,
     #[error("the server is busy; try again later")]
     Busy,
+    #[error("{0}")]
+    Impaired(ecconfigd_api::Impairment),
     #[error("this server is still joining the cluster; try again later or use another server")]
     Joining,
     #[error(
@@ -165,6 +167,7 @@ impl Error {
             Self::NotAMember(_) => ErrorCode::NoSuchMember,
             Self::TooManyLogins => ErrorCode::TooManyLogins,
             Self::Busy => ErrorCode::Busy,
+            Self::Impaired(_) => ErrorCode::Impaired,
             Self::Joining => ErrorCode::Joining,
             Self::Removed => ErrorCode::Removed,
             Self::Witness => ErrorCode::Witness,
@@ -240,6 +243,7 @@ impl Error {
             self,
             Self::UnknownMethod
                 | Self::Busy
+                | Self::Impaired(_)
                 | Self::Joining
                 | Self::Removed
                 | Self::Witness

@@ -19,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{broadcast, watch};
 use tokio::time::timeout;
 
+use super::health::{self, ServerHealth};
 use super::member::Member;
 use super::membership::{ClusterMembers, Introduction, admit, bootstrap, clocks};
 use super::proposal::submit::{self, submit};
@@ -67,7 +68,8 @@ impl Log {
         let runtime = config.runtime.clone();
         runtime
             .spawn(supervisor::finite_task("checkpoint", member.machine.clone().checkpoint_loop()));
-        runtime.spawn(supervisor::task("disk space", member.clone().observe_disk_loop()));
+        runtime.spawn(supervisor::task("disk space", health::observe_disk_loop(member.clone())));
+        runtime.spawn(supervisor::task("health", health::assess_loop(member.clone())));
         let scrubbed = member.clone();
         runtime.spawn(supervisor::task("scrub", async move {
             scrubbed.repairer.scrub_loop(|| scrubbed.is_standalone()).await;
@@ -162,7 +164,7 @@ impl Log {
                  was changed; retry in a few seconds or use another server".into(),
             ));
         }
-        if self.config.is_read_replica && self.impairment() == Some(Impairment::NoLeader) {
+        if self.config.is_read_replica && !health::has_leader(&self.member) {
             return Err(Error::Unreplicated("this read replica cannot reach the leader, so nothing was changed; retry when it has \
                  reconnected or use another server".into()));
         }
@@ -316,7 +318,7 @@ impl Log {
             Some(cluster) => cluster.status(),
             None => format!("standalone{}", warning(self.impairment())),
         };
-        status.extend(self.behind_since().map(|since| format!(", {since}")));
+        status.extend(self.health().behind_since().map(|since| format!(", {since}")));
         if self.is_witness() {
             status.push_str(", witness");
         }
@@ -324,8 +326,13 @@ impl Log {
     }
 
     /// The commit and apply positions of this server's log.
-    pub async fn log_status(&self) -> LogStatus {
-        self.member.log_status().await
+    pub fn log_status(&self) -> LogStatus {
+        self.member.log_status()
+    }
+
+    /// This server's health in detail.
+    pub fn health(&self) -> ServerHealth<'_> {
+        ServerHealth(&self.member)
     }
 
     /// The problem, if any, that keeps this server from serving current data or accepting changes.

@@ -1,6 +1,5 @@
 //! This crate's fuzz target: see [`crate::fuzzing`].
 
-use ecconfigd_api::SelfReportedStatus;
 use ecconfigd_state::Authority;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use serde::Serialize;
@@ -10,8 +9,8 @@ use super::host::HostRequest;
 use super::raft::{MemberInfo, Types};
 use super::transport::wire::{
     ANNOUNCE, APPEND, AppendResponse, FORWARD, HOST, LOG_POSITION, LogPosition, MissingObjects,
-    OBJECTS, PRE_VOTE, PROPOSE, Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SUCCESSOR,
-    SnapshotRequest, VOTE,
+    OBJECTS, PRE_VOTE, PROPOSE, PeerStatus, Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS,
+    SUCCESSOR, SnapshotRequest, VOTE,
 };
 
 /// Parses a message between members: the request path on the first line, then the JSON of a request or response.
@@ -36,7 +35,7 @@ pub fn member_message(data: &[u8]) {
         FORWARD => read::<Propose>(json),
         OBJECTS => read::<MissingObjects>(json),
         LOG_POSITION => read::<LogPosition>(json),
-        STATUS => read::<SelfReportedStatus>(json),
+        STATUS => read::<PeerStatus>(json),
         READ => read::<ReadIndex>(json),
         HOST => read::<(Authority, HostRequest)>(json),
         ANNOUNCE => {

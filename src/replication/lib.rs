@@ -15,7 +15,7 @@
 //! | `membership`, `leadership` | members, their addresses and rights, elections and leadership transfer |
 //! | `transport`, `host` | requests from members and from local subcommands: HTTP/2 over mutual TLS |
 //! | `repair`, `stale_log`, `recover` | damaged repositories, outdated logs, and permanent loss of quorum |
-//! | `status`, `impairment`, `node_reports` | member health, and the exchange of node reports |
+//! | `health`, `status`, `node_reports` | member health, and the exchange of node reports |
 //!
 //! The lifecycle of a change:
 //!
@@ -35,8 +35,8 @@ mod audit;
 mod facade;
 #[doc(hidden)]
 pub mod fuzzing;
+mod health;
 mod host;
-mod impairment;
 mod leadership;
 mod log;
 mod member;
@@ -63,8 +63,8 @@ pub use ecconfigd_state::{
     OutboxChange, PUSHER_BYTES,
 };
 pub use facade::Log;
+pub use health::{Freshness, MemberHealth, ServerHealth};
 pub use host::{Cut, HostClient, HostError};
-pub use impairment::Freshness;
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
 pub use log::newer::{NewerLog, check_log_is_readable};
 pub use membership::{ClusterMembers, Introduction};

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ecconfigd_api::Impairment;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor;
 use openraft::ReadPolicy;
@@ -12,9 +13,9 @@ use openraft::rt::WatchReceiver;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, broadcast};
 
-use super::impairment::SelfObservation;
-use super::leadership::Leadership;
+use super::health::{self, HealthMonitor, ServerHealth};
 use super::leadership::channel::LeaderHandler;
+use super::leadership::{Leadership, transfer};
 use super::log::store::LogStore;
 use super::membership::LocalMembership;
 use super::node_reports::NodeReportSource;
@@ -25,7 +26,7 @@ use super::stale_log::StaleLog;
 use super::start::LogConfig;
 use super::state_machine::machine::StateMachine;
 use super::transport::{NetworkFactory, READ, ReadIndex};
-use crate::membership::clocks::{self, PeerClocks};
+use crate::membership::clocks::{self, ConfirmedTime};
 use crate::membership::{announce, reconcile};
 use crate::proposal::submit::{call_leader, wait_applied_to};
 use crate::stale_log;
@@ -49,11 +50,11 @@ pub(super) struct Member {
     pub(super) leadership: Leadership,
     pub(super) repairer: Repairer,
     pub(super) stale_log: StaleLog,
-    pub(super) observation: SelfObservation,
+    pub(super) health: HealthMonitor,
     pub(super) shutdown: ShutdownDeadline,
     pub(super) accounts_copy: AccountsCopy,
     pub(super) layout: Layout,
-    pub(super) peer_clocks: PeerClocks,
+    pub(super) confirmed_time: ConfirmedTime,
     pub(super) snapshot_installed: Notify,
     /// Broadcasts the names of removed nodes.
     pub(super) removed_nodes: broadcast::Sender<String>,
@@ -86,12 +87,12 @@ impl Member {
         let key_file = KeyFile::open(log_config.layout.secret_keys())?;
         let is_suspect = stale_log.is_suspect();
         let config = config(!is_suspect).validate().map_err(io::Error::other)?;
-        let peers = machine.peers.clone();
-        let network = NetworkFactory { peers: peers.clone() };
+
+        let network = NetworkFactory { peers: machine.peers.clone() };
         let raft = Raft::new(id, config.into(), network, log, machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
         membership.access.opened(raft.metrics());
-        let leadership = Leadership::new(id, raft.clone(), peers, is_witness, is_read_replica);
+        let leadership = Leadership { is_witness, is_read_replica, ..Leadership::default() };
         if !is_suspect && is_only_voter(&raft, id).await? {
             // No other leader's lease has to expire first.
             raft.trigger().elect(false).await.map_err(io::Error::other)?;
@@ -108,10 +109,10 @@ impl Member {
             machine,
             membership,
             stale_log,
-            observation: SelfObservation::default(),
+            health: HealthMonitor::new(),
             shutdown: ShutdownDeadline::new(),
             layout: log_config.layout.clone(),
-            peer_clocks: PeerClocks::default(),
+            confirmed_time: ConfirmedTime::default(),
             snapshot_installed: Notify::new(),
             removed_nodes: broadcast::Sender::new(64),
             node_reports: Arc::default(),
@@ -133,7 +134,7 @@ impl Member {
             "members file",
             announce::write_introduction_loop(self.clone()),
         ));
-        self.runtime.spawn(supervisor::task("clocks", clocks::poll_loop(self.clone())));
+        self.runtime.spawn(supervisor::task("clocks", clocks::check_loop(self.clone())));
         self.runtime.spawn(supervisor::task("role log", self.clone().log_role_loop()));
         self.runtime
             .spawn(supervisor::finite_task("announce", announce::announce_loop(self.clone())));
@@ -156,14 +157,10 @@ impl Member {
         self.runtime.spawn(supervisor::task("damage check", async move {
             this.repairer.check_suspects_loop().await
         }));
-        let this = self.clone();
-        self.runtime.spawn(supervisor::task("stuck leader", async move {
-            this.leadership.yield_while_stuck_loop(&this.machine.state).await;
-        }));
-        let this = self.clone();
-        self.runtime.spawn(supervisor::finite_task("leader transfer", async move {
-            this.leadership.yield_to_serving_members_loop().await
-        }));
+        self.runtime
+            .spawn(supervisor::task("voter status", health::voters::poll_loop(self.clone())));
+        self.runtime
+            .spawn(supervisor::task("leader transfer", transfer::step_aside_loop(self.clone())));
     }
 
     /// The cluster's time in Unix seconds.
@@ -178,17 +175,27 @@ impl Member {
 
     /// Whether a crash may have left only one half of a joint commit, and the replay has not reached it yet.
     pub(super) fn may_have_half_a_commit(&self) -> bool {
-        let applied = self.machine.state.current().applied;
-        applied.map_or(0, |id| id.index) < self.interrupted_joint_commit
+        self.applied_index() < self.interrupted_joint_commit
     }
 
-    /// The leader's ID and address, as far as this member knows.
+    pub(super) fn applied_index(&self) -> u64 {
+        self.machine.state.current().applied.map_or(0, |id| id.index)
+    }
+
+    pub(super) fn impairment(&self) -> Option<Impairment> {
+        ServerHealth(self).current().impairment
+    }
+
+    /// The ID and address of a leader through which this member can commit. openraft names a failed leader until it
+    /// learns of the next one.
     pub(super) fn leader(&self) -> Option<(u64, MemberInfo)> {
-        self.leadership.leader()
+        let metrics = self.raft.server_metrics().borrow_watched().clone();
+        let id = metrics.current_leader.filter(|_| health::has_leader(self))?;
+        Some((id, metrics.membership_config.membership().get_node(&id)?.clone()))
     }
 
     pub(super) fn is_leader(&self) -> bool {
-        self.leadership.is_leader()
+        self.raft.is_leader() && health::has_leader(self)
     }
 
     /// The members by ID, and whether each is a voter.

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::member::Member;
 use crate::Error;
+use crate::leadership::transfer;
 
 /// Timeout for a commit after leadership has been transferred.
 const LAST_COMMITS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -68,9 +69,7 @@ impl Member {
         if self.members().len() < 2 {
             return;
         }
-        if self.is_leader() {
-            self.leadership.transfer_before_stop().await;
-        }
+        transfer::before_stop(self).await;
         self.shutdown.begin(LAST_COMMITS_TIMEOUT);
     }
 

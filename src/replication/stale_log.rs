@@ -104,7 +104,7 @@ pub(super) async fn verify_log_loop(local: Arc<Member>) {
         }
         Err(_) => {}
     }
-    local.leadership.mark_log_complete();
+    local.raft.runtime_config().elect(true);
 }
 
 /// Whether this server may vote for a candidate, which must have every entry that may be missing here.

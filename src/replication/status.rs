@@ -1,32 +1,33 @@
 //! The status of this member and of the others.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ecconfigd_api::{Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::time::unix_now;
-use openraft::Instant;
+
 use openraft::rt::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
+use super::health::ServerHealth;
+use super::health::voters::request_status;
 use super::member::Member;
 use super::membership::clocks;
 use super::raft::{MemberInfo, RaftMetrics};
-use super::transport::{LinkPurpose, STATUS};
+use super::transport::PeerStatus;
 use crate::Error;
 
 /// The position of this server's log.
 pub struct LogStatus {
-    /// Whether this server knows of a leader that has a quorum.
-    pub has_leader: bool,
     /// The index of the last entry known to be committed.
     pub committed: u64,
     /// The index of the last applied entry.
     pub applied: u64,
 }
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+const ROLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for a linearizable read.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -42,26 +43,26 @@ impl Member {
         // A removed server is not in the membership.
         known.entry(self.id).or_insert_with(|| (self.unlisted_info(), false));
         for (id, (member, is_voter)) in known {
+            let request = (id != self.id).then(|| tokio::spawn(request_status(self, &member)));
+            requests.push((id, member, is_voter, request));
+        }
+        let mut members = Vec::new();
+        for (id, MemberInfo { name, address, key }, is_voter, request) in requests {
+            let status = match request {
+                None => own_status.take(),
+                Some(request) => request.await.ok().flatten(),
+            };
+            // A member that is cut off from the leader may still reach it.
+            let leads = match leader {
+                Some(leader) => leader == id,
+                None => status.as_ref().is_some_and(|status| status.is_leader),
+            };
             let role = match is_voter {
-                _ if Some(id) == leader => MemberRole::Leader,
+                _ if leads => MemberRole::Leader,
                 true => MemberRole::Follower,
                 false => MemberRole::Learner,
             };
-            let request = (id != self.id).then(|| {
-                let link = self.machine.peers.link(&member, LinkPurpose::Control);
-                tokio::spawn(async move { link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await })
-            });
-            requests.push((member, role, request));
-        }
-        let mut members = Vec::new();
-        for (MemberInfo { name, address, key }, role, request) in requests {
-            let own = match request {
-                None => own_status.take(),
-                Some(request) => {
-                    let response = request.await.ok().and_then(Result::ok);
-                    response.and_then(|response| serde_json::from_slice(&response).ok())
-                }
-            };
+            let own = status.map(|status| status.public);
             let listed = self.machine.peers.addresses.listed(&key);
             let listed = listed.filter(|listed| *listed != address);
             // While it is unknown which clock is right, each differs from the other.
@@ -91,24 +92,34 @@ impl Member {
     }
 
     /// The status that this member reports to the others.
-    pub(super) fn own_status(&self) -> SelfReportedStatus {
+    pub(super) fn own_status(&self) -> PeerStatus {
+        let health = ServerHealth(self).current();
         let metrics = self.raft.metrics().borrow_watched().clone();
-        SelfReportedStatus {
+        let public = SelfReportedStatus {
             version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
-            applied: metrics.last_applied.map_or(0, |id| id.index),
+            applied: self.applied_index(),
             time: unix_now(),
             witness: self.leadership.is_witness,
             read_replica: self.leadership.is_read_replica,
-            impairment: self.impairment(),
+            impairment: health.impairment,
+        };
+        let is_stopping = self.leadership.is_stopping.load(Ordering::Relaxed);
+        PeerStatus {
+            public,
+            has_leader: health.has_leader,
+            is_leader: self.is_leader(),
+            has_lost_quorum: metrics.last_quorum_acked.is_some() && !health.has_leader,
+            may_lead: health.is_intact() && !self.stale_log.is_suspect() && !is_stopping,
+            unreachable: self.health.voters.unreachable(),
         }
     }
 
-    pub(super) async fn log_status(&self) -> LogStatus {
-        let applied = self.own_status().applied;
+    pub(super) fn log_status(&self) -> LogStatus {
+        let applied = self.applied_index();
         let committed = self.raft.metrics().borrow_watched().cluster_committed;
         let committed = committed.map_or(applied, |id| id.index);
-        LogStatus { has_leader: !self.has_no_leader(), committed, applied }
+        LogStatus { committed, applied }
     }
 
     /// Describes this server when it is not in the membership.
@@ -127,9 +138,7 @@ impl Member {
                 "NOT A MEMBER: the cluster does not recognize this server's new key".into()
             }
             (Some(Impairment::Joining), _) => "waiting to join the cluster".into(),
-            (Some(Impairment::NoLeader), _) | (_, None) => {
-                format!("one of {count} members, NO LEADER: cannot accept changes")
-            }
+            (impairment, None) => format!("one of {count} members{}", warning(impairment)),
             (impairment, Some((id, leader))) => {
                 let role = match id == self.id {
                     true => format!("leader of {count} members"),
@@ -138,19 +147,6 @@ impl Member {
                 role + warning(impairment)
             }
         }
-    }
-
-    /// Whether this server knows of no leader, has lost contact with it, or is the leader and has lost its quorum.
-    /// openraft keeps reporting a leader until it learns of another.
-    pub(super) fn has_no_leader(&self) -> bool {
-        let has_lost_quorum = || {
-            let acknowledged = self.raft.metrics().borrow_watched().last_quorum_acked;
-            acknowledged.is_some_and(|at| at.elapsed() > REQUEST_TIMEOUT)
-        };
-        let has_lost_contact = || self.observation.has_lost_leader_contact();
-        self.leader().is_none_or(
-            |(id, _)| if id == self.id { has_lost_quorum() } else { has_lost_contact() },
-        )
     }
 
     /// Logs this server's role and the number of members, at startup and whenever they change.
@@ -191,7 +187,7 @@ impl Member {
         // The status cannot change once the log is closed.
         let closed = async { metrics.wait_until(|latest| of(latest) != before).await.is_err() };
         // openraft does not notify a leader that loses its quorum, so callers must also poll.
-        if timeout(REQUEST_TIMEOUT, closed).await == Ok(true) {
+        if timeout(ROLE_CHECK_INTERVAL, closed).await == Ok(true) {
             std::future::pending::<()>().await;
         }
     }
@@ -229,6 +225,8 @@ impl Member {
 pub(super) fn warning(impairment: Option<Impairment>) -> &'static str {
     match impairment {
         Some(Impairment::Stuck) => ", STUCK: cannot apply a change (see the log)",
+        Some(Impairment::NoLeader) => ", NO LEADER: commits fail; mail is not affected",
+        Some(Impairment::CutOff) => ", CUT OFF from the leader",
         Some(Impairment::DiskFull) => ", DISK FULL",
         Some(Impairment::Behind) => ", BEHIND the leader",
         _ => "",

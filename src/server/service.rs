@@ -193,6 +193,12 @@ async fn respond(
     if app.log.is_removed() {
         return Err(Error::Removed);
     }
+    // Before authentication, because an impaired server may not know a new password or key.
+    if members::can_fail_over(request.headers())
+        && let Some(impairment) = app.log.health().poll_rejection(true)
+    {
+        return Err(Error::Impaired(impairment));
+    }
     if let Some(token) = node_keys::bearer_token(request.headers()) {
         if app.log.is_witness() {
             return Err(Error::Witness);

@@ -68,7 +68,7 @@ fn every_member_serves_both_halves_or_neither() {
     machines.start(other);
     let reply = machines.curl(other, POLL).send();
     assert_eq!(reply.status, 503, "{reply:?}");
-    assert!(reply.text().contains("recovering a commit"), "{reply:?}");
+    assert!(reply.text().contains("behind: has not applied"), "{reply:?}");
 
     machines.start(leader);
     machines.catch_up(other);

@@ -84,5 +84,5 @@ fn leader_without_a_quorum_reports_no_leader() {
     let leader = machines.leader();
     (0..3).filter(|number| *number != leader).for_each(|number| machines.kill(number));
     let server = machines.all[leader].server.as_mut().unwrap();
-    server.wait_for("NO LEADER: cannot accept changes");
+    server.wait_for("NO LEADER: commits fail; mail is not affected");
 }

@@ -10,7 +10,7 @@ tests:
         alertname: EcconfigdNoLeader
         exp_alerts:
           - exp_labels: {severity: critical, instance: m1}
-            exp_annotations: {summary: "m1 has no leader and cannot accept changes. Run `ecconfigd members`."}
+            exp_annotations: {summary: "m1 has no leader: commits fail; mail is not affected. Run `ecconfigd members`."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_member_up{member="m1"}', values: 1x9 0x30}
@@ -103,3 +103,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: m1}
             exp_annotations: {summary: "m1 cannot apply a committed change. Run `journalctl -u ecconfigd` on it."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_member_status{member="m1",status="ok"}', values: 1x9}
+      - {series: 'ecconfigd_member_status{member="m2",status="cut-off"}', values: 1x9}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: EcconfigdMemberImpaired
+        exp_alerts:
+          - exp_labels: {severity: warning, member: m2, status: cut-off}
+            exp_annotations: {summary: "m2 has the status cut-off. Run `ecconfigd members`."}

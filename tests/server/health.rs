@@ -90,17 +90,23 @@ fn readyz_reports_unreadable_repositories() {
             "global" => {
                 assert_eq!((status, &*text), (200, "ok, but 1 repository cannot be read\n"))
             }
-            _ => assert_eq!((status, &*text), (503, "no repository can be read\n")),
+            _ => assert_eq!(
+                (status, &*text),
+                (503, "unreadable: no repository can be read; see the server's log\n")
+            ),
         }
         assert_eq!(server.curl_anonymous("/livez").send().status, 200);
     }
     for name in ["global", "default"] {
         fs::remove_dir(server.state("repo").join(name)).unwrap();
     }
-    assert_eq!(reload(&mut server), (503, "this server has no repositories\n".into()));
+    assert_eq!(
+        reload(&mut server),
+        (503, "unreadable: no repository can be read; see the server's log\n".into())
+    );
     let pinged = succeeds(server.ecconfigd(&["ping"], ""));
     assert!(
-        pinged.ends_with(" is running, but not ready: this server has no repositories\n"),
+        pinged.ends_with(" is running, but not ready: unreadable: no repository can be read; see the server's log\n"),
         "{pinged}"
     );
     for name in ["global", "default"] {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ecconfigd_api::Event;
 use ecconfigd_notify::new_event;
+use ecconfigd_replication::MemberHealth;
 use ecconfigd_settings::{EventKind, EventReceiver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -23,12 +24,14 @@ pub(crate) async fn watch(app: Arc<App>) {
     while settings.wait_for(|active| active.settings.receivers.iter().any(wants)).await.is_ok() {
         // Dropping the set cancels the retries once there is a leader again.
         let (since, mut attempts) = (Instant::now(), JoinSet::new());
-        while !app.log.log_status().await.has_leader && !app.log.is_removed() {
+        while let MemberHealth { has_leader: false, impairment: Some(impairment), .. } =
+            app.log.health().current()
+            && !app.log.is_removed()
+        {
             if since.elapsed() > GRACE_PERIOD && attempts.is_empty() {
                 let name = app.log.members().own_name();
                 let text = format!(
-                    "{name} has no leader and cannot accept changes. To see which members are unreachable, \
-                     run `ecconfigd members`."
+                    "{name} has no leader ({impairment}). To see all members, run `ecconfigd members`."
                 );
                 let event = new_event(EventKind::NoLeader, name, &text);
                 attempts = settings

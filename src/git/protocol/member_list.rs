@@ -6,6 +6,9 @@
 
 use sha2::{Digest, Sha256};
 
+/// The request header with which a client asks an impaired server to reject it, so that it can try another.
+pub const FAILOVER_HEADER: &str = "x-config-failover";
+
 /// The request header that carries the [`member_list_tag`] of the client's cached list, in decimal.
 pub const KNOWN_MEMBERS_HEADER: &str = "x-config-known-members";
 /// The response header that carries the member list.

@@ -32,7 +32,9 @@ pub use fetch_v2::{V2Command, parse as parse_v2};
 pub use id::Id;
 pub use joint_push::{JOINT_PUSH_TYPE, encode_joint_head, parse_joint_head};
 pub use ls_refs::LsRefs;
-pub use member_list::{KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_list_tag};
+pub use member_list::{
+    FAILOVER_HEADER, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_list_tag,
+};
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, negotiate_v0, negotiate_v2};
 pub use pkt::{Pkt, PktReader};
 pub use push::{

@@ -1,10 +1,20 @@
-//! Elections and leadership transfer.
-//!
-//! [`Leadership`] knows whether this member is the leader, and `channel` carries requests to the leader.
+//! Which member leads. openraft elects a leader, and silences one that has no quorum. `successor` decides whether another
+//! voter is better suited, `transfer` hands over to it, and `channel` carries requests to the leader.
 
 pub(super) mod channel;
-mod leader;
+mod successor;
+pub(super) mod transfer;
 
-mod transfer;
+use std::sync::atomic::AtomicBool;
 
-pub(super) use leader::Leadership;
+use tokio::sync::RwLock;
+
+/// This member's state as a leader or potential leader.
+#[derive(Default)]
+pub(super) struct Leadership {
+    /// Read-locked to append to the log, and write-locked while manual changes are adopted.
+    pub append_gate: RwLock<()>,
+    pub is_witness: bool,
+    pub is_read_replica: bool,
+    pub is_stopping: AtomicBool,
+}

@@ -1,67 +1,140 @@
 //! Leadership transfer.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ecconfigd_momentum::is_same_node;
 use openraft::rt::WatchReceiver;
+use tokio::time::{sleep, timeout};
 
-use super::leader::Leadership;
-use crate::raft::MemberInfo;
+use super::successor::{Electorate, Fitness};
+use crate::health::voters;
+use crate::member::Member;
+use crate::membership::MembershipView;
+use crate::raft::{MemberInfo, RaftMetrics};
 use crate::transport::{LinkPurpose, TRANSFER_LEADERSHIP};
 
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for finding a successor and for its election.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Leadership {
-    /// Transfers leadership to the member with this name, if it is a voter.
-    pub async fn transfer_to(&self, name: &str) {
-        let Some((id, leader)) = self.leader() else { return };
-        if id == self.id {
-            return self.transfer_to_any(|_, member| is_same_node(&member.name, name)).await;
+/// Hands over whenever this member leads and another voter is better suited.
+pub async fn step_aside_loop(local: Arc<Member>) {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        if !local.is_leader() || local.leadership.is_stopping.load(Ordering::Relaxed) {
+            continue;
         }
-        let Ok(request) = serde_json::to_vec(name) else { return };
-        let link = self.peers.link(&leader, LinkPurpose::Control);
-        if let Err(error) = link.call(TRANSFER_LEADERSHIP, request, 2 * TRANSFER_TIMEOUT).await {
-            tracing::debug!("{error}");
+        let known = electorate(&local);
+        if known.best() <= known.fitness(local.id) {
+            continue;
         }
-    }
-
-    /// If this member is the leader, transfers leadership to a voter that `may_lead` accepts.
-    pub async fn transfer_to_any(&self, may_lead: impl Fn(u64, &MemberInfo) -> bool) {
-        let mut successors = self.other_voters();
-        successors.retain(|id, member| may_lead(*id, member));
-        if self.is_leader() && !successors.is_empty() {
-            self.transfer(successors).await;
-        }
-    }
-
-    /// Transfers leadership to any other voter. This member starts no elections afterwards.
-    pub async fn transfer_before_stop(&self) {
-        let successors = self.other_voters();
-        if successors.is_empty() {
-            return;
-        }
-        self.raft.runtime_config().elect(false);
-        match self.transfer(successors).await {
-            Some(leader) => tracing::info!("transferred leadership to {}", leader.name),
-            None => tracing::warn!(
-                "cannot transfer leadership; the other members will elect a leader if a majority of the cluster \
-                 is up"
+        let is_better =
+            |electorate: &Electorate, id| electorate.fitness(id) > electorate.fitness(local.id);
+        let Some((id, MemberInfo { name, .. })) = find_successor(&local, is_better).await else {
+            continue;
+        };
+        match local.impairment() {
+            Some(impairment) => tracing::warn!(
+                "transferring leadership to {name} because this server is impaired ({impairment})"
             ),
+            None if known.fitness(local.id) == Fitness::Unfit => tracing::warn!(
+                "transferring leadership to {name} because most members cannot connect to this server; check the firewall"
+            ),
+            None => tracing::info!("transferring leadership to {name}"),
+        }
+        let _ = timeout(TRANSFER_TIMEOUT, hand_over(&local, id)).await;
+    }
+}
+
+/// Makes the leader hand over to the member with this name, if it is a voter that is fit to lead.
+pub async fn request(local: &Member, name: &str) {
+    let Some((id, leader)) = local.leader() else { return };
+    if id == local.id {
+        return to_named(local, name).await;
+    }
+    let Ok(request) = serde_json::to_vec(name) else { return };
+    let link = local.machine.peers.link(&leader, LinkPurpose::Control);
+    if let Err(error) = link.call(TRANSFER_LEADERSHIP, request, 2 * TRANSFER_TIMEOUT).await {
+        tracing::debug!("{error}");
+    }
+}
+
+/// The leader's part of [`request`].
+pub async fn to_named(local: &Member, name: &str) {
+    let named =
+        local.members().into_iter().find(|(_, (member, _))| is_same_node(&member.name, name));
+    if let Some((named, _)) = named.filter(|(id, _)| *id != local.id) {
+        transfer(local, |electorate, id| id == named && electorate.fitness(id) == Fitness::Fit)
+            .await;
+    }
+}
+
+/// Hands over if this member leads, and keeps it from leading again.
+pub async fn before_stop(local: &Member) {
+    local.leadership.is_stopping.store(true, Ordering::Relaxed);
+    local.raft.runtime_config().elect(false);
+    if !local.is_leader() || electorate(local).voters.len() < 2 {
+        return;
+    }
+    // A voter that has just restarted may not be fit yet, but it is better than none.
+    match transfer(local, |_, _| true).await {
+        Some(leader) => tracing::info!("transferred leadership to {}", leader.name),
+        None => tracing::warn!(
+            "cannot transfer leadership; the other members will elect a leader if a majority of the cluster is up"
+        ),
+    }
+}
+
+/// Returns the new leader.
+async fn transfer(
+    local: &Member,
+    is_eligible: impl Fn(&Electorate, u64) -> bool,
+) -> Option<MemberInfo> {
+    let transferred = async {
+        let (id, _) = find_successor(local, is_eligible).await?;
+        hand_over(local, id).await
+    };
+    timeout(TRANSFER_TIMEOUT, transferred).await.ok().flatten()
+}
+
+/// The best eligible voter that responds now and has nearly all entries. A failed transfer blocks commits until the next
+/// election, so an earlier status is not enough.
+async fn find_successor(
+    local: &Member,
+    is_eligible: impl Fn(&Electorate, u64) -> bool,
+) -> Option<(u64, MemberInfo)> {
+    let mut requests = voters::poll(local);
+    let mut best = None;
+    while let Some(response) = requests.join_next().await {
+        let Ok(Some(id)) = response else { continue };
+        let electorate = electorate(local);
+        let view = MembershipView::of(&local.raft.metrics().borrow_watched(), local.id);
+        if view.current.contains(&id) && is_eligible(&electorate, id) {
+            best = best.max(Some((electorate.fitness(id), id)));
+            if electorate.fitness(id) == Fitness::Fit {
+                break;
+            }
         }
     }
+    requests.detach_all();
+    let (_, id) = best?;
+    local.members().remove(&id).map(|(member, _)| (id, member))
+}
 
-    /// Transfers leadership to one of these members, and returns the new leader.
-    async fn transfer(&self, successors: BTreeMap<u64, MemberInfo>) -> Option<MemberInfo> {
-        let metrics = self.raft.metrics().borrow_watched().clone();
-        let matched = metrics.replication?;
-        let acknowledged = metrics.heartbeat?;
-        let next = successors
-            .into_keys()
-            .max_by_key(|id| (matched.get(id).copied(), acknowledged.get(id).copied()))?;
-        self.raft.trigger().transfer_leader(next).await.ok()?;
-        let wait = self.raft.wait(Some(TRANSFER_TIMEOUT));
-        wait.current_leader(next, "a leadership transfer").await.ok()?;
-        self.leader().map(|(_, leader)| leader)
-    }
+/// Waits for the next leader, and returns it.
+async fn hand_over(local: &Member, successor: u64) -> Option<MemberInfo> {
+    local.raft.trigger().transfer_leader(successor).await.ok()?;
+    let has_other_leader =
+        |metrics: &RaftMetrics| metrics.current_leader.is_some_and(|id| id != local.id);
+    let metrics = local.raft.metrics().wait_until(has_other_leader).await.ok()?;
+    metrics.membership_config.membership().get_node(&metrics.current_leader?).cloned()
+}
+
+fn electorate(local: &Member) -> Electorate {
+    let mut statuses = local.health.voters.statuses();
+    statuses.insert(local.id, local.own_status());
+    let voters = local.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+    Electorate { voters, statuses }
 }

@@ -4,7 +4,7 @@ use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use parking_lot::{Mutex, RwLock};
@@ -37,6 +37,8 @@ pub(crate) struct Database {
     open: RwLock<Option<redb::Database>>,
     /// Held during a write.
     writer: Mutex<LogWriter>,
+    /// When the current write began.
+    write_started: Mutex<Option<Instant>>,
     /// The sequence number of the last durable write.
     written: AtomicU64,
     reserve: Arc<SpaceReserve>,
@@ -98,6 +100,7 @@ impl Database {
             path: path.to_owned(),
             open: RwLock::new(Some(open)),
             writer: Mutex::new(LogWriter { wal, number, last, member_metadata }),
+            write_started: Mutex::default(),
             written: number.into(),
             reserve,
             failure: watch::Sender::default(),
@@ -123,6 +126,11 @@ impl Database {
     /// Whether the disk has space for the next change. Refills a released reserve.
     pub(crate) fn has_space(&self) -> bool {
         self.reserve.fill().is_ok() && self.reserve.has_free_space()
+    }
+
+    /// How long the current write has taken so far. Does not block.
+    pub(crate) fn write_time(&self) -> Duration {
+        self.write_started.lock().map(|started| started.elapsed()).unwrap_or_default()
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -172,6 +180,7 @@ impl Database {
     /// Changes the entries and writes rows in one transaction.
     fn write(&self, change: LogChange<'_>, rows: &[Row], on_durable: OnDurable) {
         let mut writer = self.writer.lock();
+        *self.write_started.lock() = Some(Instant::now());
         let mut rows = rows.to_vec();
         let number = writer.begin(change, &rows, on_durable);
         rows.push(replay::written(number));
@@ -179,6 +188,7 @@ impl Database {
         writer.wal.wait(number);
         self.written.store(number, Ordering::Relaxed);
         self.reserve.refill();
+        *self.write_started.lock() = None;
     }
 
     /// The entries of a range, in order.

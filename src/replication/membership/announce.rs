@@ -11,6 +11,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::introduction::Introduction;
+use crate::health;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
@@ -98,7 +99,8 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
             continue;
         }
         let state = &local.machine.state;
-        let is_due = local.has_no_leader() || checked.elapsed() >= REMOVAL_CHECK_INTERVAL.get();
+        let is_due =
+            !health::has_leader(&local) || checked.elapsed() >= REMOVAL_CHECK_INTERVAL.get();
         // A server that has never been a member is still joining (`announce_loop`).
         if state.current().applied.is_none() || !is_due {
             continue;

@@ -8,6 +8,7 @@ use ecconfigd_tls::KeyId;
 
 use super::admit;
 use super::introduction::Introduction;
+use crate::leadership::transfer;
 use crate::{Error, Log, Submission};
 
 /// The servers of a cluster, or a single standalone server.
@@ -56,19 +57,6 @@ impl<'a> ClusterMembers<'a> {
         }
     }
 
-    /// Checks that this member has both halves of each joint commit or neither. Never blocks.
-    ///
-    /// # Errors
-    /// [`Error::Unreplicated`] after a crash during a joint commit, until its entry has been replayed.
-    pub fn check_commits_are_whole(self) -> Result<(), Error> {
-        match self.0.member.may_have_half_a_commit() {
-            false => Ok(()),
-            true => Err(Error::Unreplicated(
-                "this server is still recovering a commit after a crash; retry later or use another server".into(),
-            )),
-        }
-    }
-
     /// The [`member_list`] for nodes, voters first, because the others may be far away. `None` if this server's
     /// view may be outdated.
     pub fn for_nodes(self) -> Option<String> {
@@ -86,7 +74,7 @@ impl<'a> ClusterMembers<'a> {
     /// Transfers leadership to this member, if possible.
     pub async fn transfer_leadership(self, name: &str) {
         if let Some(cluster) = self.0.cluster() {
-            cluster.leadership.transfer_to(name).await;
+            transfer::request(&cluster, name).await;
         }
     }
 

@@ -2,21 +2,17 @@
 //! so it is not in the log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
-use ecconfigd_api::{Impairment, SelfReportedStatus};
-use ecconfigd_base::time;
 use ecconfigd_base::tunable::Tunable;
 use tokio::task::JoinSet;
 
 use super::plan::MembershipView;
-use crate::Log;
+use crate::health::voters::request_status;
 use crate::member::Member;
-use crate::transport::{LinkPurpose, STATUS};
 
 /// Polling is repeated because a member may have been restarted with different options.
 static POLL_INTERVAL: Tunable = Tunable::new("READ_REPLICA_POLL_INTERVAL", Duration::from_secs(10));
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The leader's cache of which members are read replicas.
 #[derive(Default)]
@@ -46,40 +42,16 @@ impl ReadReplicaTracker {
     async fn poll(&mut self, view: &MembershipView, leader: &Member) {
         let mut requests = JoinSet::new();
         for (&id, member) in view.members.iter().filter(|(id, _)| **id != leader.id) {
-            let link = leader.machine.peers.link(member, LinkPurpose::Control);
-            requests.spawn(async move {
-                (id, link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.ok())
-            });
+            let request = request_status(leader, member);
+            requests.spawn(async move { (id, request.await) });
         }
         self.silent.clear();
         for (id, response) in requests.join_all().await {
-            match response
-                .and_then(|response| serde_json::from_slice::<SelfReportedStatus>(&response).ok())
-            {
-                Some(status) => _ = self.is_read_replica.insert(id, status.read_replica),
+            match response {
+                Some(status) => _ = self.is_read_replica.insert(id, status.public.read_replica),
                 None => _ = self.silent.insert(id),
             }
         }
         self.last_polled = Some(Instant::now());
-    }
-}
-
-impl Log {
-    /// The age of the data, as `behind since TIME`, if this server is a read replica that may be out of date. The
-    /// replica keeps serving, because its site has no other server.
-    pub fn behind_since(&self) -> Option<String> {
-        if !self.config.is_read_replica
-            || !matches!(self.impairment()?, Impairment::NoLeader | Impairment::Behind)
-        {
-            return None;
-        }
-        let since = self
-            .member
-            .observation
-            .last_current()
-            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        let since =
-            since.map_or("startup".into(), |since| time::utc(since.as_secs().cast_signed()));
-        Some(format!("behind since {since}"))
     }
 }

@@ -23,12 +23,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{CommandResult, Proposal, Submission};
-use crate::Error;
 use crate::member::Member;
 use crate::membership::clocks;
 use crate::raft::MemberInfo;
 use crate::sync::standalone::{adopt_blocking, check_for_manual_changes};
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
+use crate::{Error, health};
 
 /// After this timeout, the request fails with an unknown outcome.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -41,7 +41,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The ID for a request that this member has just received.
 pub(crate) fn new_request_id(local: &Member) -> io::Result<RequestId> {
-    let after = local.machine.state.current().applied.map_or(0, |id| id.index);
+    let after = local.applied_index();
     Ok(RequestId { after, nonce: getrandom::u64().map_err(io::Error::other)? })
 }
 
@@ -220,7 +220,7 @@ async fn leader_timeout(local: &Member) {
     let mut since = Instant::now();
     while since.elapsed() < LEADER_TIMEOUT {
         sleep(RETRY_INTERVAL).await;
-        if !local.has_no_leader() {
+        if health::has_leader(local) {
             since = Instant::now();
         }
     }
@@ -244,8 +244,8 @@ async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResu
 /// Appends a change to the log, if this member is the leader. Returns when the entry is committed and applied.
 pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Proposed, Error> {
     let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
-    let applied_index = || local.machine.state.current().applied.map_or(0, |id| id.index);
-    local.machine.committed.wait_for_backlog(applied_index()).await;
+
+    local.machine.committed.wait_for_backlog(local.applied_index()).await;
     // A leader that cannot read the clocks of a majority could not commit the entry either.
     let Some(time) = clocks::time_for_entry(local).await else {
         return Ok(Proposed::NotLeader(None));
@@ -259,7 +259,7 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
         biased;
         applied = appended => applied.map_err(|e| closed(&e))?,
         // The change is proposed again to the next leader, which returns the outcome.
-        () = local.leadership.wait_until_stuck_follower(&local.machine.state) => return Ok(Proposed::NotLeader(None)),
+        () = deposed(local) => return Ok(Proposed::NotLeader(None)),
     };
     match applied {
         Ok(applied) => {
@@ -267,6 +267,16 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
         }
         Err(ClientWriteError::ForwardToLeader(to)) => Ok(Proposed::NotLeader(to.leader_id)),
         Err(error) => Err(closed(&error)),
+    }
+}
+
+/// Returns when this member no longer leads. It may then never apply the entries that it has appended.
+async fn deposed(local: &Member) {
+    loop {
+        sleep(RETRY_INTERVAL).await;
+        if !local.is_leader() {
+            return;
+        }
     }
 }
 
@@ -347,13 +357,15 @@ pub(crate) fn no_quorum(local: &Member, is_sent: bool) -> Error {
         ),
         false => (Error::Unreplicated, "nothing was changed"),
     };
-    // This server's own log stalls in the same way as one without a quorum.
-    if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck)) = local.impairment() {
+    // The other members may well have a quorum.
+    if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck | Impairment::CutOff)) =
+        local.impairment()
+    {
         return error(format!("this server is impaired, so {outcome}\n{impairment}"));
     }
     error(format!(
-        "no quorum: cannot reach a majority of the cluster's servers, so {outcome}; to see which are down, \
-         run `ecconfigd members` on a server"
+        "no quorum: cannot reach a majority of the cluster's servers, so {outcome}; mail is not affected; \
+         to see which are down, run `ecconfigd members` on a server"
     ))
 }
 

@@ -197,6 +197,11 @@ impl StateStore {
         self.database.has_space()
     }
 
+    /// See [`Database::write_time`].
+    pub(crate) fn write_time(&self) -> std::time::Duration {
+        self.database.write_time()
+    }
+
     /// Replaces the state with an unrelated one, such as a snapshot's, and writes all of it. Blocks.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
 use super::key_file::RESTORE_HINT;
-use crate::impairment::{Freshness, catch_up_unless_cut_off};
+use crate::health::{Freshness, catch_up_unless_cut_off};
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;

@@ -182,7 +182,7 @@ fn command_interrupted_between_repositories_completes_after_a_restart() {
 
     let server = LogServer::start(root.path(), "m0");
     eventually(|| server.contents() == [Some(b"#1".into()), Some(large.clone())]);
-    eventually(|| server.log.members().check_commits_are_whole().is_ok());
+    eventually(|| server.log.health().poll_rejection(false).is_none());
     assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#2"))).unwrap(), [2, 2]);
 }
 

@@ -154,14 +154,16 @@ impl SharedLink {
         }
     }
 
-    /// Concurrent callers share one connection attempt.
+    /// Concurrent callers share one connection. Their wait is limited, or they would pile up while packets are dropped.
     async fn connect_once(&self) -> Result<SendRequest<MemberBody>, PeerError> {
-        let mut current = self.connection.lock().await;
+        let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
+        let current = timeout(CONNECT_TIMEOUT, self.connection.lock()).await;
+        let mut current = current.map_err(|elapsed| self.unreachable(timed_out(elapsed)))?;
         if let Some(connection) = current.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }
         let result = timeout(CONNECT_TIMEOUT, self.connect()).await;
-        let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
+
         let connection = result.map_err(timed_out).flatten().map_err(|e| self.unreachable(e))?;
         self.record_response();
         Ok(current.insert(connection).clone())

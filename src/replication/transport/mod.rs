@@ -23,5 +23,6 @@ pub(super) use server::{ErrorResponse, unavailable};
 pub use wire::MAX_RESPONSE_BYTES;
 pub(super) use wire::{
     ANNOUNCE, CATCH_UP, COMPARE, FORWARD, LOG_POSITION, LogPosition, NODE_REPORTS, PROPOSE,
-    Propose, Proposed, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, STATUS, TRANSFER_LEADERSHIP,
+    PeerStatus, Propose, Proposed, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, STATUS,
+    TRANSFER_LEADERSHIP,
 };

@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ecconfigd_momentum::is_same_node;
 use ecconfigd_tls::KeyId;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
@@ -26,12 +25,12 @@ use super::wire::{
 };
 use super::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use super::{body, transfer};
-use crate::leadership::channel;
+use crate::leadership::{self, channel};
 use crate::membership::KeyRight;
 use crate::membership::announce;
 use crate::node_reports;
 use crate::proposal::submit;
-use crate::raft::{MemberInfo, Types};
+use crate::raft::Types;
 use crate::stale_log;
 use crate::state_machine::machine::StateMachine;
 use crate::sync::secret_keys;
@@ -91,11 +90,8 @@ async fn respond(
         (Method::POST, APPEND) => {
             let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
-            let committed = append.leader_commit.map_or(0, |id| id.index);
             let response = local.raft.append_entries(append).await.map_err(unavailable)?;
             let response: AppendResponse = response.map_err(Into::into);
-            let applied = local.machine.state.current().applied.map_or(0, |id| id.index);
-            local.observation.record_leader_commit(committed, applied);
             json(&response)
         }
         (Method::POST, VOTE) => {
@@ -180,8 +176,7 @@ async fn respond(
         }
         (Method::POST, TRANSFER_LEADERSHIP) => {
             let name: String = authorized.json(request).await?;
-            let is_named = |_, member: &MemberInfo| is_same_node(&member.name, &name);
-            local.leadership.transfer_to_any(is_named).await;
+            leadership::transfer::to_named(local, &name).await;
             json(&())
         }
         (Method::POST, ANNOUNCE) => {

@@ -3,9 +3,11 @@
 //! The paths of requests that add a member or change its log begin with the format number. A server with another
 //! format does not recognize them, and so cannot participate.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use bytes::Bytes;
+use ecconfigd_api::SelfReportedStatus;
 use ecconfigd_git::protocol::Id;
 use http_body_util::combinators::UnsyncBoxBody;
 use openraft::raft::StreamAppendError;
@@ -31,7 +33,7 @@ pub const PROPOSE: &str = "/v10/propose";
 pub const READ: &str = "/read";
 /// Makes the member apply every committed entry before it responds.
 pub const CATCH_UP: &str = "/catch-up";
-/// The status of the responding member.
+/// The [`PeerStatus`] of the responding member.
 pub const STATUS: &str = "/standing";
 /// The [`LogPosition`] of the responding member.
 pub const LOG_POSITION: &str = "/promise";
@@ -92,6 +94,22 @@ pub enum Proposed {
     Committed { outcome: CommandResult, index: u64 },
     /// The member is not the leader. Contains the leader's ID, if known.
     NotLeader(Option<u64>),
+}
+
+/// What a member reports about itself to the others.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct PeerStatus {
+    /// The part that clients see.
+    pub public: SelfReportedStatus,
+    /// Whether it has a leader through which it can commit.
+    pub has_leader: bool,
+    pub is_leader: bool,
+    /// Whether it had a quorum as the leader, has lost it, and knows of no later election.
+    pub has_lost_quorum: bool,
+    /// Whether it is intact, has a complete log, and is not stopping.
+    pub may_lead: bool,
+    /// The voters to which its requests fail.
+    pub unreachable: BTreeSet<u64>,
 }
 
 /// The end of a member's log, and its vote.

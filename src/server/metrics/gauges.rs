@@ -26,13 +26,13 @@ pub(super) fn register_log(
     log: &LogStatus,
     members: &[MemberStatus],
 ) {
-    gauge(registry, "has_leader", "Whether this server knows of a leader", log.has_leader.into());
     gauge(
         registry,
-        "is_leader",
-        "Whether this server is the leader",
-        (log.has_leader && app.log.is_leader()).into(),
+        "has_leader",
+        "Whether this server knows of a leader",
+        app.log.health().current().has_leader.into(),
     );
+    gauge(registry, "is_leader", "Whether this server is the leader", app.log.is_leader().into());
     registry.register(
         "proposals_committed",
         "Index of the last committed log entry",
@@ -48,6 +48,12 @@ pub(super) fn register_log(
         "member_up",
         "Whether the member is reachable from this server",
         ["member"],
+    );
+    let status = labeled(
+        registry,
+        "member_status",
+        "Always 1, for the status that the member has",
+        ["member", "status"],
     );
     let behind = labeled(
         registry,
@@ -66,6 +72,7 @@ pub(super) fn register_log(
             .clock_skew
             .into_iter()
             .for_each(|seconds| skew([&member.name], seconds.unsigned_abs()));
+        status([&member.name, member.word()], 1);
         up([&member.name], member.own.is_some().into());
         member.behind.into_iter().for_each(|entries| behind([&member.name], entries));
     }

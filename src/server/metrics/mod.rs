@@ -29,8 +29,8 @@ pub(crate) async fn get(
 ) -> Result<Response<Body>, Error> {
     require_get(&request)?;
     let _share = app.quotas.requests.take(client, request_bytes(&request))?;
-    let (log, members, reports) =
-        tokio::join!(app.log.log_status(), app.log.members().statuses(), app.nodes.recent());
+    let log = app.log.log_status();
+    let (members, reports) = tokio::join!(app.log.members().statuses(), app.nodes.recent());
     let worker = app.clone();
     let write = move || {
         let mut registry = Registry::default();

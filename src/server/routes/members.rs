@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_control::{App, Caller, Error, members};
-use ecconfigd_git::protocol::KNOWN_MEMBERS_HEADER;
+use ecconfigd_git::protocol::{FAILOVER_HEADER, KNOWN_MEMBERS_HEADER};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
@@ -54,4 +54,9 @@ pub(crate) async fn remove(
 /// The tag of the client's cached member list, or `None` if the client does not want the list.
 pub(crate) fn known_list(headers: &HeaderMap) -> Option<u64> {
     headers.get(KNOWN_MEMBERS_HEADER)?.to_str().ok()?.parse().ok()
+}
+
+/// Whether the client would rather try another server than use an impaired one.
+pub(crate) fn can_fail_over(headers: &HeaderMap) -> bool {
+    headers.contains_key(FAILOVER_HEADER)
 }

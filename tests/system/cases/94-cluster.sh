@@ -12,7 +12,7 @@ who() { # PATH
     in_host stat --format '%U:%G %a' "$1"
 }
 reports_no_leader() {
-    in_host systemctl status ecconfigd | grep 'NO LEADER: cannot accept changes' >/dev/null
+    in_host systemctl status ecconfigd | grep 'NO LEADER: commits fail; mail is not affected' >/dev/null
 }
 
 is_not_leader() { # NAME

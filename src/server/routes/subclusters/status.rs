@@ -147,7 +147,7 @@ pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Resp
 /// node. Never blocks.
 ///
 /// # Errors
-/// If a named subcluster does not exist, or this server may have only half of a joint commit.
+/// If a named subcluster does not exist, or this server knows that it lacks changes.
 pub(super) fn status_list(
     app: &Arc<App>,
     names: &[String],
@@ -161,7 +161,9 @@ fn heads(
     names: &[String],
     node: Option<&PollingNode>,
 ) -> Result<Vec<SubclusterHead>, Error> {
-    app.log.members().check_commits_are_whole()?;
+    if let Some(impairment) = app.log.health().poll_rejection(false) {
+        return Err(Error::Impaired(impairment));
+    }
     let is_named = !names.is_empty();
     let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
     let all = if is_named { Vec::new() } else { app.store.names() };

@@ -103,6 +103,7 @@ impl StatusQuery {
         // The request may list several tags, but only the one that matched is needed.
         let known = status.tag().to_owned();
         let known_members = members::known_list(headers);
+        let can_fail_over = members::can_fail_over(headers);
         request.body().mark_long_poll();
         // Free the request's buffer and any unread body before waiting.
         drop((request, status));
@@ -111,6 +112,7 @@ impl StatusQuery {
             tokio::select! {
                 status = wait_for_change(app, (&names, node.as_ref()), &known, self.wait) => status,
                 () = app.member_list.outdated(known_members) => status_list(app, &names, node.as_ref()),
+                impairment = app.log.health().poll_rejected(can_fail_over) => Err(Error::Impaired(impairment)),
                 revoked = node_identity::revoked(app, caller) => Err(revoked),
             }
         });

@@ -1,0 +1,211 @@
+//! This server's health: `voters` polls the other members, this file collects the symptoms, and `assessment` decides.
+
+mod assessment;
+pub(crate) mod voters;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::Impairment;
+use ecconfigd_base::time::{unix_now, utc};
+use openraft::Instant as _;
+use openraft::rt::WatchReceiver;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task;
+use tokio::time::sleep;
+
+pub use self::assessment::MemberHealth;
+use self::assessment::{LeaderContact, Symptoms};
+use self::voters::PolledVoters;
+use crate::member::Member;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A change of health is logged once it has lasted this long. Every member starts without a leader.
+const LOG_DELAY: Duration = Duration::from_secs(3);
+/// For this long after an attempt to reach a quorum has failed, a member without a leader does not wait for one.
+const CUT_OFF_MEMORY: Duration = Duration::from_secs(30);
+
+/// The last assessment, and the observations that openraft's metrics do not keep.
+pub(crate) struct HealthMonitor {
+    pub(crate) voters: PolledVoters,
+    assessed: watch::Sender<MemberHealth>,
+    is_disk_full: AtomicBool,
+    /// The start of [`LeaderContact::silence`]. openraft forgets it when an election begins.
+    last_contact: Mutex<Option<Instant>>,
+    /// When [`catch_up_unless_cut_off`] last waited in vain.
+    last_cut_off: Mutex<Option<Instant>>,
+}
+
+impl HealthMonitor {
+    pub(crate) fn new() -> Self {
+        Self {
+            voters: PolledVoters::default(),
+            assessed: watch::Sender::new(MemberHealth::STARTING),
+            is_disk_full: AtomicBool::default(),
+            last_contact: Mutex::default(),
+            last_cut_off: Mutex::default(),
+        }
+    }
+}
+
+/// Access to this server's health. No method blocks.
+#[derive(Clone, Copy)]
+pub struct ServerHealth<'a>(pub(crate) &'a Member);
+
+impl ServerHealth<'_> {
+    /// Assesses the server's health now.
+    pub fn current(self) -> MemberHealth {
+        let symptoms = symptoms(self.0);
+        let assessed = &self.0.health.assessed;
+        let health = assessed.borrow().next(&symptoms);
+        assessed.send_if_modified(|last| std::mem::replace(last, health) != health);
+        health
+    }
+
+    /// Why the server must not respond to a poll: it lacks changes, or it is impaired and the client `can_fail_over`.
+    /// This is cheap while the server is healthy, and may then be half a second out of date.
+    pub fn poll_rejection(self, can_fail_over: bool) -> Option<Impairment> {
+        self.0.health.assessed.borrow().impairment?;
+        self.current().poll_rejection(can_fail_over)
+    }
+
+    /// Waits until there is a [`Self::poll_rejection`].
+    pub async fn poll_rejected(self, can_fail_over: bool) -> Impairment {
+        let mut assessed = self.0.health.assessed.subscribe();
+        loop {
+            if let Some(impairment) = assessed.borrow_and_update().poll_rejection(can_fail_over) {
+                return impairment;
+            }
+            // The sender lives as long as the member.
+            let _ = assessed.changed().await;
+        }
+    }
+
+    /// The age of the data, as `behind since TIME`, if this server is a read replica whose only problem is that it has
+    /// no leader. It remains ready, because its site has no other server.
+    pub fn behind_since(self) -> Option<String> {
+        let health = self.current();
+        if !self.0.leadership.is_read_replica || health.has_leader || !health.is_intact() {
+            return None;
+        }
+        let since = match leader_contact(self.0).silence {
+            Some(silence) => utc(unix_now().saturating_sub_unsigned(silence.as_secs())),
+            None => "startup".into(),
+        };
+        Some(format!("behind since {since}"))
+    }
+}
+
+fn symptoms(local: &Member) -> Symptoms {
+    let state = &local.machine.state;
+    let store = &local.machine.store;
+    let voters = &local.health.voters;
+    let is_clustered = !local.is_standalone();
+    let own_entry = local.members().remove(&local.id);
+    let unreadable = store.count_unreadable().max(local.repairer.count_failures());
+    Symptoms {
+        is_joining: is_clustered && own_entry.is_none(),
+        has_unknown_key: is_clustered
+            && own_entry.is_some_and(|(member, _)| member.key != local.key),
+        is_removed: local.membership.is_removed(),
+        is_disk_full: local.health.is_disk_full.load(Ordering::Relaxed),
+        cannot_apply: state.is_stuck(),
+        write_time: state.write_time(),
+        has_no_readable_repository: unreadable >= store.names().len(),
+        leader: leader_contact(local),
+        peer_has_leader: voters.statuses().values().any(|status| status.has_leader),
+        lag: voters.lag(local.applied_index()),
+        may_have_half_a_commit: local.may_have_half_a_commit(),
+    }
+}
+
+/// [`MemberHealth::has_leader`], without the rest of the assessment.
+pub(crate) fn has_leader(local: &Member) -> bool {
+    leader_contact(local).is_working()
+}
+
+fn leader_contact(local: &Member) -> LeaderContact {
+    let metrics = local.raft.metrics().borrow_watched().clone();
+    if local.is_standalone() || metrics.membership_config.voter_ids().eq([local.id]) {
+        return LeaderContact { silence: Some(Duration::ZERO), ..LeaderContact::default() };
+    }
+    let voters = &local.health.voters;
+    let mut contact = LeaderContact::default();
+    if let Some(leader) = metrics.current_leader {
+        contact.is_unreachable = voters.unreachable().contains(&leader);
+        contact.has_lost_quorum =
+            voters.statuses().get(&leader).is_some_and(|status| status.has_lost_quorum);
+    }
+    let latest = metrics.last_quorum_acked.or(metrics.last_leader_contact);
+    let latest = latest.and_then(|time| Instant::now().checked_sub(time.elapsed()));
+    let mut last_contact = local.health.last_contact.lock();
+    *last_contact = latest.max(*last_contact);
+    contact.silence = last_contact.map(|time| time.elapsed());
+    contact
+}
+
+/// Keeps the assessment current, and logs its changes.
+pub(crate) async fn assess_loop(local: Arc<Member>) {
+    let mut logged = None;
+    let mut last_as_logged = Instant::now();
+    loop {
+        let impairment = local.impairment();
+        if impairment != logged && last_as_logged.elapsed() >= LOG_DELAY {
+            match impairment {
+                Some(impairment) => tracing::warn!("this server is impaired ({impairment})"),
+                // Whoever sees the start of a problem must also see its end.
+                None => tracing::warn!("this server is healthy again"),
+            }
+            logged = impairment;
+        }
+        if impairment == logged {
+            last_as_logged = Instant::now();
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Polls for free disk space. Days may pass between commits, and monitoring should notice before a commit fails.
+pub(crate) async fn observe_disk_loop(local: Arc<Member>) {
+    loop {
+        let state = local.machine.state.clone();
+        if let Ok(has_space) = task::spawn_blocking(move || state.has_space()).await {
+            local.health.is_disk_full.store(!has_space, Ordering::Relaxed);
+        }
+        sleep(DISK_CHECK_INTERVAL).await;
+    }
+}
+
+/// How much of the cluster's state a member has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// Every change that any member has acknowledged.
+    Current,
+    /// Every change that it knows to be committed. It reaches no quorum, so there may be more.
+    CutOff,
+    /// It lacks changes that it knows of, or could get.
+    Behind,
+}
+
+/// Catches up with the cluster, unless no quorum is reachable.
+pub(crate) async fn catch_up_unless_cut_off(local: &Member) -> Freshness {
+    let last_cut_off = &local.health.last_cut_off;
+    let was_cut_off = last_cut_off.lock().is_some_and(|at| at.elapsed() < CUT_OFF_MEMORY);
+    if !was_cut_off || has_leader(local) {
+        if local.is_standalone() || local.until_stopped(local.catch_up()).await.is_ok() {
+            *last_cut_off.lock() = None;
+            return Freshness::Current;
+        }
+        *last_cut_off.lock() = Some(Instant::now());
+    }
+    let health = ServerHealth(local).current();
+    let log = local.log_status();
+    if log.committed > log.applied || health.is_behind || health.has_leader {
+        Freshness::Behind
+    } else {
+        Freshness::CutOff
+    }
+}

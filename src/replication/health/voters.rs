@@ -1,0 +1,184 @@
+//! Polls the other voters for their status. openraft's messages travel only from the leader to the followers, so they
+//! show neither whether the leader can be reached, nor what a member without a leader is missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use openraft::rt::WatchReceiver;
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::member::Member;
+use crate::raft::MemberInfo;
+use crate::transport::{LinkPurpose, PeerStatus, STATUS};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// A voter is unreachable when requests have failed for this long, and its status is outdated at this age.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
+
+/// The results of the polls, by log ID.
+#[derive(Clone, Default)]
+pub(crate) struct PolledVoters(Arc<Mutex<BTreeMap<u64, PolledVoter>>>);
+
+#[derive(Default)]
+struct PolledVoter {
+    /// The last response, and when its request was sent.
+    response: Option<(PeerStatus, Instant)>,
+    /// When the first request was sent that has failed since then.
+    failing_since: Option<Instant>,
+    /// An index that the voter has applied, and when that was seen. It is kept until it is applied here too.
+    applied: Option<(u64, Instant)>,
+}
+
+impl PolledVoter {
+    fn record(&mut self, status: Option<PeerStatus>, sent: Instant, own_applied: u64) {
+        if self.response.as_ref().is_some_and(|(_, last_sent)| *last_sent > sent) {
+            return;
+        }
+        let Some(status) = status else {
+            self.failing_since.get_or_insert(sent);
+            return;
+        };
+        let applied = status.public.applied;
+        if self.applied.is_none_or(|(index, _)| index <= own_applied || index > applied) {
+            self.applied = Some((applied, sent));
+        }
+        self.failing_since = None;
+        self.response = Some((status, sent));
+    }
+
+    fn status(&self, now: Instant) -> Option<&PeerStatus> {
+        let (status, sent) = self.response.as_ref()?;
+        (now - *sent < UNREACHABLE_AFTER).then_some(status)
+    }
+
+    fn is_unreachable(&self, now: Instant) -> bool {
+        self.failing_since.is_some_and(|since| now - since >= UNREACHABLE_AFTER)
+    }
+
+    /// A voter that clients cannot use does not count, so that the last member that they can use keeps serving them.
+    fn lead(&self, own_applied: u64, now: Instant) -> Option<Duration> {
+        let (index, since) = self.applied?;
+        (!self.status(now)?.public.witness && index > own_applied).then(|| now - since)
+    }
+}
+
+impl PolledVoters {
+    /// The statuses that are not outdated.
+    pub(crate) fn statuses(&self) -> BTreeMap<u64, PeerStatus> {
+        let now = Instant::now();
+        self.0
+            .lock()
+            .iter()
+            .filter_map(|(id, voter)| Some((*id, voter.status(now)?.clone())))
+            .collect()
+    }
+
+    pub(crate) fn unreachable(&self) -> BTreeSet<u64> {
+        let now = Instant::now();
+        self.0
+            .lock()
+            .iter()
+            .filter_map(|(id, voter)| voter.is_unreachable(now).then_some(*id))
+            .collect()
+    }
+
+    /// A voter's clock in Unix seconds, and when it was last read.
+    pub(crate) fn clock(&self, id: u64) -> Option<(i64, Instant)> {
+        let voters = self.0.lock();
+        let (status, sent) = voters.get(&id)?.response.as_ref()?;
+        Some((status.public.time, *sent))
+    }
+
+    /// For how long a voter has served an entry after the index `own_applied`.
+    pub(super) fn lag(&self, own_applied: u64) -> Option<Duration> {
+        let now = Instant::now();
+        self.0.lock().values().filter_map(|voter| voter.lead(own_applied, now)).max()
+    }
+}
+
+/// Requests a member's status; `None` if it does not respond within two seconds.
+pub(crate) fn request_status(
+    local: &Member,
+    member: &MemberInfo,
+) -> impl Future<Output = Option<PeerStatus>> + use<> {
+    let link = local.machine.peers.link(member, LinkPurpose::Control);
+    async move {
+        let response = link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.ok()?;
+        serde_json::from_slice(&response).ok()
+    }
+}
+
+/// Starts one request to each other voter. A task records its result, and returns the voter's ID if it has responded.
+pub(crate) fn poll(local: &Member) -> JoinSet<Option<u64>> {
+    let mut voters = local.members();
+    voters.retain(|id, (_, is_voter)| *is_voter && *id != local.id);
+    local.health.voters.0.lock().retain(|id, _| voters.contains_key(id));
+    let mut requests = JoinSet::new();
+    for (id, (member, _)) in voters {
+        let request = request_status(local, &member);
+        let polled = local.health.voters.clone();
+        let own_applied = local.applied_index();
+        requests.spawn(async move {
+            let sent = Instant::now();
+            // If this process was paused, the timeout has not fired, and it is unknown when the clock was read.
+            let status = request.await.filter(|_| sent.elapsed() <= REQUEST_TIMEOUT);
+            let responder = status.is_some().then_some(id);
+            polled.0.lock().entry(id).or_default().record(status, sent, own_applied);
+            responder
+        });
+    }
+    requests
+}
+
+pub(crate) async fn poll_loop(local: Arc<Member>) {
+    let mut roles = local.raft.server_metrics();
+    loop {
+        // A voter that does not respond must not delay the next poll of the others.
+        poll(&local).detach_all();
+        // After an election, members may be reachable that were not before.
+        if let Ok(Err(_closed)) = timeout(POLL_INTERVAL, roles.changed()).await {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn applied(index: u64) -> Option<PeerStatus> {
+        let mut status = PeerStatus::default();
+        status.public.applied = index;
+        Some(status)
+    }
+
+    #[test]
+    fn lead_counts_from_the_oldest_missing_entry_while_the_voter_responds() {
+        let start = Instant::now();
+        let mut voter = PolledVoter::default();
+        voter.record(applied(7), start, 3);
+        voter.record(applied(9), start + SECOND, 4);
+        assert_eq!(voter.lead(6, start + 2 * SECOND), Some(2 * SECOND));
+        assert_eq!(voter.lead(7, start + 2 * SECOND), None);
+        assert_eq!(voter.lead(6, start + 9 * SECOND), None);
+    }
+
+    #[test]
+    fn only_continued_failures_make_a_voter_unreachable() {
+        let start = Instant::now();
+        let mut voter = PolledVoter::default();
+        voter.record(applied(1), start + SECOND, 1);
+        voter.record(None, start, 1);
+        assert!(!voter.is_unreachable(start + 9 * SECOND));
+        voter.record(None, start + 2 * SECOND, 1);
+        voter.record(None, start + 3 * SECOND, 1);
+        assert!(!voter.is_unreachable(start + 4 * SECOND));
+        assert!(voter.is_unreachable(start + 5 * SECOND));
+    }
+}
