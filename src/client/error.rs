@@ -180,6 +180,13 @@ impl Error {
         }
     }
 
+    /// The server's description of its problem, if it rejected the request because it is impaired.
+    pub fn impairment(&self) -> Option<&str> {
+        let Self::Connection(reason) = self else { return None };
+        let ConnectionError::Reported(rejection) = &**reason else { return None };
+        (rejection.code == ErrorCode::Impaired).then_some(&rejection.detail)
+    }
+
     /// Whether the server may have applied the change despite this error.
     pub fn is_outcome_unknown(&self) -> bool {
         let Self::Connection(reason) = self else { return false };

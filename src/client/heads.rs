@@ -95,6 +95,7 @@ impl Remote {
     pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsResponse, Error> {
         let method =
             if query.report.is_none() && query.node.is_none() { Method::GET } else { Method::POST };
+        self.client.requires_health |= self.options.avoids_impaired && !query.wait.is_zero();
         read_heads_response(self.client.execute(&query.request(method), &mut |_| {})?)
     }
 }

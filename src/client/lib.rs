@@ -42,7 +42,7 @@ pub use http::dial::probe_certificate;
 pub use http::problem::{ServerRejection, ServerRejectionKind};
 pub use http::request::percent_encode;
 pub use redaction::{RedactedFile, RedactedReport, Redactor, RetiredSecrets};
-pub use remote::{NodeList, Remote, SaveResult};
+pub use remote::{ConnectOptions, NodeList, Remote, SaveResult};
 pub use sanitize::sanitize;
 pub use tokens::TokenClient;
 pub use trust::TrustError;

@@ -32,6 +32,32 @@ pub struct Remote {
     pub(crate) client: HttpClient,
     /// Git push options to send with each push.
     pub push_options: Vec<String>,
+    /// How the server was chosen.
+    pub options: ConnectOptions,
+}
+
+/// What a client that has alternatives expects of a server.
+#[derive(Clone, Copy, Default)]
+pub struct ConnectOptions {
+    /// Whether the first request and all long polls fail if the server is impaired; see [`Error::impairment`]. Other
+    /// requests continue, so that a command is not cut short after it has changed something.
+    pub avoids_impaired: bool,
+    /// Whether to give up at once on a server that refuses connections, instead of waiting for its restart.
+    pub skips_restarting: bool,
+}
+
+impl ConnectOptions {
+    /// [`Remote::connect`] with these options.
+    ///
+    /// # Errors
+    /// Same as [`Remote::connect`].
+    pub fn connect(self, addresses: &[Address], tls: ClientConfig) -> Result<Remote, Error> {
+        let addresses: Vec<Address> = addresses.iter().map(Address::with_default_port).collect();
+        let retry_delays = if self.skips_restarting { &[][..] } else { &RESTART_RETRY_DELAYS };
+        let mut client = HttpClient::connect(&addresses, tls, retry_delays)?;
+        client.requires_health = self.avoids_impaired;
+        Ok(Remote { client, push_options: Vec::new(), options: self })
+    }
 }
 
 impl Remote {
@@ -41,11 +67,7 @@ impl Remote {
     /// # Errors
     /// [`Error::Certificate`] if a reachable server is not trusted, otherwise [`Error::Connection`].
     pub fn connect(addresses: &[Address], tls: ClientConfig) -> Result<Self, Error> {
-        let addresses: Vec<Address> = addresses.iter().map(Address::with_default_port).collect();
-        Ok(Self {
-            client: HttpClient::connect(&addresses, tls, &RESTART_RETRY_DELAYS)?,
-            push_options: Vec::new(),
-        })
+        ConnectOptions::default().connect(addresses, tls)
     }
 
     /// Sends these credentials with all later requests.

@@ -38,6 +38,8 @@ pub struct Session {
     pub(crate) retry_credentials: OnceCell<Credentials>,
     /// The key to present to servers instead of the one that belongs to the credentials.
     pub(crate) presented_key: OnceCell<NodePrivateKey>,
+    /// Whether the user has been warned since the last healthy server responded.
+    pub(crate) has_reported_impairment: Cell<bool>,
     /// The user who invoked eccfg, looked up on first use.
     pub(crate) caller: OnceCell<CallingUser>,
     /// Whether commits become proposals even if the server requires no approval.
@@ -88,6 +90,7 @@ impl Session {
             credentials: OnceCell::new(),
             retry_credentials: OnceCell::new(),
             presented_key: OnceCell::new(),
+            has_reported_impairment: Cell::default(),
             caller: OnceCell::new(),
             proposes: Cell::default(),
             scheduled_at: Cell::default(),

@@ -114,6 +114,59 @@ fn members_and_nodes_fail_over_without_manual_configuration() {
 }
 
 #[test]
+fn nodes_leave_a_member_that_cannot_apply_a_change() {
+    let machines = Machines::cluster(3);
+    let dir = scratch_dir();
+    let pulling = Node::bootstrap_in_cluster(&machines, dir.path());
+    let watching = Node::bootstrap(&machines, &dir.path().join("watching"), "watching");
+    let _watch = Watch(
+        watching.eccfg(&["watch"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap(),
+    );
+    let stuck = machines.all[0].running();
+    stuck.wait_for_log("long poll is waiting for a change");
+    fs::write(stuck.state("repo/default/refs/heads/boot.lock"), "").unwrap();
+    succeeds(machines.push(1, "default", "default/fix.conf", "# urgent\n"));
+    eventually("the long poll has moved", || {
+        watching.read("conf/default/fix.conf") == "# urgent\n"
+    });
+    succeeds(pulling.pull());
+    assert_eq!(pulling.read("conf/default/fix.conf"), "# urgent\n");
+
+    eventually("polls are rejected", || machines.curl(0, "/subclusters").send().status == 503);
+    assert!(machines.curl(0, "/readyz").send().text().starts_with("stuck: "));
+    let metrics = machines.curl(1, "/metrics").send().text();
+    assert!(metrics.contains(r#"member_status{member="m0",status="stuck"} 1"#), "{metrics}");
+
+    fs::write(pulling.etc("conf/default/fix.conf"), "# better\n").unwrap();
+    let commit = ["-u", "admin", "-p", &machines.password, "commit", "-m", "Improve the fix"];
+    succeeds(pulling.eccfg(&commit).output().unwrap());
+}
+
+#[test]
+fn without_a_quorum_nodes_still_pull_and_every_view_explains_the_effect() {
+    const EFFECT: &str = "commits fail; mail is not affected";
+    let mut machines = Machines::cluster(3);
+    let dir = scratch_dir();
+    let node = Node::bootstrap_in_cluster(&machines, dir.path());
+    succeeds(machines.push(0, "default", "default/last.conf", "# last\n"));
+    succeeds(node.pull());
+    machines.kill(1);
+    machines.kill(2);
+    eventually("/readyz explains it", || {
+        machines.curl(0, "/readyz").send().text().contains(EFFECT)
+    });
+    let members = fails(machines.ecconfigd(0, &["members"]));
+    assert!(members.contains(EFFECT), "{members}");
+    assert!(!crate::machines::column(&members, "ROLE").contains(&"leader"), "{members}");
+    let pulled = node.pull();
+    assert!(
+        pulled.status.success() && String::from_utf8_lossy(&pulled.stderr).contains(EFFECT),
+        "{pulled:?}"
+    );
+    machines.all[0].running().wait_for_log(EFFECT);
+}
+
+#[test]
 fn removed_member_is_neither_trusted_nor_contacted() {
     let mut machines = Machines::cluster(3);
     let dir = scratch_dir();

@@ -6,7 +6,6 @@
 pub mod jitter;
 mod periodic;
 
-use std::convert::Infallible;
 use std::fs::File;
 use std::process::exit;
 use std::sync::Arc;
@@ -39,6 +38,8 @@ const MAX_WAIT: Duration = Duration::from_secs(290);
 const MIN_WAIT: Duration = Duration::from_secs(1);
 /// The long-poll timeout while the node runs an unproven release. The health check runs after each poll.
 const WATCHED_WAIT: Duration = Duration::from_secs(20);
+/// The long-poll timeout on an impaired server.
+const IMPAIRED_WAIT: Duration = Duration::from_secs(20);
 /// The time between health checks.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(20);
 /// The same while the node runs an unproven release.
@@ -81,8 +82,7 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
     loop {
         let error = match watch.follow_server(&mut retry_delays) {
             Err(Error::Older { .. }) => watch.pull(),
-            Err(error) => Err(error),
-            Ok(never) => match never {},
+            result => result,
         };
         match error {
             Ok(()) => {}
@@ -170,8 +170,9 @@ struct ServerState {
 }
 
 impl Watch<'_> {
-    /// Connects to the first server that can serve this node, and polls it until that fails.
-    fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Infallible, Error> {
+    /// Connects to the first server that can serve this node, and polls it until that fails. An impaired server gets
+    /// only one long poll, because a healthy one may have become reachable.
+    fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<(), Error> {
         lock::recover_update(self.context)?;
         let host = self.context.host;
         let servers = host.servers(&host.open_working_copy()?)?;
@@ -186,6 +187,9 @@ impl Watch<'_> {
             retry_delays.reset();
             thread::sleep(delay);
             delay = self.poll_and_update(&mut remote, &mut state)?;
+            if !remote.options.avoids_impaired {
+                return Ok(());
+            }
         }
     }
 
@@ -201,7 +205,10 @@ impl Watch<'_> {
         let until_update = update_due.saturating_duration_since(start).max(MIN_WAIT);
         // Reports share the long poll's connection, so that they arrive in order.
         let until_report = MailCounters::of(self.context).and_then(|it| it.report_interval());
-        let wait = until_report.map_or(until_update, |interval| interval.min(until_update));
+        let until_failover =
+            (!remote.options.avoids_impaired).then(|| at_least_half(IMPAIRED_WAIT));
+        let wait =
+            [until_report, until_failover].into_iter().flatten().fold(until_update, Duration::min);
         let (mut working_copy, updates) = match state.opened.take() {
             Some((working_copy, updates)) if working_copy.is_current() => (working_copy, updates),
             _ => (working_copy_to_update(self.context)?, 0),

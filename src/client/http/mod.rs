@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use data_encoding::HEXLOWER;
-use ecconfigd_git::protocol::{AGENT, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list_tag};
+use ecconfigd_git::protocol::{
+    AGENT, FAILOVER_HEADER, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list_tag,
+};
 use ecconfigd_momentum::Address;
 use hyper::body::Incoming;
 use hyper::header::{
@@ -46,6 +48,8 @@ pub(crate) struct HttpClient {
     connection: Option<HttpConnection>,
     /// Whether to retry when the server is busy.
     pub(crate) waits_while_busy: bool,
+    /// Whether the next request asks to be rejected if the server is impaired.
+    pub(crate) requires_health: bool,
     /// The tag of the known member list. If set, the server sends its own list whenever the tags differ.
     pub(crate) known_members: Option<u64>,
     /// A member list from the server that the caller has not taken yet.
@@ -80,6 +84,7 @@ impl HttpClient {
             credentials: None,
             connection,
             waits_while_busy: true,
+            requires_health: false,
             known_members: None,
             new_members: None,
         })
@@ -115,6 +120,7 @@ impl HttpClient {
                 _ => break response,
             }
         };
+        self.requires_health = false;
         let members = response.headers().get(MEMBERS_HEADER).and_then(|list| list.to_str().ok());
         if let Some((list, known)) = members.zip(self.known_members.as_mut()) {
             *known = member_list_tag(list);
@@ -203,6 +209,9 @@ impl HttpClient {
         }
         if let Some(etag) = request.if_none_match.as_ref().and_then(|etag| etag.parse().ok()) {
             headers.insert(IF_NONE_MATCH, etag);
+        }
+        if self.requires_health {
+            headers.insert(FAILOVER_HEADER, HeaderValue::from_static("1"));
         }
         if let Some(tag) = self.known_members {
             headers.insert(KNOWN_MEMBERS_HEADER, tag.into());

@@ -19,7 +19,7 @@ pub struct ServerRejection {
     /// The code in an HTTP error response.
     pub(crate) code: ErrorCode,
     /// The server's message, sanitized. May be empty.
-    detail: String,
+    pub(crate) detail: String,
     /// The server's hints, sanitized and without labels.
     hints: Vec<String>,
 }

@@ -9,7 +9,9 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::trust::TrustStore;
-use ecconfigd_client::{ConnectionError, Credentials, PasswordSource, Remote, SubclusterHead};
+use ecconfigd_client::{
+    ConnectOptions, ConnectionError, Credentials, PasswordSource, Remote, SubclusterHead,
+};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::NodePrivateKey;
 use ecconfigd_worktree::{BOOT, Checkout, WorkingCopy};
@@ -80,7 +82,8 @@ impl Session {
         Ok(failover::addresses(self.cluster_boot()?.as_ref(), origin.as_ref(), learned))
     }
 
-    /// Runs `request` against each server until one succeeds. Returns that connection and the result.
+    /// Runs `request` against each server until one succeeds. Returns that connection and the result. An impaired
+    /// server is used only if no healthy one responds.
     ///
     /// # Errors
     /// The error from `request` if another server would fail the same way, otherwise all servers' errors.
@@ -92,57 +95,66 @@ impl Session {
     ) -> Result<(Remote, T), Error> {
         let mut others = servers;
         let mut failures = Vec::new();
-        loop {
-            let error = match self.connect_to(others, login) {
-                Ok(mut remote) => {
-                    let connected = others.iter().position(|server| server == remote.address());
-                    others = &others[connected.map_or(others.len(), |position| position + 1)..];
-                    remote.set_waits_while_busy(others.is_empty());
-                    let identified = api_token::identify(self, &mut remote);
-                    let mut result = identified.and_then(|()| request(&mut remote));
-                    // With several standalone servers, some may know this node only by its password.
-                    if let Err(Error::Remote(client::Error::UnknownNode(_))) = &result
-                        && let Ok(stored) = load_service_credentials(&self.layout)
-                    {
-                        remote.log_in(&stored);
-                        result = request(&mut remote);
-                    }
-                    self.learn_members(&mut remote);
-                    match result {
-                        Ok(result) => {
-                            remote.set_waits_while_busy(true);
-                            return Ok((remote, result));
-                        }
-                        Err(error) => error,
-                    }
+        let mut impaired = Vec::new();
+        let mut has_healthy_server = false;
+        while !others.is_empty() {
+            let options =
+                ConnectOptions { avoids_impaired: true, skips_restarting: !impaired.is_empty() };
+            let mut remote = match connect(self, others, login, options) {
+                Ok(remote) => remote,
+                Err(error) if !error.is_server_specific() && impaired.is_empty() => {
+                    return Err(error);
                 }
                 Err(error) => {
-                    others = &[];
-                    error
+                    failures.push(error);
+                    break;
                 }
             };
-            if !error.is_server_specific() {
-                return Err(error);
-            }
-            failures.push(error);
-            if others.is_empty() {
-                return Err(combined(failures));
+            let connected = others.iter().position(|server| server == remote.address());
+            others = &others[connected.map_or(others.len(), |position| position + 1)..];
+            remote.set_waits_while_busy(others.is_empty());
+
+            match run_request(self, &mut remote, &mut request) {
+                Ok(result) => {
+                    self.has_reported_impairment.set(false);
+                    return Ok((remote, result));
+                }
+                Err(error) if !error.is_server_specific() => return Err(error),
+                Err(error) => match impairment(&error) {
+                    Some(reason) => impaired.push((remote.address().clone(), reason)),
+                    None => {
+                        has_healthy_server |= !is_transient(&error);
+                        failures.push(error);
+                    }
+                },
             }
             tracing::debug!("failing over to the next server");
         }
+        // An impaired server may be out of date, so it must not overrule a healthy one's rejection.
+        if has_healthy_server {
+            return Err(combined(failures));
+        }
+        for (server, reason) in impaired {
+            let warning = format!("no healthy server is reachable; trying {server}\n{reason}");
+            // `eccfg watch` looks for a healthy server repeatedly.
+            if !self.has_reported_impairment.replace(true) {
+                self.output.warn(warning);
+            }
+            let attempt = self.connect_to(&[server], login).and_then(|mut remote| {
+                let result = run_request(self, &mut remote, &mut request)?;
+                Ok((remote, result))
+            });
+            match attempt {
+                Err(error) if error.is_server_specific() => failures.push(error),
+                attempt => return attempt,
+            }
+        }
+        Err(combined(failures))
     }
 
     /// Connects to the first of these servers that responds.
     pub fn connect_to(&self, addresses: &[Address], login: LoginAs) -> Result<Remote, Error> {
-        let credentials = self.credentials(login)?;
-        let tls = self.tls(credentials)?;
-        let mut remote = timed("connect", || Remote::connect(addresses, tls))?;
-        tracing::debug!("connected to {}", remote.address());
-        if let Some(known) = self.known_members()? {
-            remote.track_members(known.tag());
-        }
-        remote.log_in(credentials);
-        Ok(remote)
+        connect(self, addresses, login, ConnectOptions::default())
     }
 
     /// The TLS configuration for these credentials: which servers to trust, and which key to present.
@@ -168,6 +180,51 @@ impl Session {
     }
 }
 
+fn connect(
+    session: &Session,
+    addresses: &[Address],
+    login: LoginAs,
+    options: ConnectOptions,
+) -> Result<Remote, Error> {
+    let credentials = session.credentials(login)?;
+    let tls = session.tls(credentials)?;
+    let mut remote = timed("connect", || options.connect(addresses, tls))?;
+    tracing::debug!("connected to {}", remote.address());
+    if let Some(known) = session.known_members()? {
+        remote.track_members(known.tag());
+    }
+    remote.log_in(credentials);
+    Ok(remote)
+}
+
+/// One server's part of [`Session::with_failover`].
+fn run_request<T>(
+    session: &Session,
+    remote: &mut Remote,
+    request: &mut impl FnMut(&mut Remote) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let mut result = api_token::identify(session, remote).and_then(|()| request(remote));
+    // With several standalone servers, some may know this node only by its password.
+    if let Err(Error::Remote(client::Error::UnknownNode(_))) = &result
+        && let Ok(stored) = load_service_credentials(&session.layout)
+    {
+        remote.log_in(&stored);
+        result = request(remote);
+    }
+    session.learn_members(remote);
+    remote.set_waits_while_busy(true);
+    result
+}
+
+fn impairment(error: &Error) -> Option<String> {
+    let Error::Remote(error) = error else { return None };
+    error.impairment().map(str::to_owned)
+}
+
+fn is_transient(error: &Error) -> bool {
+    matches!(error, Error::Remote(client::Error::Connection(_)))
+}
+
 /// The subcluster that commands act on without `--subcluster`, if there is a working copy.
 pub fn own_subcluster(session: &Session) -> Option<String> {
     Some(session.working_copy_for_names().ok()?.checkouts[0].subcluster.clone())
@@ -186,7 +243,6 @@ fn ensure_some_server(machine: &Layout) -> Result<(), Error> {
 
 /// Combines the errors from all servers. The first permanent error takes precedence.
 fn combined(mut failures: Vec<Error>) -> Error {
-    let is_transient = |error: &Error| matches!(error, Error::Remote(client::Error::Connection(_)));
     let permanent = failures.iter().position(|error| !is_transient(error));
     if let Some(index) = permanent.or((failures.len() == 1).then_some(0)) {
         return failures.swap_remove(index);
