@@ -49,10 +49,15 @@ groups:
         annotations:
           summary: "A rollout in {{ $labels.subcluster }} is blocked. Run `eccfg rollout`."
       - alert: EcconfigdCertificateEnds
-        expr: ecconfigd_certificate_not_after_seconds - time() < 14 * 86400
+        expr: ecconfigd_certificate_not_after_seconds - time() < 30 * 86400 unless ecconfigd_certificate_renewal_seconds > time() - 3600
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires within 14 days. Install a new one in /var/ecconfigd/apache."
+          summary: "The certificate of {{ $labels.instance }} expires within 30 days. Install a new one in /var/ecconfigd/apache."
+      - alert: EcconfigdCertificateRenews
+        expr: ecconfigd_certificate_renewal_seconds - time() < 30 * 86400
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} renews its certificate within 30 days. Copies of server.crt then need an update."
       - alert: EcconfigdDiskAlmostFull
         expr: ecconfigd_disk_free_bytes < 2 ^ 30
         for: 5m

@@ -53,8 +53,8 @@ pub use event::Event;
 pub use failure::{FailureStage, NodeFailure, SubclusterRevision};
 pub use inspection::{FileList, Inspection, InspectionResult, ListedFile, UnusedPath};
 pub use members::{
-    AdmitRequest, Admitted, Impairment, MAX_CLOCK_SKEW, MemberList, MemberRole, MemberStatus,
-    PasswordRequest, SelfReportedStatus,
+    AdmitRequest, Admitted, CertificateDates, CertificateNotice, Impairment, MAX_CLOCK_SKEW,
+    MemberList, MemberRole, MemberStatus, PasswordRequest, SelfReportedStatus,
 };
 pub use nodes::{
     NodeHold, NodeMachine, NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus,

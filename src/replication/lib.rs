@@ -76,7 +76,7 @@ pub use start::{
     LogConfig, is_clustered, is_new_installation, known_members, move_repositories_aside,
     restore_membership,
 };
-pub use status::LogStatus;
+pub use status::{LogStatus, certificate_dates};
 pub use sync::credentials::CredentialLog;
 pub use sync::initial_state::read_state_file;
 pub use sync::key_file::{check_key_file, stored_secret_keys};

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ecconfigd_api::{Impairment, MemberRole, MemberStatus, SelfReportedStatus};
+use ecconfigd_api::{CertificateDates, Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::time::unix_now;
+use ecconfigd_tls::{Pair, renewal_time};
 
 use openraft::rt::WatchReceiver;
 use tokio::time::{sleep, timeout};
@@ -103,6 +104,7 @@ impl Member {
             witness: self.leadership.is_witness,
             read_replica: self.leadership.is_read_replica,
             impairment: health.impairment,
+            certificate: certificate_dates(&self.machine.peers.tls.pair()),
         };
         let is_stopping = self.leadership.is_stopping.load(Ordering::Relaxed);
         PeerStatus {
@@ -219,6 +221,14 @@ impl Member {
             )),
         }
     }
+}
+
+/// The dates of a certificate, as its server reports them.
+pub fn certificate_dates(pair: &Pair) -> CertificateDates {
+    let seconds = |time: SystemTime| {
+        time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed()
+    };
+    CertificateDates { expires: seconds(pair.expires()), renews: renewal_time(pair).map(seconds) }
 }
 
 /// The suffix that the status line shows for an impairment.

@@ -30,7 +30,7 @@ pub use members::{KnownKeys, MEMBER_PROTOCOL};
 pub use names::Names;
 pub use node_key::{NODE_PROTOCOL, NodePrivateKey};
 pub use pair::Pair;
-pub use renewal::{Maintenance, RENEWAL_DAYS, ensure, is_due, renew_if_due};
+pub use renewal::{Maintenance, ensure, is_due, renew_if_due, renewal_time};
 pub use self_signed::{ORGANIZATION, VALIDITY};
 pub use server::ServerTls;
 pub use trust::{

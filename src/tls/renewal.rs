@@ -1,7 +1,7 @@
-//! Creates a missing pair, and renews a certificate 30 days before it expires.
+//! Creates a missing pair, and renews a certificate 7 days before it expires.
 
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use super::error::Error;
 use super::exchange::exchange;
@@ -12,8 +12,10 @@ use super::names::Names;
 use super::pair::Pair;
 use super::self_signed::issue;
 
-/// A certificate is due for renewal when it has this many days left, or fewer.
-pub const RENEWAL_DAYS: i64 = 30;
+/// Our certificate is renewed this long before it expires. That is late, because a renewal invalidates all copies.
+const RENEWAL_PERIOD: Duration = Duration::from_hours(7 * 24);
+/// An operator's certificate is due for renewal when it has this many days left, or fewer.
+const OPERATOR_RENEWAL_DAYS: i64 = 30;
 
 /// The outcome of checking a pair. `days_left` counts full days, and is negative after expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,10 +77,19 @@ fn complete(files: &PairFiles, names: &Names, now: SystemTime) -> Result<Mainten
     Ok(maintenance)
 }
 
-/// Whether a certificate needs replacing: it expires within [`RENEWAL_DAYS`], has expired, or is not yet valid because
-/// it was created while the clock was ahead.
+/// When our certificate is renewed; `None` for an operator's.
+pub fn renewal_time(pair: &Pair) -> Option<SystemTime> {
+    pair.is_ours().then(|| pair.expires() - RENEWAL_PERIOD)
+}
+
+/// Whether a certificate needs replacing: it expires soon, has expired, or is not yet valid because it was created
+/// while the clock was ahead.
 pub fn is_due(pair: &Pair, now: SystemTime) -> bool {
-    pair.days_left(now) <= RENEWAL_DAYS || pair.leaf.is_not_yet_valid(now)
+    let expires_soon = match renewal_time(pair) {
+        Some(time) => now > time,
+        None => pair.days_left(now) <= OPERATOR_RENEWAL_DAYS,
+    };
+    expires_soon || pair.leaf.is_not_yet_valid(now)
 }
 
 /// Renews our certificate if it [`is_due`]. Keeps the key and the names, and adds this machine's new addresses.
@@ -138,7 +149,6 @@ fn issue_error(files: &PairFiles, source: rcgen::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::time::Duration;
 
     use tempfile::{TempDir, tempdir};
 
@@ -217,13 +227,13 @@ mod tests {
     }
 
     #[test]
-    fn our_certificate_is_renewed_with_its_key_and_names_at_thirty_days() {
+    fn our_certificate_is_renewed_with_its_key_and_names_at_seven_days() {
         let prefix = tempdir().unwrap();
         let (old, _) = started(&prefix);
-        let due = now() + VALIDITY - 31 * DAY;
+        let due = now() + VALIDITY - 7 * DAY;
 
         let (_, maintenance) = renew_if_due(prefix.path(), due).unwrap();
-        assert_eq!(maintenance, Maintenance::Current { days_left: 31 });
+        assert_eq!(maintenance, Maintenance::Current { days_left: 7 });
         let (new, maintenance) = renew_if_due(prefix.path(), due + Duration::from_secs(1)).unwrap();
         assert_eq!(maintenance, Maintenance::Renewed);
         assert!(new.key == old.key);

@@ -74,14 +74,21 @@ tests:
             exp_annotations: {summary: "A rollout in west is blocked. Run `eccfg rollout`."}
   - interval: 1m
     input_series:
-      - {series: 'ecconfigd_certificate_not_after_seconds{instance="m1"}', values: 1210200x40}
+      - {series: 'ecconfigd_certificate_not_after_seconds{instance="m1"}', values: 2592600x40}
+      - {series: 'ecconfigd_certificate_not_after_seconds{instance="m2"}', values: 2000000x40}
+      - {series: 'ecconfigd_certificate_renewal_seconds{instance="m2"}', values: 1395200x40}
     alert_rule_test:
       - {eval_time: 9m, alertname: EcconfigdCertificateEnds}
       - eval_time: 20m
         alertname: EcconfigdCertificateEnds
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
-            exp_annotations: {summary: "The certificate of m1 expires within 14 days. Install a new one in /var/ecconfigd/apache."}
+            exp_annotations: {summary: "The certificate of m1 expires within 30 days. Install a new one in /var/ecconfigd/apache."}
+      - eval_time: 20m
+        alertname: EcconfigdCertificateRenews
+        exp_alerts:
+          - exp_labels: {severity: info, instance: m2}
+            exp_annotations: {summary: "m2 renews its certificate within 30 days. Copies of server.crt then need an update."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_disk_free_bytes{instance="m1"}', values: 2e9x9 1e9x30}

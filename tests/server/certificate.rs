@@ -213,7 +213,7 @@ fn old_certificate_is_kept_if_the_new_one_is_invalid() {
 
 #[test]
 fn our_certificate_is_renewed_with_the_same_key() {
-    for prepare in [aged::<336>, aged::<400>] {
+    for prepare in [aged::<359>, aged::<400>] {
         let server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
         let read = |name: &str| fs::read_to_string(server.state(name)).unwrap();
         assert_eq!(read("apache/server.key"), read("old/server.key"));
@@ -226,11 +226,15 @@ fn our_certificate_is_renewed_with_the_same_key() {
 }
 
 #[test]
-fn our_certificate_is_not_renewed_early() {
-    let server = Server::with(Options { prepare: Some(aged::<330>), ..Options::default() });
+fn renewal_is_announced_long_before_it_happens() {
+    let server = Server::with(Options { prepare: Some(aged::<340>), ..Options::default() });
     let read = |name: &str| fs::read_to_string(server.state(name)).unwrap();
     assert_eq!(read("apache/server.crt"), read("old/server.crt"));
     assert!(!server.log().contains("renewed the certificate"));
+    server.wait_for_log("will be renewed on");
+    assert!(
+        server.curl("/metrics").send().text().contains("\necconfigd_certificate_renewal_seconds ")
+    );
 }
 
 #[test]
@@ -238,7 +242,7 @@ fn expiring_operator_certificate_is_reported_but_not_replaced() {
     let soon: fn(&Path) = |root| write_operator_pair(root, &PKCS_ECDSA_P384_SHA384, 20 * DAY);
     let server = Server::with(Options { prepare: Some(soon), ..Options::default() });
     let log = server.log();
-    let line = log.lines().find(|line| line.contains("replace it, or pulls will fail")).unwrap();
+    let line = log.lines().find(|line| line.contains("Install a new one")).unwrap();
     assert!(line.contains(" WARN ") && line.contains("days left"), "{line}");
     assert_eq!(served(&server).concat(), fs::read_to_string(server.certificate()).unwrap());
 }
@@ -286,7 +290,7 @@ fn reloaded_certificate_updates_the_status_and_expiry_warning() {
     let expiry_date = x509(&server.certificate(), &["-enddate", "-dateopt", "iso_8601"]);
     let expiry_date = expiry_date.trim().strip_prefix("notAfter=").unwrap()[..10].to_owned();
     server.wait_for(&format!("certificate valid until {expiry_date}"));
-    server.wait_for_log("days left); replace it, or pulls will fail");
+    server.wait_for_log("days left). Install a new one");
     assert_eq!(Curl::new(&authority, &server.url("/livez")).send().status, 200);
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use ecconfigd_api::{Event, NodeState, RolloutOutcome, RolloutRecord, RolloutStop};
+use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
@@ -32,8 +32,8 @@ const MAX_LIFTED_STOP_AGE: u64 = 120;
 const DRIFT_INTERVAL: u64 = 900;
 /// Takes the place of a node's name in the observation that holds the time of the last drift event.
 const LAST_EVENT: &str = "*";
-/// The number of days before a certificate expires at which to notify. The server renews its own certificates earlier.
-const CERTIFICATE_DAYS: [i64; 5] = [1, 3, 7, 14, 28];
+/// The number of days before a certificate is renewed or expires at which to notify.
+const CERTIFICATE_DAYS: [i64; 5] = [1, 3, 7, 14, 30];
 
 /// One pass over the cluster's state.
 pub(super) struct Observer {
@@ -275,16 +275,26 @@ impl Observer {
     }
 
     fn certificate(&self) -> Option<OutboxChange> {
-        let (kind, name, pair) =
-            (EventKind::Certificate, self.app.log.members().own_name(), self.app.tls.pair());
-        let days =
-            CERTIFICATE_DAYS.into_iter().find(|days| pair.days_left(SystemTime::now()) <= *days)?;
-        let observation =
-            self.observe(kind, name, Some(format!("{} {days}", pair.expiry_date())))?;
-        let text = format!(
-            "The certificate of {name} expires on {}. Install a new one in /var/ecconfigd/apache.",
-            pair.expiry_date()
-        );
+        let kind = EventKind::Certificate;
+        let name = self.app.log.members().own_name();
+        let (value, text) = match self.app.log.members().own_certificate().notice(unix_now()) {
+            Some(notice) => {
+                let days = CERTIFICATE_DAYS.into_iter().find(|days| notice.days_left <= *days)?;
+                (
+                    Some(format!("{} {days}", notice.event)),
+                    format!("The certificate of {name} {}. {}", notice.event, notice.advice),
+                )
+            }
+            // Only sent if it ends an announcement.
+            None => (
+                None,
+                format!(
+                    "{name} has a new certificate, valid until {}. Update any copies of its server.crt.",
+                    self.app.tls.expiry_date()
+                ),
+            ),
+        };
+        let observation = self.observe(kind, name, value)?;
         Some(self.notice(kind, vec![observation], vec![self.event(kind, &text, None)]))
     }
 

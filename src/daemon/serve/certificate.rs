@@ -6,9 +6,12 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
+use ecconfigd_api::CertificateNotice;
 use ecconfigd_base::events;
 use ecconfigd_base::files::{self, FileStamp};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::time::unix_now;
+use ecconfigd_replication::certificate_dates;
 use ecconfigd_tls::{self as tls, Maintenance, Names, Pair, ServerTls};
 use nix::unistd::gethostname;
 use parking_lot::Mutex;
@@ -35,6 +38,8 @@ struct PollState {
     files: Option<[FileStamp; 2]>,
     /// The days remaining when the certificate was last found due for renewal.
     due: Option<i64>,
+    /// The days remaining in the last announcement.
+    announced: Option<i64>,
     host: OsString,
 }
 
@@ -50,6 +55,7 @@ impl Certificate {
             Self { dir, tls: ServerTls::new(pair)?.into(), last_poll: Mutex::default() };
         certificate.last_poll.lock().files = Some(certificate.stamps());
         certificate.renew_if_due(now);
+        certificate.announce();
         certificate.report_host_name_change();
         Ok(certificate)
     }
@@ -65,10 +71,7 @@ impl Certificate {
     /// Unconditionally reloads the key and certificate, and renews the certificate if it is due. Blocks.
     pub(crate) fn reload(&self) {
         self.read_files();
-        // The expiry of an operator's certificate is logged only once a day.
-        if self.tls.pair().is_ours() {
-            self.last_poll.lock().due = None;
-        }
+        self.last_poll.lock().due = None;
         self.renew_if_due(SystemTime::now());
     }
 
@@ -78,6 +81,7 @@ impl Certificate {
             self.read_files();
         }
         self.renew_if_due(now);
+        self.announce();
         self.report_host_name_change();
     }
 
@@ -123,7 +127,7 @@ impl Certificate {
         })
     }
 
-    /// Renews the certificate if it is due. If that is impossible, logs a warning once a day.
+    /// Renews the certificate if it is due. A failure is retried once a day.
     fn renew_if_due(&self, now: SystemTime) {
         let served = self.tls.pair();
         let due = tls::is_due(&served, now).then(|| served.days_left(now));
@@ -140,20 +144,28 @@ impl Certificate {
                 );
                 self.tls.swap(pair);
             }
-            Ok((pair, Maintenance::OperatorMustRenew { days_left })) => tracing::warn!(
-                message_id = events::CERTIFICATE_EXPIRING,
-                days_left,
-                "the certificate in {} expires on {} ({days_left} days left); replace it, or pulls will \
-                 fail on every node",
-                self.dir.display(),
-                pair.expiry_date(),
-            ),
             Ok(_) => {}
             Err(error) => tracing::error!(
                 "cannot check or renew the certificate in {}: {}",
                 self.dir.display(),
                 error.with_hint(),
             ),
+        }
+    }
+
+    /// Logs a coming renewal or expiry once a day.
+    fn announce(&self) {
+        let notice = certificate_dates(&self.tls.pair()).notice(unix_now());
+        let days_left = notice.as_ref().map(|notice| notice.days_left);
+        let is_new =
+            std::mem::replace(&mut self.last_poll.lock().announced, days_left) != days_left;
+        if is_new && let Some(CertificateNotice { days_left, event, advice }) = notice {
+            tracing::warn!(
+                message_id = events::CERTIFICATE_EXPIRING,
+                days_left,
+                "the certificate in {} {event} ({days_left} days left). {advice}",
+                self.dir.display(),
+            );
         }
     }
 

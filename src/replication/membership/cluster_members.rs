@@ -1,6 +1,6 @@
 //! Cluster membership, as exposed to the rest of the program.
 
-use ecconfigd_api::{Admitted, MemberStatus};
+use ecconfigd_api::{Admitted, CertificateDates, MemberStatus};
 use ecconfigd_git::protocol::member_list;
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository as repository;
@@ -9,7 +9,7 @@ use ecconfigd_tls::KeyId;
 use super::admit;
 use super::introduction::Introduction;
 use crate::leadership::transfer;
-use crate::{Error, Log, Submission};
+use crate::{Error, Log, Submission, certificate_dates};
 
 /// The servers of a cluster, or a single standalone server.
 #[derive(Clone, Copy)]
@@ -19,6 +19,11 @@ impl<'a> ClusterMembers<'a> {
     /// The host name of this server in the cluster.
     pub fn own_name(self) -> &'a str {
         &self.0.member.name
+    }
+
+    /// The dates of this server's certificate.
+    pub fn own_certificate(self) -> CertificateDates {
+        certificate_dates(&self.0.config.tls.pair())
     }
 
     /// The host names of the servers that make up the cluster.

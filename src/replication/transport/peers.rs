@@ -42,7 +42,7 @@ pub enum LinkPurpose {
 
 /// The connections to the other members.
 pub struct Peers {
-    tls: Arc<ServerTls>,
+    pub tls: Arc<ServerTls>,
     own_key: String,
     /// The directory for large bodies.
     pub(super) spool_dir: PathBuf,

@@ -153,6 +153,14 @@ pub(super) fn register_server(registry: &mut Registry, app: &App) {
         "Expiry time of the server certificate, in seconds since the Unix epoch",
         expiry.as_secs(),
     );
+    if let Some(time) = app.log.members().own_certificate().renews {
+        gauge(
+            registry,
+            "certificate_renewal_seconds",
+            "Time of the certificate's automatic renewal, in seconds since the Unix epoch",
+            time.cast_unsigned(),
+        );
+    }
     if let Ok(disk) = statvfs(&app.spool_dir) {
         gauge(
             registry,

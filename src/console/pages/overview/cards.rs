@@ -1,10 +1,9 @@
 //! Finds the incidents, and describes each with its cause, its author and the action that resolves it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::SystemTime;
 
 use ecconfigd_api::{NodeFailure, NodeState, RolloutPhase, RolloutStatus, RolloutStop};
-use ecconfigd_base::time::utc;
+use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::approval;
 use ecconfigd_control::fleet::FleetRow;
@@ -27,8 +26,6 @@ use crate::visit::Visit;
 const MAX_OUTPUT_LINES: usize = 6;
 /// Maximum number of characters in a proposal's subject.
 const MAX_SUBJECT: usize = 200;
-/// A certificate needs attention this many days before it expires. The server renews its own certificates earlier.
-const CERTIFICATE_DAYS: i64 = 28;
 
 /// Whether the card of a rollout accounts for a node's state. `cause` is the commit that it failed on.
 pub(super) fn is_explained_by_rollout(
@@ -223,9 +220,9 @@ fn remainder(nodes: &CountedNodes<'_>) -> Paragraph {
     })
 }
 
-/// The problems of the members, and of this server's certificate, settings and notification receivers.
+/// The problems of the members and their certificates, the settings and the notification receivers.
 pub(super) fn of_servers(visit: &Visit) -> Vec<Incident<'static>> {
-    let (log, pair) = (&visit.app.log, visit.app.tls.pair());
+    let log = &visit.app.log;
     let own_name = log.members().own_name();
     let own = log.impairment().filter(|_| visit.members.is_empty());
     let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.problem()?)));
@@ -244,11 +241,16 @@ pub(super) fn of_servers(visit: &Visit) -> Vec<Incident<'static>> {
         let next = Some("View servers");
         incidents.push(simple(IncidentKind::Server, ["Unhealthy", name, &problem], hint, next));
     }
-    if pair.days_left(SystemTime::now()) <= CERTIFICATE_DAYS {
-        let what = format!("Valid until {}", pair.expiry_date());
-        let hint = run("Install a new certificate in ", "/var/ecconfigd/apache") + ".";
-        let heading = ["Certificate", own_name, &what];
-        incidents.push(simple(IncidentKind::Certificate, heading, hint, None));
+    let certificates = visit
+        .members
+        .iter()
+        .filter_map(|member| Some((&*member.name, member.own.as_ref()?.certificate)));
+    let certificates: BTreeMap<_, _> =
+        certificates.chain([(own_name, log.members().own_certificate())]).collect();
+    for (name, certificate) in certificates {
+        let Some(notice) = certificate.notice(unix_now()) else { continue };
+        let heading = ["Certificate", name, &format!("It {}", notice.event)];
+        incidents.push(simple(IncidentKind::Certificate, heading, notice.advice.into(), None));
     }
     let active = visit.app.settings();
     if let Some(problem) = &active.problem {

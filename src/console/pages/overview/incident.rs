@@ -57,7 +57,7 @@ impl IncidentKind {
             Self::Nodes(NodeState::Restart) => ("node", NEEDS, "a restart"),
             Self::Nodes(state) => ("node", IS, state.word()),
             Self::PausedRollout => ("rollout", IS, "paused"),
-            Self::Certificate => return "The certificate needs renewal".to_owned(),
+            Self::Certificate => ("certificate", IS, "due for renewal"),
             Self::Receiver => ("notification receiver", IS, "failing"),
             Self::Proposal => ("proposal", NEEDS, "approval"),
             Self::ScheduledChange => ("change", IS, "scheduled"),

@@ -1,10 +1,14 @@
 //! `/members` and `/password`: the servers of the cluster, and accounts.
 
+mod certificate;
+
 use std::fmt;
 
 use ecconfigd_base::time::duration;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
+
+pub use self::certificate::{CertificateDates, CertificateNotice};
 
 const TABLE_WIDTH: usize = 80;
 const COLUMNS: [&str; 6] = ["NAME", "ADDRESS", "ROLE", "STATUS", "LOG", "BEHIND"];
@@ -87,6 +91,8 @@ pub struct SelfReportedStatus {
     pub witness: bool,
     /// Whether the member serves clients but never votes.
     pub read_replica: bool,
+    /// When its certificate is renewed or expires.
+    pub certificate: CertificateDates,
     /// Why the member cannot serve clients normally.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,
@@ -343,6 +349,7 @@ mod tests {
             log: 41,
             applied: 41,
             witness: false,
+            certificate: CertificateDates::default(),
             read_replica: role == MemberRole::Learner,
             impairment: (role == MemberRole::Learner).then_some(Impairment::DiskFull),
         });
