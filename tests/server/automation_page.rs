@@ -26,10 +26,11 @@ fn the_guide_to_automation_works_as_printed() {
         assert_eq!(server.curl(&format!("/subclusters/{name}")).method("PUT").status, 201);
     }
     let home = scratch_dir();
-    fs::copy(server.certificate(), home.path().join("server.crt")).unwrap();
+
     let mut terminal = Terminal::open(home.path());
     let programs = Path::new(env!("CARGO_BIN_EXE_eccfg")).parent().unwrap().display();
     terminal.run(&format!("set -o pipefail; PATH='{programs}':$PATH"));
+    terminal.run(&format!("pin={}", ecconfigd_tls::key_of(&server.state("apache")).unwrap()));
     for line in HISTORY {
         terminal.run(line);
     }

@@ -23,6 +23,20 @@ levels() {
     in_host cat /opt/msys/ecelerity/etc/environment
 }
 
+# The host has neither git nor curl.
+as_client() { # COMMANDS
+    mkdir -p "$WORK/client-home"
+    ip netns exec "$host_network" env -i PATH="$PATH" HOME="$WORK/client-home" \
+        bash -euo pipefail -c "hostname() { echo localhost; }; ${1//\/var\/ecconfigd/$(state_dir)}"
+}
+# Plays the site's certificate authority.
+sign_request() {
+    openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout "$WORK/ca.key" -out "$WORK/ca.crt" &&
+        openssl x509 -req -in "$host_root/root/server.csr" -CA "$WORK/ca.crt" -CAkey "$WORK/ca.key" -set_serial 1 \
+            -days 90 -extfile <(echo subjectAltName=DNS:localhost,IP:127.0.0.1) -out "$host_root/root/signed.crt" &&
+        cat "$WORK/ca.crt" >>"$host_root/root/signed.crt"
+}
+
 host_create "$(bare_layer)"
 # The restore steps must work there, too.
 mount -t tmpfs -o mode=0755 tmpfs "$(mkdir "$(state_dir)" && state_dir)"
@@ -30,15 +44,24 @@ mkdir -m 0700 "$(state_dir)/lost+found"
 host_boot
 copy_package "$(package)"
 for block in "$blocks"/*; do
+    if grep -q pinnedpubkey "$block"; then
+        check "install.md: the key pin" as_client "$(<"$block")"
+        continue
+    fi
     # Simulate the release of the next version.
     ! grep -q 'apt install' "$block" || [ ! -e "$host_root/var/ecconfigd/accounts" ] ||
         copy_package "$(package_of_version 99.0)"
+    ! grep -q signed.crt "$block" || check "the authority signs the request" sign_request
     mapfile -t responses < <(responses_for "$block")
     check "install.md: $(head -n 1 "$block")" run_block "$block" "${responses[@]}"
 done
 check "the page still has its command blocks" [ "$(find "$blocks" -type f | wc -l)" -ge 9 ]
 check_equal 99.0 "$(version)" "the next version is installed at the end"
 check "it serves" live
+check "the authority vouches for the server" as_client "curl --cacert $WORK/ca.crt https://localhost:2027/livez"
+check_output 'Authentication failed' "git's pin has survived both new certificates" \
+    as_client 'git ls-remote https://nobody:x@localhost:2027/config/default'
+check "so has the node's" in_host /opt/msys/ecelerity/bin/eccfg pull
 check "admin can log in with the password that was entered" reads
 check "the node has a working copy" in_host test -e /opt/msys/ecelerity/etc/conf/default/ecelerity.conf
 check_within 60 "eccfg-watch is running and has reported" \

@@ -8,7 +8,7 @@ use crate::visit::Visit;
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let (host, account) = (&visit.host, &visit.visitor.caller.account.name);
     let fingerprint = visit.app.tls.fingerprint();
-    let certificate = "This needs a copy of /var/ecconfigd/apache/server.crt from the server.";
+    let pin = visit.app.tls.key().map_err(|error| Error::Unavailable(error.to_string()))?;
     let mut page = Page::new("Help");
     page.subtitle = "These commands are filled in for this server and your account.".into();
     for (heading, explanation, commands) in [
@@ -29,16 +29,18 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
         ),
         (
             "Clone with git",
-            certificate,
+            "This verifies the server by its key, which requires git 2.8 or later.",
             format!(
-                "git clone -c http.sslCAInfo=$PWD/server.crt https://{account}@{host}/config/default"
+                "git config --global http.https://{host}/.pinnedPubkey {pin}\n\
+                 git config --global http.https://{host}/.sslVerify false\n\
+                 git clone https://{account}@{host}/config/default"
             ),
         ),
         (
             "Download one file",
-            certificate,
+            "This verifies the server by its key, which requires curl 7.44 or later.",
             format!(
-                "curl --cacert server.crt --user {account} https://{host}/config/default/boot/default/ecelerity.conf"
+                "curl --insecure --pinnedpubkey {pin} --user {account} https://{host}/config/default/boot/default/ecelerity.conf"
             ),
         ),
         (
