@@ -66,7 +66,7 @@ check "admin can log in with the password that was entered" reads
 check "the node has a working copy" in_host test -e /opt/msys/ecelerity/etc/conf/default/ecelerity.conf
 check_within 60 "eccfg-watch is running and has reported" \
     sh_in_host 'systemctl --quiet is-active eccfg-watch && grep -q "\"node\"" /var/ecconfigd/nodes'
-check_equal "ECCONFIGD_ARGS='--log-level 6'" "$(levels)" "the log level is set permanently"
+check_equal "ECCONFIGD_ARGS='--log-level 5'" "$(levels)" "the log level is set permanently"
 check_output 'started' "the start is logged at that level" journal --priority notice --lines 20
 host_remove
 

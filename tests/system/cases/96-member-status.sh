@@ -47,6 +47,8 @@ check_status() { # WHEN HOSTS…
 }
 
 three_members
+at cm1 in_host env EXTRA_ARGS='--log-level 5' /etc/init.d/ecconfigd restart >/dev/null
+check_within 30 "the password is set at log level 5" at cm1 set_password admin "$secret"
 check_within 5 "the journal records who set the password" at cm1 sh_in_host \
     "journalctl -u ecconfigd | grep 'root set the password of account admin from cm1'"
 check "a commit" at cm1 change one
