@@ -1,4 +1,4 @@
-//! Logs and counts requests. Every request is logged at level 6, and server errors at level 3.
+//! Logs and counts requests. Every request is logged at level 6, its details at level 7, and server errors at level 3.
 
 use std::fmt::{self, Display};
 use std::hash::{BuildHasher, RandomState};
@@ -8,15 +8,33 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use ecconfigd_base::metrics::{METRICS, RouteKind};
-use ecconfigd_control::Error;
+use ecconfigd_control::{Caller, Error};
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::masking::mask;
 use hyper::header::HeaderName;
-use hyper::{Method, Request, Response};
+use hyper::{HeaderMap, Method, Request, Response};
 use tracing::Span;
 
 /// The header that returns the request ID to the client. It is only sent for requests that may change something.
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+
+/// Only the values of these headers and parameters are logged. Any other may contain a secret.
+const LOGGED_HEADERS: [&str; 12] = [
+    "host",
+    "user-agent",
+    "accept",
+    "content-type",
+    "content-length",
+    "content-encoding",
+    "git-protocol",
+    "if-none-match",
+    "etag",
+    "range",
+    "retry-after",
+    "x-config-revision",
+];
+const LOGGED_PARAMETERS: [&str; 9] =
+    ["service", "name", "subcluster", "r", "revision", "wait", "rollouts", "newest", "consistent"];
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
@@ -48,7 +66,17 @@ impl RequestLog {
         let (method, path) = (request.method().clone(), request.uri().path().into());
         let id = RequestId(NEXT_ID.fetch_add(1, Ordering::Relaxed));
         let route = RouteKind::of(request.uri().path(), request.uri().query());
-        Self { id, started: Instant::now(), client, route, method, path }
+        let log = Self { id, started: Instant::now(), client, route, method, path };
+        tracing::trace!(
+            request_id = %id,
+            %client,
+            "request: {}{} {:?}; {}",
+            log.summary(),
+            logged_query(request.uri().query()),
+            request.version(),
+            logged_headers(request.headers()),
+        );
+        log
     }
 
     /// Whether the request may change something. Fetches and polls use POST too, but they are the hot path.
@@ -58,12 +86,12 @@ impl RequestLog {
             && &*self.path != "/subclusters"
     }
 
-    /// A span that adds the request ID to every entry logged for a change. It is disabled for other requests.
+    /// A span that adds the request ID to every entry logged for a change. Other requests get one only at level 7.
     pub(crate) fn span(&self) -> Span {
         match self.is_change() {
             // At the error level, the span is enabled whenever anything is logged.
             true => tracing::error_span!("change", request_id = %self.id),
-            false => Span::none(),
+            false => tracing::trace_span!("read", request_id = %self.id),
         }
     }
 
@@ -93,7 +121,7 @@ impl RequestLog {
     }
 
     /// Logs the response's status and duration, and adds the request ID header for changes.
-    pub(crate) fn completed(&self, response: &mut Response<Body>) {
+    pub(crate) fn completed(&self, caller: Option<&Caller>, response: &mut Response<Body>) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
         if self.is_change() {
@@ -104,12 +132,36 @@ impl RequestLog {
         let duration = self.started.elapsed();
         METRICS.requests.count(self.route, status, duration);
         let duration_us = duration.as_micros() as u64;
+        let account = caller.map(|caller| caller.account.name.as_str());
+        tracing::trace!(%request_id, %client, "response: {status}; {}", logged_headers(response.headers()));
         tracing::debug!(
             %request_id,
             %client,
+            account,
             status,
             duration_us,
-            "{what} from {client}: {status} in {duration_us} µs",
+            "{what} from {client}: {status} in {duration_us} µs for {}",
+            account.unwrap_or("an anonymous client"),
         );
     }
+}
+
+fn logged_query(query: Option<&str>) -> String {
+    let Some(query) = query else { return String::new() };
+    let parameters = query.split('&').map(|parameter| {
+        let name = parameter.split_once('=').map_or(parameter, |(name, _)| name);
+        if LOGGED_PARAMETERS.contains(&name) { parameter } else { "..." }
+    });
+    format!("?{}", mask(&parameters.collect::<Vec<_>>().join("&")).escape_default())
+}
+
+fn logged_headers(headers: &HeaderMap) -> String {
+    let fields = headers.iter().map(|(name, value)| {
+        if LOGGED_HEADERS.contains(&name.as_str()) {
+            format!("{name}: {value:?}")
+        } else {
+            format!("{name}: ...")
+        }
+    });
+    mask(&fields.collect::<Vec<_>>().join(", ")).to_string()
 }

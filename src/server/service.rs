@@ -137,12 +137,13 @@ impl Handler for Server {
         }
         if let Some(list) = progress
             .caller
+            .as_ref()
             .and(known_members)
             .and_then(|known| self.app.member_list.update(known)?.parse().ok())
         {
             response.headers_mut().insert(MEMBERS_HEADER, list);
         }
-        log.completed(&mut response);
+        log.completed(progress.caller.as_ref(), &mut response);
         if is_head { without_body(response) } else { response }
     }
 }

@@ -34,6 +34,21 @@ fn levels_below_3_log_nothing() {
 }
 
 #[test]
+fn request_is_logged_with_its_account_and_only_its_harmless_details() {
+    let server = Server::start();
+    server
+        .curl("/subclusters?name=default&pw=hidden1")
+        .header("Cookie: hidden2")
+        .header("User-Agent: probe")
+        .send();
+    server.wait_for_log(" µs for admin");
+    let log = server.log();
+    assert!(log.contains("request: GET /subclusters?name=default&... HTTP/"), "{log}");
+    assert!(log.contains(r#"user-agent: "probe""#) && log.contains("authorization: ..."), "{log}");
+    assert!(!log.contains("hidden"), "{log}");
+}
+
+#[test]
 fn level_3_logs_errors() {
     let log = log_of_full_run(3);
     assert_messages(&log, "ERROR", &ERRORS);
