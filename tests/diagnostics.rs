@@ -87,6 +87,7 @@ fn every_code_has_a_section_with_an_example() {
         "missing-main-file",
         "no-listener",
         "removed-feature",
+        "removed-peer",
         "expired-certificate",
         "wrong-key",
         "private-key",

@@ -28,6 +28,8 @@ pub struct FileAnalysis {
     /// The names that a script refers to.
     pub(super) script: foreign::ScriptNames,
     pub(super) certificates: Option<Box<foreign::Certificates>>,
+    /// The peers in a valid `msgc_server.conf` or `mbus.conf`.
+    pub(super) peers: Option<Vec<peers::Peer>>,
 }
 
 impl From<Vec<Diagnostic>> for FileAnalysis {
@@ -45,6 +47,14 @@ impl FileAnalysis {
         let inner = self.outline.problems.into_iter().map(|problem| problem.diagnostic);
         let outer = self.outline.top_level.into_iter().filter_map(|it| Some(it.problem?.0));
         self.diagnostics.into_iter().chain(inner).chain(outer).collect()
+    }
+
+    fn with_peers(mut self, peers: Result<Vec<peers::Peer>, Diagnostic>) -> Self {
+        match peers {
+            Ok(peers) => self.peers = Some(peers),
+            Err(error) => self.diagnostics.push(error),
+        }
+        self
     }
 
     /// The note that replaces the diagnostics of another program's file.
@@ -74,6 +84,12 @@ impl FileAnalysis {
             + self.source.size()
             + self.script.size()
             + self.acknowledgments.size()
+            + self
+                .peers
+                .iter()
+                .flatten()
+                .map(|peer| size_of_val(peer) + peer.name.len() + peer.address.host.len())
+                .sum::<usize>()
     }
 }
 
@@ -88,11 +104,7 @@ pub fn analyze(format: Format, content: &[u8]) -> FileAnalysis {
         Format::Settings => {
             Settings::parse(content).map_or_else(|it| it.errors, |it| it.rule_warnings()).into()
         }
-        Format::Mbus => decode_errors
-            .into_iter()
-            .chain(peers::read_mbus(&text).err())
-            .collect::<Vec<_>>()
-            .into(),
+        Format::Mbus => FileAnalysis::from(decode_errors).with_peers(peers::read_mbus(&text)),
         // In these formats, invalid UTF-8 may be data or an old comment.
         Format::Lua => {
             let script = foreign::ScriptNames::of_lua(&text);
@@ -177,9 +189,16 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
         return FileAnalysis { source, may_be_foreign, ..diagnostics.into() };
     }
     diagnostics.extend_from_slice(&syntax.warnings);
-    if format == Format::MsgcServer {
-        diagnostics.extend(peers::read_msgc_server(text).err());
-    }
+
     let acknowledgments = Acknowledgments::new(&syntax.tokens, text);
-    FileAnalysis { outline: outline(&syntax.scope), source, acknowledgments, ..diagnostics.into() }
+    let analysis = FileAnalysis {
+        outline: outline(&syntax.scope),
+        source,
+        acknowledgments,
+        ..diagnostics.into()
+    };
+    match format {
+        Format::MsgcServer => analysis.with_peers(peers::read_msgc_server(text)),
+        _ => analysis,
+    }
 }

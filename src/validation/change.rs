@@ -70,6 +70,9 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
     diagnostics
         .extend(limits::omitted_nodes(before, after).and_then(|it| apply(policy, it, false)));
     diagnostics.extend(limits::hidden_risks(before, after, policy));
+    diagnostics.extend(
+        super::removed_peers::find(before, after).and_then(|found| apply(policy, found, false)),
+    );
     // A new subcluster needs no restart notes, because its nodes have yet to start their mail servers.
     if !before.files.is_empty() {
         let notes = restarts(before, after).into_iter().map(note);

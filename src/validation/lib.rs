@@ -27,6 +27,7 @@ mod foreign;
 mod format;
 mod inspect;
 mod private_key;
+mod removed_peers;
 mod render;
 mod report;
 mod site;

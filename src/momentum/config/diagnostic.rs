@@ -70,6 +70,7 @@ pub enum Code {
     UnexpectedText,
     // Other files
     InvalidPeers,
+    RemovedPeer,
     InvalidSetting,
     SuspiciousRule,
     // Options and stanzas
