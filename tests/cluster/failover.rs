@@ -167,6 +167,33 @@ fn without_a_quorum_nodes_still_pull_and_every_view_explains_the_effect() {
 }
 
 #[test]
+fn relocated_node_keeps_its_edits_and_fails_over() {
+    let mut machines = Machines::cluster(3);
+    let dir = scratch_dir();
+    let node = Node::bootstrap_in_cluster(&machines, dir.path());
+    fs::write(node.etc("conf/default/common.conf"), "# draft\n").unwrap();
+    fs::write(node.etc("cluster.boot"), node.read("cluster.boot") + "repo=auto,lost.invalid\n")
+        .unwrap();
+    let relocate =
+        |server: &Server| node.eccfg(&["relocate", &server.address.to_string()]).output().unwrap();
+    fails(relocate(&Server::start()));
+    assert!(node.read("cluster.boot").contains("lost.invalid"));
+
+    succeeds(relocate(machines.all[1].running()));
+    assert!(!node.read(".eccfg/trust").contains(&key(&machines, 0)));
+    assert!(!node.read("cluster.boot").contains("lost.invalid"));
+    eventually("the node knows the members", || {
+        node.pull().status.success() && node.trusts(&key(&machines, 2))
+    });
+    machines.stop(1);
+    succeeds(machines.push(0, "default", "default/new.conf", "# new\n"));
+    machines.catch_up(2);
+    succeeds(node.pull());
+    assert_eq!(node.read("conf/default/new.conf"), "# new\n");
+    assert_eq!(node.read("conf/default/common.conf"), "# draft\n");
+}
+
+#[test]
 fn removed_member_is_neither_trusted_nor_contacted() {
     let mut machines = Machines::cluster(3);
     let dir = scratch_dir();

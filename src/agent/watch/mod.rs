@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_client as client;
 use ecconfigd_client::{HeadsResponse, Remote, SubclusterHead};
 use ecconfigd_fleet::probe::ROUND_INTERVAL;
+use ecconfigd_momentum::Address;
 use ecconfigd_worktree as worktree;
 use ecconfigd_worktree::{MergeStrategy, WorkingCopy};
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -74,8 +75,14 @@ pub type NewHost<'a> = &'a dyn Fn() -> Result<Box<dyn AgentHost + Send>, Error>;
 /// # Errors
 /// The first error that a retry cannot fix.
 pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) -> Result<(), Error> {
-    let mut watch =
-        Watch { context, shutdown, current_error: None, update_error: None, announcement: None };
+    let mut watch = Watch {
+        context,
+        shutdown,
+        current_error: None,
+        update_error: None,
+        announcement: None,
+        origin: None,
+    };
     start_checks(context, new_host, &watch.shutdown)?;
     periodic::spawn(context, new_host, "traffic", traffic::sample)?;
     let mut retry_delays = RetryDelays::default();
@@ -154,6 +161,8 @@ struct Watch<'a> {
     update_error: Option<String>,
     /// See [`announce_watch`].
     announcement: Option<File>,
+    /// The working copy's server when the current connection was chosen.
+    origin: Option<Address>,
 }
 
 /// The server's last response.
@@ -175,7 +184,10 @@ impl Watch<'_> {
     fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<(), Error> {
         lock::recover_update(self.context)?;
         let host = self.context.host;
-        let servers = host.servers(&host.open_working_copy()?)?;
+        let working_copy = host.open_working_copy()?;
+        let servers = host.servers(&working_copy)?;
+        self.origin = Some(working_copy.origin()?);
+        drop(working_copy);
         let mut state = ServerState::default();
         let mut delay = Duration::ZERO;
         let mut remote = host.with_failover(&servers, Login::Service, &mut |remote| {
@@ -222,6 +234,16 @@ impl Watch<'_> {
             wait,
             MODE.skips_waves,
         )?;
+        let origin = working_copy.origin()?;
+        if self.origin.as_ref() != Some(&origin) {
+            return Err(Error::refused(
+                format!(
+                    "disconnecting from {}, because this node was relocated to {origin}",
+                    remote.address()
+                ),
+                [],
+            ));
+        }
         self.context.reread_environment();
         self.report_recovery(remote);
         // A new member list ends the long poll, too.

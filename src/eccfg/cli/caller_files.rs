@@ -33,6 +33,7 @@ impl CallerFiles {
             EccfgCommand::Join(options) => &options.verification,
             EccfgCommand::Login(options) => &options.verification,
             EccfgCommand::Trust(options) => &options.verification,
+            EccfgCommand::Relocate(options) => &options.verification,
             EccfgCommand::Put(PutOptions { source, destination: Some(_), .. }) => {
                 return Ok(Self { source: read_file(source)?, ..Self::default() });
             }

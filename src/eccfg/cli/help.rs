@@ -45,6 +45,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
             "helper",
             "join",
             "trust",
+            "relocate",
             "passwd",
             "store-password",
         ],

@@ -45,6 +45,7 @@ impl EccfgCommand {
             Self::Watch => Node("watch"),
             Self::Helper { .. } => Node("helper"),
             Self::Trust(_) => Node("trust"),
+            Self::Relocate(_) => Node("relocate"),
             Self::StorePassword => Node("store-password"),
             Self::Pull(PullOptions { auto: true, .. }) => Node("pull --auto"),
             Self::Put(PutOptions { source, destination: None, .. })

@@ -147,6 +147,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Secret(command) => secret::run(session, &command, files),
         EccfgCommand::Token(command) => run_token_command(session, command),
         EccfgCommand::Trust(options) => trust::run(session, &options, files),
+        EccfgCommand::Relocate(options) => setup::relocate::run(session, &options, files),
         EccfgCommand::StorePassword => password::store(session),
         EccfgCommand::Passwd => password::change(session),
         EccfgCommand::Nodes { command, options } => match command {

@@ -473,6 +473,12 @@ pub enum EccfgCommand {
     /// Trust a server's key.
     #[command(after_help = examples(&["eccfg trust scmgr", "eccfg trust --ca-file /etc/pki/ca.pem scmgr"]))]
     Trust(TrustOptions),
+    /// Point this node at a server that has moved or was restored.
+    ///
+    /// The node keeps its files, local changes and key. It stops using and trusting its previous servers, and learns the
+    /// other members from the new one.
+    #[command(after_help = examples(&["eccfg relocate cm4"]))]
+    Relocate(RelocateOptions),
     /// Store the service account's password on this node.
     ///
     /// `eccfg pull --auto`, `eccfg watch` and `eccfg put running` need it on a node that has no key. Prompts for the
@@ -552,4 +558,13 @@ pub struct TrustOptions {
     /// Server to trust [default: the working copy's server].
     #[arg(value_name = "HOST[:PORT]")]
     pub server: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct RelocateOptions {
+    #[command(flatten)]
+    pub verification: VerificationOptions,
+    /// Server to use from now on.
+    #[arg(value_name = "HOST[:PORT]")]
+    pub server: String,
 }

@@ -8,5 +8,6 @@ pub mod join;
 pub mod login;
 pub mod password;
 pub mod register;
+pub mod relocate;
 pub mod takeover;
 pub mod trust;
