@@ -13,7 +13,7 @@ ecconfigd() { "$BINARY" --root "$ROOT" "$@"; }
 systemctl() {
     case $1 in
         stop) kill "$pid" && wait "$pid" ;;
-        start)
+        start | enable)
             : > "$LOG"
             "$BINARY" --root "$ROOT" --debug --listen 127.0.0.1:0 2> "$LOG" &
             pid=$!
@@ -27,7 +27,9 @@ systemctl start ecconfigd
 
 #[test]
 fn documented_backup_commands_work() {
-    let blocks = PAGE.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
+    // The system tests run the rest, which needs several hosts.
+    let (page, _) = PAGE.split_once("## Restore a whole cluster").unwrap();
+    let blocks = page.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let blocks: Vec<&str> = blocks.collect();
     assert!(blocks.len() >= 4, "too few command blocks on the page");
     let dir = scratch_dir();

@@ -129,7 +129,7 @@ pub(crate) fn restore(
     if mode == RestoreMode::Member {
         print::line(
             "Restored the key, certificate and accounts.\n\
-             Next, run `systemctl start ecconfigd`. The server rejoins the cluster with a new ID and gets \
+             Next, run `systemctl enable --now ecconfigd`. The server rejoins the cluster with a new ID and gets \
              all data from the other members.\n\
              If they no longer accept its key, run `eccfg join HOST`.",
         );
@@ -137,13 +137,13 @@ pub(crate) fn restore(
     }
     json::set("subclusters", &summaries);
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
-    print::line("Restored the backup. Next, run `systemctl start ecconfigd`.");
+    print::line("Restored the backup. Next, run `systemctl enable --now ecconfigd`.");
     backup::damaged_audit_files(&state).iter().for_each(print::warning);
     warn_of_pending_changes(layout);
     if mode == RestoreMode::NewCluster {
         print::line(
-            "The server is now standalone. To add the other servers again, run `eccfg join HOST` on each \
-             and restart it.",
+            "The server is now standalone. To add the other servers and reconnect the nodes, see \"Restore a whole \
+             cluster\" in /usr/share/doc/ecconfigd/backup.md.",
         );
     }
     if geteuid().is_root() && layout.root() == Path::new("/") {

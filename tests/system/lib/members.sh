@@ -56,9 +56,10 @@ check_all_have() { # TEXT
 }
 
 # Creates a cluster of cm1, cm2 and cm3.
-three_members() {
+# shellcheck disable=SC2120 # most cases need no further hosts
+three_members() { # [FURTHER-HOSTS…]
     read_blocks cluster.md
-    hosts_boot "$(bare_layer)" cm1 cm2 cm3
+    hosts_boot "$(bare_layer)" cm1 cm2 cm3 "$@"
     for host in cm1 cm2 cm3; do
         at "$host" copy_package "$(package)"
         check "$host: install" at "$host" block 1
