@@ -48,3 +48,5 @@ check "reinstall the same version" dpkg_install "$(package)"
 check_equal disabled "$(in_host systemctl is-enabled ecconfigd.socket || true)" \
     "a disabled socket stays disabled"
 check_code 3 "a disabled socket is not started" is_active ecconfigd.socket
+
+check_upgrade_keeps_states dpkg_install "$(package)"

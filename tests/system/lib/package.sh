@@ -65,3 +65,42 @@ dpkg_install() { # PACKAGE
 enable_socket() {
     in_host systemctl --quiet enable --now ecconfigd.socket
 }
+
+# Checks that an upgrade restarts what is running and starts nothing. Leaves the host without an init system.
+check_upgrade_keeps_states() { # UPGRADE-COMMAND…
+    local pid units=(ecconfigd.{socket,service} eccfg-{helper.socket,pull.timer,watch.service,put-running.timer})
+    start_times() {
+        in_host systemctl show --property=ActiveState,ConditionTimestampMonotonic "${units[@]}"
+    }
+    starts_nothing() {
+        start_times >"$WORK/start-times" && "$@" && start_times | diff "$WORK/start-times" -
+    }
+
+    in_host systemctl start ecconfigd.service
+    pid=$(unit MainPID)
+    check "upgrade a disabled service that is running" "$@"
+    check "it is still running" is_active ecconfigd.service
+    check "it was restarted" [ "$(unit MainPID)" != "$pid" ]
+
+    in_host systemctl --quiet enable "${units[@]}"
+    in_host systemctl stop ecconfigd.service 2>/dev/null
+    check "an upgrade starts no enabled unit while the socket listens" starts_nothing "$@"
+    in_host systemctl stop "${units[@]}"
+    check "an upgrade starts no enabled unit while all are stopped" starts_nothing "$@"
+    in_host systemctl --quiet mask --now ecconfigd.service
+    check "an upgrade starts nothing while the service is masked" starts_nothing "$@"
+    in_host systemctl --quiet unmask ecconfigd.service
+
+    host_halt
+    host_start_plain
+    # invoke-rc.d does nothing without a runlevel.
+    in_host rm /sbin/runlevel
+    sh_in_host 'printf "#!/bin/sh\necho N 2\n" >/sbin/runlevel && chmod +x /sbin/runlevel'
+    check "upgrade a stopped server without systemd" "$@"
+    check_code 3 "it is still stopped" in_host /etc/init.d/ecconfigd status
+    check "start it" in_host /etc/init.d/ecconfigd start
+    pid=$(in_host cat /run/ecconfigd.pid)
+    check "upgrade a running server without systemd" "$@"
+    check "it is still running" in_host /etc/init.d/ecconfigd status
+    check "it was restarted" [ "$(in_host cat /run/ecconfigd.pid)" != "$pid" ]
+}
