@@ -3,6 +3,7 @@
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/original.sh
+. lib/layer.sh
 
 rpm_in_host() {
     rpm --root "$host_root" --nodeps --ignoreos --nosignature "$@" "$PACKAGES"/*.rpm
@@ -60,3 +61,11 @@ check "the takeover can be undone" in_host /usr/lib/ecconfigd/ecconfigd takeover
 check "rpm erases it" rpm --root "$host_root" --erase ecconfigd
 check_equal "$(grep -v /var/ecconfigd "$WORK/before")" "$(original_files | grep -v /var/ecconfigd)" \
     "the original's files are restored"
+host_remove
+
+# With --root, the scripts do not see the host's processes.
+host_create "$(layer_with rpm true rpm)"
+host_boot
+cp "$PACKAGES"/*.rpm "$host_root/root/ecconfigd.rpm"
+check "the host's own rpm installs it" in_host rpm --nodeps --install /root/ecconfigd.rpm
+check_upgrade_keeps_states in_host rpm --nodeps --upgrade --replacepkgs /root/ecconfigd.rpm
