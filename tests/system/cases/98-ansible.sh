@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the role in examples/ansible twice, for two servers and a node, which gets the .rpm. Then runs the units in
-# examples/mirror.
+# Runs the role in examples/ansible for three servers and a node, which gets the .rpm, and again after servers have
+# failed. Also runs the units in examples/mirror.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/layer.sh
@@ -12,7 +12,7 @@ if [ ! -x "$ansible/bin/ansible-playbook" ]; then
     "$ansible/bin/pip" install --quiet --disable-pip-version-check 'ansible-core==2.14.*'
 fi
 layer=$(layer_with ansible true python3 python3-apt xz-utils openssl git dnf rpm)
-hosts_boot "$layer" cm1 cm2 mta1
+hosts_boot "$layer" cm1 cm2 cm3 mta1
 
 # Ansible takes the node for a Red Hat host, and Debian's dnf finds the package's requirements there.
 imitate_red_hat() {
@@ -29,6 +29,7 @@ at mta1 imitate_red_hat
 cat >"$WORK/ssh" <<'END'
 #!/bin/bash
 printf '%s\n' "${@: -1}" >>"$WORK/commands"
+[ -d "/proc/${@: -2:1}" ] || exit 255
 exec nsenter --target "${@: -2:1}" --all -- env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root sh -c "${@: -1}"
 END
 chmod +x "$WORK/ssh"
@@ -37,6 +38,7 @@ cat >"$WORK/inventory" <<END
 [ecconfigd_servers]
 cm1 ansible_host=${hosts_init[cm1]}
 cm2 ansible_host=${hosts_init[cm2]}
+cm3 ansible_host=${hosts_init[cm3]}
 [ecconfigd_nodes]
 mta1 ansible_host=${hosts_init[mta1]} ecconfigd_subcluster=west
 [all:vars]
@@ -47,10 +49,11 @@ ecconfigd_rpm=$(ls "$PACKAGES"/*.rpm)
 ecconfigd_admin_password=$secret
 END
 
-play() { # LOG
-    HOME=$WORK LC_ALL=C.UTF-8 ANSIBLE_SSH_EXECUTABLE=$WORK/ssh ANSIBLE_PIPELINING=1 ANSIBLE_SSH_TRANSFER_METHOD=piped \
+play() { # LOG [OPTION…]
+    HOME=$WORK LC_ALL=C.UTF-8 PYTHONDONTWRITEBYTECODE=1 \
+        ANSIBLE_SSH_EXECUTABLE=$WORK/ssh ANSIBLE_PIPELINING=1 ANSIBLE_SSH_TRANSFER_METHOD=piped \
         "$ansible/bin/ansible-playbook" --verbose --inventory "$WORK/inventory" ../../examples/ansible/site.yml \
-        </dev/null 2>&1 | cut -c 1-2000 | tee "$WORK/$1"
+        "${@:2}" </dev/null 2>&1 | cut -c 1-2000 | tee "$WORK/$1"
 }
 # The revisions, the tokens, and the processes that a restart would replace.
 state() {
@@ -61,15 +64,15 @@ state() {
 }
 
 check "the first run succeeds" play first
-check_equal 3 "$(grep -c ' changed=[1-9].* failed=0 ' "$WORK/first")" "it reports changes on each host"
-check "both servers are voters" at cm2 members_are 2 2
+check_equal 4 "$(grep -c ' changed=[1-9].* failed=0 ' "$WORK/first")" "it reports changes on each host"
+check "all servers are voters" at cm2 members_are 3 3
 check "the node has the .rpm" at mta1 in_host rpm --query ecconfigd
 check_output '^mta1 ' "it has a key" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes keys
 check_output '^mta1 +west ' "it reports for its subcluster" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes
 check "the node watches for changes" at mta1 is_active eccfg-watch.service
 before=$(state)
 check "the second run succeeds" play second
-check_equal 3 "$(grep -c ' changed=0 .* failed=0 ' "$WORK/second")" "it reports no change on any host"
+check_equal 4 "$(grep -c ' changed=0 .* failed=0 ' "$WORK/second")" "it reports no change on any host"
 check_equal "$before" "$(state)" "it has changed nothing"
 check_code 1 "no password or token is in Ansible's output or on its command lines" \
     grep -E "$secret|\"token\\\\?\":" "$WORK"/{first,second,commands}
@@ -85,3 +88,47 @@ check "the mirror is set up" at cm1 sh_in_host "set -e
 check "its service succeeds" at cm1 in_host systemctl start ecconfigd-mirror.service
 check "the mirror has the newest revision" at cm1 in_host \
     cmp /var/ecconfigd/repo/global/refs/heads/boot /srv/mirror/global.git/refs/heads/boot
+
+stops() { # PATTERN [OPTION…]
+    ! play stopped "${@:2}" && grep -q "$1" "$WORK/stopped" && ! grep ' changed=[1-9]' "$WORK/stopped"
+}
+hint() { # PATTERN: prints the matching command of the last error
+    grep '^fatal: ' "$WORK/stopped" | grep -o '`[^`]*`' | tr -d '`' | grep -e "$1"
+}
+erase() {
+    sh_in_host 'systemctl stop ecconfigd.socket ecconfigd.service &&
+        rm -rf /var/ecconfigd /opt/msys/ecelerity/etc/.eccfg && systemd-tmpfiles --create ecconfigd.conf'
+}
+as_admin() { # COMMAND
+    in_host env ECCFG_USERNAME=admin "ECCFG_PASSWORD=$secret" sh -ec "PATH=\$PATH:/opt/msys/ecelerity/bin; $1"
+}
+
+at cm1 erase
+check "a reinstalled first server stops the role" stops 'cm1: no data'
+check "also in a run for one node" stops 'cm1: no data' --limit mta1
+read -ra options <<<"$(hint extra-vars)"
+check "the hint works, in a run for one server" play repair "${options[@]}" --limit cm1
+check_within 30 "the server is a member again" at cm1 members_are 3 3
+check "it has the site's data" at cm1 in_host test -d /var/ecconfigd/repo/west
+
+at cm3 in_host systemctl stop ecconfigd.socket ecconfigd.service
+check "a stopped member stops the role" stops 'which cluster cm3' --limit mta1
+at cm3 sh_in_host "$ecconfigd recover --force-new-cluster >/dev/null && systemctl start ecconfigd"
+check "a standalone server with history stops the role" stops 'cm3: standalone' --limit cm3
+check "the hint works" at cm3 as_admin "$(hint 'eccfg join')"
+check "the role completes a join that lacks its restart" play repair --limit cm3
+check_within 30 "the server is a member again" at cm3 members_are 3 3
+
+at cm2 erase
+at cm3 erase
+check "a lost majority stops the role" stops 'lost its majority' --limit cm2
+check "the hint works" at cm1 sh_in_host "$(hint recover)"
+check "the reinstalled servers join" play repair --limit cm2,cm3
+check_within 30 "all servers are voters again" at cm1 members_are 3 3
+
+for host in cm1 cm2 cm3; do at "$host" erase; done
+check "the loss of all servers stops the role" stops 'mta1 already has a working copy' --limit cm1
+at mta1 host_halt
+check "also if the node is unreachable" stops 'mta1 is unreachable' --limit cm1
+at cm3 host_halt
+check "an unreachable server stops the role" stops 'which cluster cm3' --limit cm1,cm2

@@ -1,6 +1,6 @@
 # Required: ecconfigd_deb or ecconfigd_rpm, the package on the control machine, and ecconfigd_admin_password.
 
-# The server whose configuration the others get when they join. If you reinstall it, name another one here.
+# The server whose configuration the others get when they join. In an existing cluster, any member will do.
 ecconfigd_primary: "{{ groups['ecconfigd_servers'][0] }}"
 
 # The subcluster of a node. It is created from the templates if it is missing.

@@ -1,3 +1,7 @@
+- name: Check the site before changing anything
+  ansible.builtin.import_tasks: site.yml
+  run_once: true
+
 - name: Install the package
   ansible.builtin.import_tasks: package.yml
 
@@ -5,16 +9,12 @@
   ansible.builtin.import_tasks: server.yml
   when: "'ecconfigd_servers' in group_names"
 
-- name: Read the primary server's fingerprint
-  ansible.builtin.command: openssl x509 -noout -fingerprint -sha256 -in /var/ecconfigd/apache/server.crt
+# A new server has only just created it.
+- name: Read the primary server's key
+  ecconfigd_state:
   delegate_to: "{{ ecconfigd_primary }}"
   run_once: true
-  register: ecconfigd_certificate
-  changed_when: false
-
-- name: Remember the fingerprint
-  ansible.builtin.set_fact:
-    ecconfigd_fingerprint: "SHA256:{{ ecconfigd_certificate.stdout.split('=')[1] }}"
+  register: ecconfigd_primary_state
 
 - name: Join the other servers to the primary one
   ansible.builtin.import_tasks: member.yml

@@ -1,12 +1,5 @@
-- name: Check whether the server is a member
-  ansible.builtin.command: "{{ ecconfigd_program }} members --format json"
-  register: ecconfigd_members
-  changed_when: false
-  # It also exits with 1 if another member is down.
-  failed_when: "'members' not in ecconfigd_members.stdout | from_json"
-
 - name: Add the server to the cluster
-  when: not (ecconfigd_members.stdout | from_json).members
+  when: not ecconfigd_is_member
   block:
     # Only adds lines, because the file also lists Momentum's nodes.
     - name: List it and the primary server in global/msgc_server.conf
@@ -22,7 +15,7 @@
           sed -i '/^ *localhost = "127.0.0.1"$/d' msgc_server.conf
           add() { grep -q "^[[:space:]]*$1 *=" msgc_server.conf || sed -i "/^[^#]*peers *= *\[/a\\    $1 = \"$2\"" msgc_server.conf; }
           {% for host in [inventory_hostname, ecconfigd_primary] %}
-          add {{ hostvars[host].ansible_facts.nodename | quote }} {{ hostvars[host].ecconfigd_address | default(host) | quote }}
+          add {{ ecconfigd_state_of[host].name | quote }} {{ hostvars[host].ecconfigd_address | default(host) | quote }}
           {% endfor %}
           {{ ecconfigd_eccfg }} commit --format json --message {{ ('Add the server ' ~ inventory_hostname) | quote }}
         stdin: "{{ ecconfigd_admin_password }}"
@@ -37,7 +30,7 @@
       ansible.builtin.command:
         cmd: >-
           {{ ecconfigd_as_admin }} join --if-missing --format json
-          --fingerprint {{ ecconfigd_fingerprint }} {{ ecconfigd_primary_address }}
+          --fingerprint {{ ecconfigd_primary_state.key }} {{ ecconfigd_primary_address }}
         stdin: "{{ ecconfigd_admin_password }}"
       throttle: 1
       no_log: true
@@ -54,7 +47,7 @@
       register: ecconfigd_members_now
       until: >-
         ecconfigd_members_now.rc == 0 and (ecconfigd_members_now.stdout | from_json).members
-        | selectattr('name', 'equalto', ansible_facts.nodename | lower) | rejectattr('role', 'equalto', 'learner') | list | length > 0
+        | selectattr('name', 'equalto', ecconfigd_own_state.name) | rejectattr('role', 'equalto', 'learner') | list | length > 0
       retries: 60
       delay: 2
       changed_when: false

@@ -33,7 +33,7 @@
         cmd: >-
           {{ ecconfigd_eccfg }} bootstrap --if-missing --format json --token -
           --node-name {{ ansible_facts.hostname }} --clustername {{ ecconfigd_subcluster }}
-          --fingerprint {{ ecconfigd_fingerprint }} {{ ecconfigd_primary_address }}
+          --fingerprint {{ ecconfigd_primary_state.key }} {{ ecconfigd_primary_address }}
         stdin: "{{ (ecconfigd_token.stdout | from_json).token }}"
       no_log: true
       register: ecconfigd_bootstrapped

@@ -3,3 +3,9 @@ ecconfigd_eccfg: /opt/msys/ecelerity/bin/eccfg
 # Secrets go through standard input, because Ansible puts `environment` on a command line.
 ecconfigd_as_admin: "{{ ecconfigd_eccfg }} --username admin --password-file /dev/stdin"
 ecconfigd_primary_address: "{{ hostvars[ecconfigd_primary].ecconfigd_address | default(ecconfigd_primary) }}"
+ecconfigd_state_of: "{{ dict(groups['ecconfigd_servers'] | zip(ecconfigd_states.results)) }}"
+ecconfigd_own_state: "{{ ecconfigd_state_of[inventory_hostname] }}"
+# Both must list the other, which is not yet the case after an interrupted join.
+ecconfigd_is_member: >-
+  {{ ecconfigd_own_state.key in ecconfigd_primary_state.members | map(attribute='key')
+  and ecconfigd_primary_state.key in ecconfigd_own_state.members | map(attribute='key') }}
