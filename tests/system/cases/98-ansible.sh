@@ -123,7 +123,17 @@ at cm2 erase
 at cm3 erase
 check "a lost majority stops the role" stops 'lost its majority' --limit cm2
 check "the hint works" at cm1 sh_in_host "$(hint recover)"
+peers() { # ADDED-TEXT
+    printf '%s\n' '/* peers = [' 'cm3 = "old" ] */' 'msgc_server {' \
+        "  Peers = [$1 mta1 = \"192.0.2.4\" cm1.example.com = \"192.0.2.1\" CM2 = \"192.0.2.2\" ]" '}' \
+        'msgcserver_listener { Listen ":4809" { } }'
+}
+check "the site writes its own peer list" at cm1 as_admin "eccfg checkout --server localhost global /root/global
+    cd /root/global; cat >msgc_server.conf; eccfg commit --message 'List the peers'" < <(peers '')
 check "the reinstalled servers join" play repair --limit cm2,cm3
+check_equal "$(peers $'\n    cm3 = "cm3"')" \
+    "$(at cm1 in_host git --git-dir /var/ecconfigd/repo/global show boot:msgc_server.conf)" \
+    "the role adds only the missing peer"
 check_within 30 "all servers are voters again" at cm1 members_are 3 3
 
 for host in cm1 cm2 cm3; do at "$host" erase; done

@@ -1,30 +1,14 @@
 - name: Add the server to the cluster
   when: not ecconfigd_is_member
   block:
-    # Only adds lines, because the file also lists Momentum's nodes.
     - name: List it and the primary server in global/msgc_server.conf
-      ansible.builtin.shell:
-        cmd: |
-          set -euo pipefail
-          IFS= read -r ECCFG_PASSWORD
-          export ECCFG_PASSWORD ECCFG_USERNAME=admin
-          work=$(mktemp -d)
-          trap 'rm -rf "$work"' EXIT
-          {{ ecconfigd_eccfg }} checkout --server localhost global "$work/global" >&2
-          cd "$work/global"
-          sed -i '/^ *localhost = "127.0.0.1"$/d' msgc_server.conf
-          add() { grep -q "^[[:space:]]*$1 *=" msgc_server.conf || sed -i "/^[^#]*peers *= *\[/a\\    $1 = \"$2\"" msgc_server.conf; }
-          {% for host in [inventory_hostname, ecconfigd_primary] %}
-          add {{ ecconfigd_state_of[host].name | quote }} {{ hostvars[host].ecconfigd_address | default(host) | quote }}
-          {% endfor %}
-          {{ ecconfigd_eccfg }} commit --format json --message {{ ('Add the server ' ~ inventory_hostname) | quote }}
-        stdin: "{{ ecconfigd_admin_password }}"
-        executable: /bin/bash
+      ecconfigd_peers:
+        peers: "{{ {ecconfigd_own_state.name: address, ecconfigd_primary_state.name: ecconfigd_primary_address} }}"
+        password: "{{ ecconfigd_admin_password }}"
+      vars:
+        address: "{{ hostvars[inventory_hostname].ecconfigd_address | default(inventory_hostname) }}"
       delegate_to: "{{ ecconfigd_primary }}"
       throttle: 1
-      no_log: true
-      register: ecconfigd_listed
-      changed_when: ecconfigd_listed.rc == 0 and (ecconfigd_listed.stdout | from_json).changed
 
     - name: Join the cluster
       ansible.builtin.command:
