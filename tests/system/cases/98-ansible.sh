@@ -63,6 +63,9 @@ state() {
     at mta1 unit MainPID eccfg-watch.service
 }
 
+check "--check succeeds on new hosts" play check --check
+check_equal 3 "$(grep -cE 'Would (join cm[23]|add mta1) ' "$WORK/check")" "it predicts the joins and the bootstrap"
+check "it installs nothing" at cm1 in_host test ! -e /opt/msys
 check "the first run succeeds" play first
 check_equal 4 "$(grep -c ' changed=[1-9].* failed=0 ' "$WORK/first")" "it reports changes on each host"
 check "all servers are voters" at cm2 members_are 3 3
@@ -71,6 +74,8 @@ check_output '^mta1 ' "it has a key" at mta1 in_host /opt/msys/ecelerity/bin/ecc
 check_output '^mta1 +west ' "it reports for its subcluster" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes
 check "the node watches for changes" at mta1 is_active eccfg-watch.service
 before=$(state)
+check "--check succeeds on the finished site" play check --check
+check_equal 4 "$(grep -c ' changed=0 .* failed=0 ' "$WORK/check")" "it predicts no change"
 check "the second run succeeds" play second
 check_equal 4 "$(grep -c ' changed=0 .* failed=0 ' "$WORK/second")" "it reports no change on any host"
 check_equal "$before" "$(state)" "it has changed nothing"

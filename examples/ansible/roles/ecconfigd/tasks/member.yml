@@ -1,5 +1,11 @@
+- name: Predict the join
+  ansible.builtin.debug:
+    msg: Would join {{ inventory_hostname }} to the cluster of {{ ecconfigd_primary }}.
+  changed_when: true
+  when: not ecconfigd_is_member and ansible_check_mode
+
 - name: Add the server to the cluster
-  when: not ecconfigd_is_member
+  when: not ecconfigd_is_member and not ansible_check_mode
   block:
     - name: List it and the primary server in global/msgc_server.conf
       ecconfigd_peers:

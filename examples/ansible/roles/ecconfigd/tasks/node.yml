@@ -3,8 +3,14 @@
     path: /opt/msys/ecelerity/etc/conf/.git
   register: ecconfigd_working_copy
 
+- name: Predict the bootstrap
+  ansible.builtin.debug:
+    msg: Would add {{ inventory_hostname }} to subcluster {{ ecconfigd_subcluster }}.
+  changed_when: true
+  when: not ecconfigd_working_copy.stat.exists and ansible_check_mode
+
 - name: Add the node
-  when: not ecconfigd_working_copy.stat.exists
+  when: not ecconfigd_working_copy.stat.exists and not ansible_check_mode
   block:
     - name: Create its subcluster
       ansible.builtin.command:
@@ -48,6 +54,7 @@
     name: "{{ item }}"
     enabled: true
     state: started
+  when: ecconfigd_is_installed
   loop:
     - eccfg-watch.service
     - eccfg-put-running.timer

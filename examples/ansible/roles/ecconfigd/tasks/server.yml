@@ -11,6 +11,7 @@
     name: ecconfigd
     enabled: true
     state: started
+  when: ecconfigd_is_installed
 
 - name: Wait until the server responds
   ansible.builtin.command: "{{ ecconfigd_program }} ping"
@@ -19,3 +20,4 @@
   retries: 30
   delay: 1
   changed_when: false
+  when: not ansible_check_mode

@@ -9,3 +9,6 @@ ecconfigd_own_state: "{{ ecconfigd_state_of[inventory_hostname] }}"
 ecconfigd_is_member: >-
   {{ ecconfigd_own_state.key in ecconfigd_primary_state.members | map(attribute='key')
   and ecconfigd_primary_state.key in ecconfigd_own_state.members | map(attribute='key') }}
+# With --check, the package and its units may be missing.
+ecconfigd_is_copied: "{{ not (ansible_check_mode and ecconfigd_copied is changed) }}"
+ecconfigd_is_installed: "{{ not (ansible_check_mode and [ecconfigd_copied, ecconfigd_apt, ecconfigd_yum] | select('changed') | list) }}"
