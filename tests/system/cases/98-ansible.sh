@@ -68,7 +68,7 @@ check_equal 3 "$(grep -cE 'Would (join cm[23]|add mta1) ' "$WORK/check")" "it pr
 check "it installs nothing" at cm1 in_host test ! -e /opt/msys
 check "the first run succeeds" play first
 check_equal 4 "$(grep -c ' changed=[1-9].* failed=0 ' "$WORK/first")" "it reports changes on each host"
-check "all servers are voters" at cm2 members_are 3 3
+check_within 30 "all servers are voters" at cm2 members_are 3 3
 check "the node has the .rpm" at mta1 in_host rpm --query ecconfigd
 check_output '^mta1 ' "it has a key" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes keys
 check_output '^mta1 +west ' "it reports for its subcluster" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes
@@ -140,6 +140,10 @@ check_equal "$(peers $'\n    cm3 = "cm3"')" \
     "$(at cm1 in_host git --git-dir /var/ecconfigd/repo/global show boot:msgc_server.conf)" \
     "the role adds only the missing peer"
 check_within 30 "all servers are voters again" at cm1 members_are 3 3
+
+printf '%s\n' '[ecconfigd_servers]' mta1 >"$WORK/fourth"
+check "a fourth server joins" play repair --inventory "$WORK/fourth" --limit mta1
+check_within 30 "it does not vote" at cm1 members_are 4 3
 
 for host in cm1 cm2 cm3; do at "$host" erase; done
 check "the loss of all servers stops the role" stops 'mta1 already has a working copy' --limit cm1

@@ -32,16 +32,17 @@
         name: ecconfigd
         state: restarted
 
-    - name: Wait until it is a voting member
+    # It may never vote, because a cluster keeps an odd number of voters.
+    - name: Wait until it is a healthy member
       ansible.builtin.command: "{{ ecconfigd_program }} members --format json"
       register: ecconfigd_members_now
       until: >-
         ecconfigd_members_now.rc == 0 and (ecconfigd_members_now.stdout | from_json).members
-        | selectattr('name', 'equalto', ecconfigd_own_state.name) | rejectattr('role', 'equalto', 'learner') | list | length > 0
+        | selectattr('name', 'equalto', ecconfigd_own_state.name) | list | length > 0
       retries: 60
       delay: 2
       changed_when: false
   rescue:
     - name: Show the error that no_log has hidden
       ansible.builtin.fail:
-        msg: "{{ ansible_failed_result.stderr | default('') or ansible_failed_result.msg }}"
+        msg: "{{ ansible_failed_result.stderr | default('') or ansible_failed_result.msg or ansible_failed_result.stdout }}"
