@@ -5,6 +5,7 @@ import time
 
 import corruption
 import plan
+from member import PORT
 
 # Seconds for a member that lost its disk to be readmitted, catch up and regain its vote.
 CATCH_UP_TIMEOUT = 90
@@ -17,7 +18,7 @@ class Nemesis:
 
     def __init__(self, cluster, steps, report):
         self.cluster, self.steps, self.report = cluster, steps, report
-        self.links = {}
+        self.links, self.firewall = {}, set()
 
     def run(self, seconds):
         end = time.monotonic() + seconds
@@ -25,10 +26,10 @@ class Nemesis:
             if time.monotonic() >= end:
                 break
             self.report(f"step {number}: {step}")
-            self.links = {}
+            self.links, self.firewall = {}, set()
             for fault in step.faults:
                 self._inject(fault)
-            self.cluster.network.set(self.links)
+            self.cluster.network.set(self.links, self.firewall)
             time.sleep(step.duration)
             self.cluster.heal()
             time.sleep(step.recovery)
@@ -70,6 +71,21 @@ class Nemesis:
     def _isolate(self, members, _):
         self._drop_incoming(members, _)
         self._drop_outgoing(members, _)
+
+    def _firewall_in(self, members, _):
+        """Blocks connections to a member. Unlike with drop-incoming, its own requests still get responses."""
+        self.firewall |= {(other, members[0], PORT) for other in self._others(members[0])}
+
+    def _firewall_out(self, members, _):
+        self.firewall |= {(members[0], other, PORT) for other in self._others(members[0])}
+
+    def _one_peer(self, members, choice):
+        """A member reaches only one of the others, which stay fully connected. With three, this cuts one link."""
+        others = self._others(members[0])
+        del others[int(choice * len(others))]
+        for other in others:
+            self._cut(members[0], other)
+            self._cut(other, members[0])
 
     def _slow(self, members, delay):
         self._degrade_links(members, (0, delay / 2, delay / 2))

@@ -51,6 +51,7 @@ def plan(seed, members, seconds):
 _FAULTS = [
     "split", "ring", "drop-incoming", "drop-outgoing", "isolate", "slow", "lossy", "kill", "kill", "kill-all",
     "pause", "pause", "stop", "crash-loop", "full-disk", "lost-disk", "stale-disk", "corrupt",
+    "firewall-in", "firewall-out", "one-peer",
 ]
 # Faults that lose data occur alone, because with another member down they could affect a majority.
 _COMBINABLE = [kind for kind in _FAULTS if kind not in ("lost-disk", "stale-disk", "corrupt")]
@@ -74,6 +75,6 @@ def _fault(kind, rng, members):
         return Fault(kind, [target], rng.choice([0, rng.uniform(0.3, 4)]))
     if kind == "stale-disk":
         return Fault(kind, [target], rng.uniform(0.5, 5))
-    if kind == "corrupt":
+    if kind in ("corrupt", "one-peer"):
         return Fault(kind, [target], rng.random())
     return Fault(kind, [target])
