@@ -181,7 +181,7 @@ class Member:
         """Shrinks the file system to its used size. This fails if the server has just written more, so it retries."""
         for _ in range(100):
             disk = os.statvfs(self.state)
-            if self._resize((disk.f_blocks - disk.f_bfree) * disk.f_frsize):
+            if not disk.f_bfree or self._resize((disk.f_blocks - disk.f_bfree) * disk.f_frsize):
                 return
         raise RuntimeError(f"cannot fill the disk of {self.name}")
 

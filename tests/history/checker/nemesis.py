@@ -11,6 +11,7 @@ from member import PORT
 CATCH_UP_TIMEOUT = 90
 # Probability that a member's refs are packed before one of its files is corrupted.
 PACKED_REFS_PROBABILITY = 0.3
+POLL_INTERVAL = 0.05
 
 
 class Nemesis:
@@ -18,7 +19,7 @@ class Nemesis:
 
     def __init__(self, cluster, steps, report):
         self.cluster, self.steps, self.report = cluster, steps, report
-        self.links, self.firewall = {}, set()
+        self.links, self.firewall, self.kept_full = {}, set(), []
 
     def run(self, seconds):
         end = time.monotonic() + seconds
@@ -26,13 +27,21 @@ class Nemesis:
             if time.monotonic() >= end:
                 break
             self.report(f"step {number}: {step}")
-            self.links, self.firewall = {}, set()
+            self.links, self.firewall, self.kept_full = {}, set(), []
             for fault in step.faults:
                 self._inject(fault)
             self.cluster.network.set(self.links, self.firewall)
-            time.sleep(step.duration)
+            self._hold(step.duration)
             self.cluster.heal()
             time.sleep(step.recovery)
+
+    def _hold(self, seconds):
+        """Keeps the faults in force."""
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            time.sleep(POLL_INTERVAL)
+            for member in self.kept_full:
+                member.fill_disk()
 
     def _inject(self, fault):
         members = [self.cluster.leader() if m == plan.LEADER else m for m in fault.members]
@@ -128,6 +137,11 @@ class Nemesis:
     def _full_disk(self, members, _):
         for number in members:
             self.cluster.members[number].fill_disk()
+
+    def _disk_hog(self, members, _):
+        """Also takes any space that the server frees, such as its reserve, as a runaway log file would."""
+        self._full_disk(members, _)
+        self.kept_full += [self.cluster.members[number] for number in members]
 
     def _lost_disk(self, members, delay):
         """Restarts a member with an empty disk. With a delay, kills it again while it recovers."""

@@ -51,7 +51,7 @@ def plan(seed, members, seconds):
 _FAULTS = [
     "split", "ring", "drop-incoming", "drop-outgoing", "isolate", "slow", "lossy", "kill", "kill", "kill-all",
     "pause", "pause", "stop", "crash-loop", "full-disk", "lost-disk", "stale-disk", "corrupt",
-    "firewall-in", "firewall-out", "one-peer",
+    "firewall-in", "firewall-out", "one-peer", "disk-hog",
 ]
 # Faults that lose data occur alone, because with another member down they could affect a majority.
 _COMBINABLE = [kind for kind in _FAULTS if kind not in ("lost-disk", "stale-disk", "corrupt")]
