@@ -10,6 +10,7 @@ import traceback
 from pathlib import Path
 
 import check
+import liveness
 import plan
 import remote_sites
 import scenario_nodes
@@ -25,6 +26,7 @@ from parallel import Pusher
 from rollouts import Rollouts
 
 REGISTERS = ["east", "west"]
+ALL_REGISTERS = [*REGISTERS, liveness.REGISTER]
 CLIENTS = 8
 SCENARIO_NODES = 8
 # Seconds after the last fault within which commits must be accepted again.
@@ -80,13 +82,14 @@ def _scenario(args):
 def _run(args, history):
     baseline = (args.loss / 100, args.round_trip / 2000, 0)
     cluster = Cluster(args.members, args.binaries.resolve(), args.output_dir, args.seed, baseline)
-    cluster.create(REGISTERS)
+    cluster.create(ALL_REGISTERS)
     rollouts = Rollouts(cluster, args.nodes, args.seed) if args.nodes else None
     clients = [
         Client(number, args.seed, args.members, REGISTERS, cluster.password, history) for number in range(CLIENTS)]
     pushers = [Pusher(CLIENTS + number, args.seed, cluster, REGISTERS[0]) for number in range(args.pushers)]
     administrator = Administrator(CLIENTS + args.pushers, args.seed, cluster, REGISTERS[1])
-    clients += [*pushers, administrator]
+    probe = liveness.Probe(administrator.number + 1, args.seed, cluster, history, args.round_trip / 1000)
+    clients += [*pushers, administrator, probe]
     started = time.monotonic()
 
     def report(text):
@@ -97,7 +100,7 @@ def _run(args, history):
         client.start()
     if rollouts:
         rollouts.start()
-    nemesis = Nemesis(cluster, plan.plan(args.seed, args.members, args.seconds), report)
+    nemesis = Nemesis(cluster, plan.plan(args.seed, args.members, args.seconds), probe, report)
     problems = cluster.problems
     try:
         nemesis.run(args.seconds)
@@ -126,14 +129,17 @@ def _run(args, history):
         member.stop()
     report(_summary(history, started))
     report(f"{administrator.summary()}; {len(records)} audit records")
+    for line in probe.summary():
+        report(line)
     if pushers:
         report(f"{sum(len(pusher.acknowledged) for pusher in pushers)} commits to {len(pushers)} other branches acknowledged")
     problems += [problem for pusher in pushers for problem in pusher.problems()]
-    histories, broken = check.final_histories(cluster.members, [*REGISTERS, "global"])
+    histories, broken = check.final_histories(cluster.members, [*ALL_REGISTERS, "global"])
     problems += broken + check.logs(cluster.members) + check.monotonic(history) + check.reads(history, histories)
-    problems += check.audited(records, histories, REGISTERS)
-    problems += check.contents(history, cluster.members[0], REGISTERS)
+    problems += check.audited(records, histories, ALL_REGISTERS)
+    problems += check.contents(history, cluster.members[0], ALL_REGISTERS)
     problems += check.commits(history, histories) + check.linearizable(history, histories)
+    problems += probe.problems
     if problems:
         for member in cluster.members:
             member.save_state(args.output_dir)

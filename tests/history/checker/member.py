@@ -38,6 +38,7 @@ class Member:
         self.log = Path(directory, f"m{number}.log")
         self.child = None
         self.paused = False
+        self.disk_is_full = False
         self.clock_offset = 0
         self.is_read_replica = False
         etc = self.root / "opt/msys/ecelerity/etc"
@@ -57,6 +58,10 @@ class Member:
 
     def runs(self):
         return self.child is not None and self.child.poll() is None
+
+    def is_healthy(self):
+        """Whether the server can write and vote, given the faults that were injected."""
+        return self.runs() and not (self.paused or self.disk_is_full or self.is_catching_up())
 
     def start(self):
         self.paused = False
@@ -179,6 +184,7 @@ class Member:
 
     def fill_disk(self):
         """Shrinks the file system to its used size. This fails if the server has just written more, so it retries."""
+        self.disk_is_full = True
         for _ in range(100):
             disk = os.statvfs(self.state)
             if not disk.f_bfree or self._resize((disk.f_blocks - disk.f_bfree) * disk.f_frsize):
@@ -186,6 +192,7 @@ class Member:
         raise RuntimeError(f"cannot fill the disk of {self.name}")
 
     def restore_disk_size(self):
+        self.disk_is_full = False
         self._resize(DISK_SIZE)
 
     def _resize(self, size):

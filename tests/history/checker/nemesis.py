@@ -4,6 +4,7 @@ import random
 import time
 
 import corruption
+import liveness
 import plan
 from member import PORT
 
@@ -17,8 +18,8 @@ POLL_INTERVAL = 0.05
 class Nemesis:
     """Applies each step to the cluster and reports it."""
 
-    def __init__(self, cluster, steps, report):
-        self.cluster, self.steps, self.report = cluster, steps, report
+    def __init__(self, cluster, steps, probe, report):
+        self.cluster, self.steps, self.probe, self.report = cluster, steps, probe, report
         self.links, self.firewall, self.kept_full = {}, set(), []
 
     def run(self, seconds):
@@ -31,9 +32,21 @@ class Nemesis:
             for fault in step.faults:
                 self._inject(fault)
             self.cluster.network.set(self.links, self.firewall)
-            self._hold(step.duration)
+            if majority := self._majority():
+                self.report(self.probe.watch(step, majority, self._hold))
+            else:
+                self._hold(step.duration)
             self.cluster.heal()
             time.sleep(step.recovery)
+
+    def _majority(self):
+        """The members through which commits must resume despite the current faults."""
+        # A leader behind a slow or lossy link may keep leading, and then commits have no deadline.
+        if any(loss < 1 for loss, _, _ in self.links.values()):
+            return []
+        healthy = [member.number for member in self.cluster.members if member.is_healthy()]
+        broken_links = {*self.links, *(rule[:2] for rule in self.firewall)}
+        return liveness.majority(len(self.cluster.members), healthy, broken_links)
 
     def _hold(self, seconds):
         """Keeps the faults in force."""
