@@ -44,6 +44,7 @@ def main():
     parser.add_argument("--loss", type=float, default=0)
     parser.add_argument("--nodes", type=int, default=0)
     parser.add_argument("--pushers", type=int, default=0)
+    parser.add_argument("--impaired-leader", action="store_true")
     parser.add_argument("--scenario", action="store_true")
     parser.add_argument("--remote-sites", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
@@ -52,6 +53,7 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     links = f" --round-trip {args.round_trip} --loss {args.loss}" if args.round_trip or args.loss else ""
     arguments = f"--members {args.members} --seconds {args.seconds} --seed {args.seed}{links}" + f" --pushers {args.pushers}" * bool(args.pushers)
+    arguments += " --impaired-leader" * args.impaired_leader
     arguments = ("--scenario" if args.scenario else arguments) + f" --nodes {args.nodes}" * bool(args.nodes)
     arguments = "--remote-sites" if args.remote_sites else arguments
     print(f"tests/history/run {arguments}", flush=True)
@@ -100,7 +102,8 @@ def _run(args, history):
         client.start()
     if rollouts:
         rollouts.start()
-    nemesis = Nemesis(cluster, plan.plan(args.seed, args.members, args.seconds), probe, report)
+    steps = plan.impaired_leader(args.seed) if args.impaired_leader else plan.plan(args.seed, args.members, args.seconds)
+    nemesis = Nemesis(cluster, steps, probe, report)
     problems = cluster.problems
     try:
         nemesis.run(args.seconds)

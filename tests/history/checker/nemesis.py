@@ -27,6 +27,8 @@ class Nemesis:
         for number, step in enumerate(self.steps):
             if time.monotonic() >= end:
                 break
+            if step.needs_leader:
+                self.cluster.wait_for_members(CATCH_UP_TIMEOUT)
             self.report(f"step {number}: {step}")
             self.links, self.firewall, self.kept_full = {}, set(), []
             for fault in step.faults:

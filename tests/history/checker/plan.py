@@ -5,6 +5,8 @@ import random
 
 # A placeholder for the member that is the leader when the fault is injected.
 LEADER = "leader"
+# Seconds. Longer than the deadline for commits to resume, to see that they continue.
+IMPAIRED_DURATION = 13
 
 
 @dataclasses.dataclass
@@ -14,6 +16,7 @@ class Step:
     faults: list
     duration: float
     recovery: float
+    needs_leader: bool = False
 
     def __str__(self):
         return f"{', '.join(map(str, self.faults))} for {self.duration:.1f} s, then no faults for {self.recovery:.1f} s"
@@ -46,6 +49,13 @@ def plan(seed, members, seconds):
         steps.append(Step(faults, rng.uniform(2, 10), rng.choice([0, 1, 3, 5])))
         planned += steps[-1].duration + steps[-1].recovery
     return steps
+
+
+def impaired_leader(seed):
+    """One step for each fault that leaves the leader running and in contact with a follower."""
+    faults = [Fault(kind, [LEADER]) for kind in ("firewall-in", "firewall-out", "disk-hog")]
+    faults.append(Fault("one-peer", [LEADER], random.Random(f"{seed} plan").random()))
+    return [Step([fault], IMPAIRED_DURATION, 0, needs_leader=True) for fault in faults]
 
 
 _FAULTS = [
