@@ -102,7 +102,10 @@ def _run(args, history):
         client.start()
     if rollouts:
         rollouts.start()
-    steps = plan.impaired_leader(args.seed) if args.impaired_leader else plan.plan(args.seed, args.members, args.seconds)
+    if args.impaired_leader:
+        steps = plan.impaired_leader(args.seed, args.members)
+    else:
+        steps = plan.plan(args.seed, args.members, args.seconds)
     nemesis = Nemesis(cluster, steps, probe, report)
     problems = cluster.problems
     try:

@@ -111,6 +111,12 @@ class Nemesis:
             self._cut(members[0], other)
             self._cut(other, members[0])
 
+    def _pivotal_peer(self, members, choice):
+        """Like one-peer, but a third member is isolated, so the rest of five need the vote of that peer."""
+        self._one_peer(members, choice)
+        unreachable = [other for other in self._others(members[0]) if (members[0], other) in self.links]
+        self._isolate(unreachable[:1], choice)
+
     def _slow(self, members, delay):
         self._degrade_links(members, (0, delay / 2, delay / 2))
 

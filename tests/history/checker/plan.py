@@ -51,10 +51,11 @@ def plan(seed, members, seconds):
     return steps
 
 
-def impaired_leader(seed):
+def impaired_leader(seed, members):
     """One step for each fault that leaves the leader running and in contact with a follower."""
     faults = [Fault(kind, [LEADER]) for kind in ("firewall-in", "firewall-out", "disk-hog")]
-    faults.append(Fault("one-peer", [LEADER], random.Random(f"{seed} plan").random()))
+    partial = ["one-peer", "pivotal-peer"] if members == 5 else ["one-peer"]
+    faults += [Fault(kind, [LEADER], random.Random(f"{seed} {kind}").random()) for kind in partial]
     return [Step([fault], IMPAIRED_DURATION, 0, needs_leader=True) for fault in faults]
 
 
