@@ -53,9 +53,10 @@ def plan(seed, members, seconds):
 
 def impaired_leader(seed, members):
     """One step for each fault that leaves the leader running and in contact with a follower."""
-    faults = [Fault(kind, [LEADER]) for kind in ("firewall-in", "firewall-out", "disk-hog")]
-    partial = ["one-peer", "pivotal-peer"] if members == 5 else ["one-peer"]
-    faults += [Fault(kind, [LEADER], random.Random(f"{seed} {kind}").random()) for kind in partial]
+    # Five members repeat only the faults whose outcome depends on the number of followers.
+    kinds = ["firewall-in", "one-peer", *(["pivotal-peer"] if members == 5 else ["firewall-out", "disk-hog"])]
+    rng = random.Random(f"{seed} plan")
+    faults = [Fault(kind, [LEADER], rng.random() if kind.endswith("-peer") else 0) for kind in kinds]
     return [Step([fault], IMPAIRED_DURATION, 0, needs_leader=True) for fault in faults]
 
 
