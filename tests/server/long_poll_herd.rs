@@ -19,7 +19,7 @@ fn thousand_long_polls_use_little_memory_and_return_promptly() {
     let nodes = setting("NODES").unwrap_or(NODES);
     // The target is 250 MB for 10,000 nodes, including 20 MB for the executable. Its pages are not counted here,
     // because they are reclaimable and larger in a test build.
-    let limit = (5_000_000 + nodes * 20_000) / 1024;
+    let limit = (3_000_000 + nodes * 20_000) / 1024;
     let server = Server::with(Options { level: Some(4), ..Options::default() });
     let mut herd = Herd::connect(&server, nodes as usize);
     let mut toggle = ConflictToggle::new(&server);
@@ -100,9 +100,22 @@ fn cpu_time(server: &Server) -> u64 {
 
 /// In kB.
 fn memory(server: &Server) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
-    line.trim().strip_suffix(" kB").unwrap().parse().unwrap()
+    let mappings = fs::read_to_string(format!("/proc/{}/smaps", server.pid())).unwrap();
+    let mut is_writable = false;
+    let mut total = 0;
+    for line in mappings.lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            [range, permissions, ..] if !range.ends_with(':') => {
+                is_writable = permissions.contains('w')
+            }
+            // The executable's relocated constants are anonymous too, but read-only.
+            ["Anonymous:", kilobytes, _] if is_writable => {
+                total += kilobytes.parse::<u64>().unwrap()
+            }
+            _ => {}
+        }
+    }
+    total
 }
 
 fn etag(server: &Server) -> String {
