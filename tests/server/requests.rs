@@ -288,10 +288,16 @@ fn one_http2_connection_can_multiplex_many_requests() {
     let urls = "/config/default/boot/default/ecelerity.conf?x=[1-500]";
     let reply = server
         .curl(urls)
-        .args(["--http2", "--parallel", "--parallel-max", "300", "--no-include"])
-        .args(["--output", "/dev/null", "--write-out", "%{http_version} %{http_code}\n"])
+        .args(["--http2", "--parallel", "--parallel-max", "60", "--no-include"])
+        .args([
+            "--output",
+            "/dev/null",
+            "--write-out",
+            "new=%{num_connects} %{http_version} %{http_code}\n",
+        ])
         .output();
     assert_eq!(reply.matches("2 200\n").count(), 500, "{reply}");
+    assert_eq!(reply.matches("new=1").count(), 1, "{reply}");
 }
 
 #[test]
