@@ -39,13 +39,13 @@ pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
             (true, status_text) => {
                 format!(
                     "ecconfigd on {address} is ready, but degraded: {}",
-                    status_text.escape_default()
+                    client::sanitize(status_text.as_bytes())
                 )
             }
             (_, status_text) => {
                 format!(
                     "ecconfigd on {address} is running, but not ready: {}",
-                    status_text.escape_default()
+                    client::sanitize(status_text.as_bytes())
                 )
             }
         });
