@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use ecconfigd_tls::KeyId;
 use hyper::body::Incoming;
@@ -37,6 +38,8 @@ use crate::sync::secret_keys;
 use crate::transport::snapshot;
 use crate::{Log, host};
 
+/// Long enough for a slow disk, and short enough to leave time for an election within ten seconds.
+const MAX_APPEND_TIME: Duration = Duration::from_secs(3);
 const STALE_LOG: &str = "this server's replication log may be an outdated copy";
 
 /// The status and body of an error response.
@@ -90,6 +93,10 @@ async fn respond(
         (Method::POST, APPEND) => {
             let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
+            // openraft would acknowledge heartbeats, so a leader would count this member toward a quorum that cannot commit.
+            if local.machine.state.write_time() > MAX_APPEND_TIME {
+                return Err(unavailable("this server cannot write to its replication log"));
+            }
             let response = local.raft.append_entries(append).await.map_err(unavailable)?;
             let response: AppendResponse = response.map_err(Into::into);
             json(&response)
