@@ -45,7 +45,7 @@ pub(super) struct Symptoms {
     pub(super) leader: LeaderContact,
     /// Whether another member reports a working leader.
     pub(super) peer_has_leader: bool,
-    /// For how long a reachable member has served a change that this one lacks.
+    /// For how long this member has known that it lacks a change that another has applied.
     pub(super) lag: Option<Duration>,
     /// Whether a crash may have left only one half of a joint commit.
     pub(super) may_have_half_a_commit: bool,

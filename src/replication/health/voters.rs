@@ -59,10 +59,12 @@ impl PolledVoter {
         self.failing_since.is_some_and(|since| now - since >= UNREACHABLE_AFTER)
     }
 
-    /// A voter that clients cannot use does not count, so that the last member that they can use keeps serving them.
+    /// An outdated status counts too: a missing entry, which may stop a rollout, is still missing when the voter fails.
     fn lead(&self, own_applied: u64, now: Instant) -> Option<Duration> {
-        let (index, since) = self.applied?;
-        (!self.status(now)?.public.witness && index > own_applied).then(|| now - since)
+        let latest = self.response.as_ref().map(|(status, sent)| (status.public.applied, *sent));
+        let (_, since) =
+            [self.applied, latest].into_iter().flatten().find(|(index, _)| *index > own_applied)?;
+        Some(now - since)
     }
 }
 
@@ -159,14 +161,15 @@ mod tests {
     }
 
     #[test]
-    fn lead_counts_from_the_oldest_missing_entry_while_the_voter_responds() {
+    fn lead_counts_from_the_oldest_missing_entry_and_outlasts_the_voter() {
         let start = Instant::now();
         let mut voter = PolledVoter::default();
         voter.record(applied(7), start, 3);
         voter.record(applied(9), start + SECOND, 4);
         assert_eq!(voter.lead(6, start + 2 * SECOND), Some(2 * SECOND));
-        assert_eq!(voter.lead(7, start + 2 * SECOND), None);
-        assert_eq!(voter.lead(6, start + 9 * SECOND), None);
+        assert_eq!(voter.lead(7, start + 2 * SECOND), Some(SECOND));
+        assert_eq!(voter.lead(9, start + 2 * SECOND), None);
+        assert_eq!(voter.lead(6, start + 9 * SECOND), Some(9 * SECOND));
     }
 
     #[test]
