@@ -236,7 +236,7 @@ pub(super) fn warning(impairment: Option<Impairment>) -> &'static str {
     match impairment {
         Some(Impairment::Stuck) => ", STUCK: cannot apply a change (see the log)",
         Some(Impairment::NoLeader) => ", NO LEADER: commits fail; mail is not affected",
-        Some(Impairment::CutOff) => ", CUT OFF from the leader",
+        Some(Impairment::CutOff) => ", CUT OFF from other members",
         Some(Impairment::DiskFull) => ", DISK FULL",
         Some(Impairment::Behind) => ", BEHIND the leader",
         _ => "",

@@ -264,7 +264,7 @@ pub enum Impairment {
     Unreadable,
     /// Neither the server nor any member that it reaches has a leader with a quorum.
     NoLeader,
-    /// Another member has a leader, but connections between this server and the leader fail in at least one direction.
+    /// There is a leader, but connections between it and this server, or from this server to a majority, fail.
     CutOff,
     /// The server has not applied changes that another member serves.
     Behind,
@@ -303,7 +303,7 @@ impl Impairment {
                 "cannot reach a majority of the cluster's servers, so commits fail; mail is not affected"
             }
             Self::CutOff => {
-                "connections to or from the leader fail; check the firewall and the network"
+                "connections with the leader or with most members fail; check the firewall and the network"
             }
             Self::Unreadable => "no repository can be read; see the server's log",
             Self::Behind => "has not applied the cluster's latest changes",

@@ -45,6 +45,8 @@ pub(super) struct Symptoms {
     pub(super) leader: LeaderContact,
     /// Whether another member reports a working leader.
     pub(super) peer_has_leader: bool,
+    /// Whether requests to half of the voters or more fail. A large push must reach a majority directly.
+    pub(super) lacks_majority: bool,
     /// For how long this member has known that it lacks a change that another has applied.
     pub(super) lag: Option<Duration>,
     /// Whether a crash may have left only one half of a joint commit.
@@ -83,6 +85,7 @@ impl MemberHealth {
             (symptoms.has_no_readable_repository, Impairment::Unreadable),
             (!has_leader && symptoms.peer_has_leader, Impairment::CutOff),
             (!has_leader, Impairment::NoLeader),
+            (symptoms.lacks_majority, Impairment::CutOff),
             (is_behind, Impairment::Behind),
         ];
         let impairment =
@@ -154,6 +157,13 @@ mod tests {
         let health = health.next(&with(|symptoms| symptoms.lag = Some(Duration::ZERO)));
         assert_eq!(health.poll_rejection(false), Some(Impairment::Behind));
         assert_eq!(health.next(&with(|_| ())), HEALTHY);
+    }
+
+    #[test]
+    fn member_that_reaches_only_the_leader_sends_clients_elsewhere() {
+        let health = HEALTHY.next(&with(|symptoms| symptoms.lacks_majority = true));
+        assert_eq!(health.poll_rejection(true), Some(Impairment::CutOff));
+        assert!(health.has_leader);
     }
 
     #[test]

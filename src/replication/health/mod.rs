@@ -84,11 +84,12 @@ impl ServerHealth<'_> {
         }
     }
 
-    /// The age of the data, as `behind since TIME`, if this server is a read replica whose only problem is that it has
-    /// no leader. It remains ready, because its site has no other server.
+    /// The age of the data, as `behind since TIME`, if this server is a read replica whose only problem is its
+    /// connection to the voters. It remains ready, because its site has no other server.
     pub fn behind_since(self) -> Option<String> {
         let health = self.current();
-        if !self.0.leadership.is_read_replica || health.has_leader || !health.is_intact() {
+        if !self.0.leadership.is_read_replica || health.impairment.is_none() || !health.is_intact()
+        {
             return None;
         }
         let since = match leader_contact(self.0).silence {
@@ -104,7 +105,12 @@ fn symptoms(local: &Member) -> Symptoms {
     let store = &local.machine.store;
     let voters = &local.health.voters;
     let is_clustered = !local.is_standalone();
-    let own_entry = local.members().remove(&local.id);
+    let mut members = local.members();
+    let voter_count = members.values().filter(|(_, is_voter)| *is_voter).count();
+    let unreachable = voters.unreachable();
+    let unreachable =
+        members.iter().filter(|(id, (_, is_voter))| *is_voter && unreachable.contains(id)).count();
+    let own_entry = members.remove(&local.id);
     let unreadable = store.count_unreadable().max(local.repairer.count_failures());
     Symptoms {
         is_joining: is_clustered && own_entry.is_none(),
@@ -117,6 +123,7 @@ fn symptoms(local: &Member) -> Symptoms {
         has_no_readable_repository: unreadable >= store.names().len(),
         leader: leader_contact(local),
         peer_has_leader: voters.statuses().values().any(|status| status.has_leader),
+        lacks_majority: is_clustered && 2 * unreachable >= voter_count,
         lag: voters.lag(local.applied_index()),
         may_have_half_a_commit: local.may_have_half_a_commit(),
     }
