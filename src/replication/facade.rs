@@ -68,7 +68,7 @@ impl Log {
         let runtime = config.runtime.clone();
         runtime
             .spawn(supervisor::finite_task("checkpoint", member.machine.clone().checkpoint_loop()));
-        runtime.spawn(supervisor::task("disk space", health::observe_disk_loop(member.clone())));
+        runtime.spawn(supervisor::task("disk check", health::disk::check_loop(member.clone())));
         runtime.spawn(supervisor::task("health", health::assess_loop(member.clone())));
         let scrubbed = member.clone();
         runtime.spawn(supervisor::task("scrub", async move {

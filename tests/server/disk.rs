@@ -237,6 +237,20 @@ fn read_only_disk_is_reported_and_reads_still_work() {
 }
 
 #[test]
+fn read_only_disk_is_noticed_without_a_commit() {
+    with_small_disk(|server| {
+        let dir = server.state("cluster");
+        let readiness = || server.curl_anonymous("/readyz").send().text();
+        run("mount", &["--bind", path(&dir), path(&dir)]);
+        run("mount", &["-o", "remount,bind,ro", path(&dir)]);
+        eventually("the server is not ready", || readiness().starts_with("stuck: "));
+        server.wait_for_log("Read-only file system");
+        run("umount", &["--lazy", path(&dir)]);
+        eventually("the server is ready", || readiness() == "ok\n");
+    });
+}
+
+#[test]
 fn failed_backup_preserves_the_previous_one_and_a_full_disk_can_be_backed_up() {
     const EX_CANTCREAT: i32 = 73;
     with_small_disk(|mut server| {

@@ -256,7 +256,7 @@ pub enum Impairment {
     Removed,
     /// The server's key differs from the one that the other members know.
     UnknownKey,
-    /// The server cannot write to its log, or cannot apply a committed entry.
+    /// The server cannot write to its disk, or cannot apply a committed entry.
     Stuck,
     /// The server has too little disk space to accept changes.
     DiskFull,
@@ -297,7 +297,7 @@ impl Impairment {
             Self::UnknownKey => {
                 "the server's key has changed; to rejoin, run `eccfg join HOST` on it"
             }
-            Self::Stuck => "cannot store or apply a change; see the server's log",
+            Self::Stuck => "cannot store or apply a change; check the server's disk and its log",
             Self::DiskFull => "not enough disk space to accept changes",
             Self::NoLeader => {
                 "cannot reach a majority of the cluster's servers, so commits fail; mail is not affected"

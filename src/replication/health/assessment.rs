@@ -9,7 +9,7 @@ use ecconfigd_api::Impairment;
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a healthy member may lack a change that another one serves.
 const MAX_LAG: Duration = Duration::from_secs(5);
-/// A write to the log that takes longer means that the disk has failed or hangs.
+/// A write that takes longer means that the disk has failed or hangs.
 const MAX_WRITE_TIME: Duration = Duration::from_secs(5);
 
 /// What a member knows about the leader, which may be the member itself.
@@ -39,7 +39,9 @@ pub(super) struct Symptoms {
     pub(super) is_joining: bool,
     pub(super) is_disk_full: bool,
     pub(super) cannot_apply: bool,
-    /// How long the current write to the log has taken so far.
+    /// Whether the disk rejects writes although it has space.
+    pub(super) has_disk_error: bool,
+    /// How long the oldest pending write, to the log or by the disk check, has taken so far.
     pub(super) write_time: Duration,
     pub(super) has_no_readable_repository: bool,
     pub(super) leader: LeaderContact,
@@ -81,7 +83,12 @@ impl MemberHealth {
             (symptoms.is_removed, Impairment::Removed),
             (symptoms.is_joining, Impairment::Joining),
             (symptoms.is_disk_full, Impairment::DiskFull),
-            (symptoms.cannot_apply || symptoms.write_time > MAX_WRITE_TIME, Impairment::Stuck),
+            (
+                symptoms.cannot_apply
+                    || symptoms.has_disk_error
+                    || symptoms.write_time > MAX_WRITE_TIME,
+                Impairment::Stuck,
+            ),
             (symptoms.has_no_readable_repository, Impairment::Unreadable),
             (!has_leader && symptoms.peer_has_leader, Impairment::CutOff),
             (!has_leader, Impairment::NoLeader),

@@ -1,10 +1,10 @@
-//! This server's health: `voters` polls the other members, this file collects the symptoms, and `assessment` decides.
+//! This server's health: `disk` and `voters` observe, this file collects the symptoms, and `assessment` decides.
 
 mod assessment;
+pub(crate) mod disk;
 pub(crate) mod voters;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::Impairment;
@@ -13,16 +13,15 @@ use openraft::Instant as _;
 use openraft::rt::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task;
 use tokio::time::sleep;
 
 pub use self::assessment::MemberHealth;
 use self::assessment::{LeaderContact, Symptoms};
+use self::disk::DiskCondition;
 use self::voters::PolledVoters;
 use crate::member::Member;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A change of health is logged once it has lasted this long. Every member starts without a leader.
 const LOG_DELAY: Duration = Duration::from_secs(3);
 /// For this long after an attempt to reach a quorum has failed, a member without a leader does not wait for one.
@@ -32,7 +31,7 @@ const CUT_OFF_MEMORY: Duration = Duration::from_secs(30);
 pub(crate) struct HealthMonitor {
     pub(crate) voters: PolledVoters,
     assessed: watch::Sender<MemberHealth>,
-    is_disk_full: AtomicBool,
+    disk: Mutex<DiskCondition>,
     /// The start of [`LeaderContact::silence`]. openraft forgets it when an election begins.
     last_contact: Mutex<Option<Instant>>,
     /// When [`catch_up_unless_cut_off`] last waited in vain.
@@ -44,7 +43,7 @@ impl HealthMonitor {
         Self {
             voters: PolledVoters::default(),
             assessed: watch::Sender::new(MemberHealth::STARTING),
-            is_disk_full: AtomicBool::default(),
+            disk: Mutex::default(),
             last_contact: Mutex::default(),
             last_cut_off: Mutex::default(),
         }
@@ -104,6 +103,8 @@ fn symptoms(local: &Member) -> Symptoms {
     let state = &local.machine.state;
     let store = &local.machine.store;
     let voters = &local.health.voters;
+    let disk = *local.health.disk.lock();
+    let check_time = disk.checking_since.map(|since| since.elapsed()).unwrap_or_default();
     let is_clustered = !local.is_standalone();
     let mut members = local.members();
     let voter_count = members.values().filter(|(_, is_voter)| *is_voter).count();
@@ -117,9 +118,10 @@ fn symptoms(local: &Member) -> Symptoms {
         has_unknown_key: is_clustered
             && own_entry.is_some_and(|(member, _)| member.key != local.key),
         is_removed: local.membership.is_removed(),
-        is_disk_full: local.health.is_disk_full.load(Ordering::Relaxed),
+        is_disk_full: disk.is_full,
+        has_disk_error: disk.has_error,
         cannot_apply: state.is_stuck(),
-        write_time: state.write_time(),
+        write_time: state.write_time().max(check_time),
         has_no_readable_repository: unreadable >= store.names().len(),
         leader: leader_contact(local),
         peer_has_leader: voters.statuses().values().any(|status| status.has_leader),
@@ -172,17 +174,6 @@ pub(crate) async fn assess_loop(local: Arc<Member>) {
             last_as_logged = Instant::now();
         }
         sleep(CHECK_INTERVAL).await;
-    }
-}
-
-/// Polls for free disk space. Days may pass between commits, and monitoring should notice before a commit fails.
-pub(crate) async fn observe_disk_loop(local: Arc<Member>) {
-    loop {
-        let state = local.machine.state.clone();
-        if let Ok(has_space) = task::spawn_blocking(move || state.has_space()).await {
-            local.health.is_disk_full.store(!has_space, Ordering::Relaxed);
-        }
-        sleep(DISK_CHECK_INTERVAL).await;
     }
 }
 
