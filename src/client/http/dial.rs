@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_momentum::{Address, DEFAULT_PORT};
 use ecconfigd_tls as tls;
 use ecconfigd_tls::NODE_PROTOCOL;
+use nix::sys::socket::{setsockopt, sockopt};
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
@@ -132,6 +133,9 @@ async fn connect(
     tracing::debug!(%address, %candidate, time = ?start.elapsed(), "connected");
     // Each request is written in one piece, so Nagle's algorithm would only add latency.
     let _ = stream.set_nodelay(true);
+    if let Err(error) = enable_keep_alive(&stream) {
+        tracing::debug!("cannot enable TCP keepalive: {error}");
+    }
     let start = Instant::now();
     let stream = start_tls(address, candidate, stream, tls).await?;
     let (_, session) = stream.get_ref();
@@ -183,6 +187,14 @@ fn handshake_error(server: Address, error: io::Error) -> Error {
             (None, _) => ConnectionError::Network(server, error),
         };
     failure.into()
+}
+
+/// Detects within 16 seconds that the server has lost its power or its network. A long poll would wait for minutes.
+fn enable_keep_alive(stream: &TcpStream) -> nix::Result<()> {
+    setsockopt(stream, sockopt::TcpKeepIdle, &8)?;
+    setsockopt(stream, sockopt::TcpKeepInterval, &2)?;
+    setsockopt(stream, sockopt::TcpKeepCount, &4)?;
+    setsockopt(stream, sockopt::KeepAlive, &true)
 }
 
 /// Returns a server's certificate after the server has proved that it holds the key. No request is sent.

@@ -61,6 +61,8 @@ check_within 60 "the cluster is back after a reboot" at cm5 members_are 3 3
 check "a commit after the reboot" at cm6 change rebooted
 check_nodes_have rebooted "it gets that commit"
 
-at cm4 host_halt
+# No connection is closed, as after a power failure.
+ip -n cm4 link set eth0 down
 check_within 30 "a commit without the first server" at cm5 change without-cm4
+check_within 45 "mta1: its long poll does not wait for the silent server" at mta1 node_has without-cm4
 check_nodes_have without-cm4 "it fails over"
