@@ -121,7 +121,7 @@ fn symptoms(local: &Member) -> Symptoms {
         is_disk_full: disk.is_full,
         has_disk_error: disk.has_error,
         cannot_apply: state.is_stuck(),
-        write_time: state.write_time().max(check_time),
+        write_time: state.database.write_time().max(check_time),
         has_no_readable_repository: unreadable >= store.names().len(),
         leader: leader_contact(local),
         peer_has_leader: voters.statuses().values().any(|status| status.has_leader),

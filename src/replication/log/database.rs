@@ -339,6 +339,11 @@ mod tests {
             self.writer.lock()
         }
 
+        /// Lets a write begin, but not end, while the returned guard exists.
+        pub(crate) fn freeze(&self) -> impl Drop {
+            self.open.write()
+        }
+
         /// Makes the next write panic, as it would after a panic of the WAL thread.
         pub(crate) fn stop_wal(&self) {
             self.writer.lock().wal = Wal::ended();

@@ -17,7 +17,7 @@ use crate::raft::{LogId, MemberInfo, RaftEntry};
 
 /// The replicated state, its watchers, and related state that is local to this member.
 pub(crate) struct StateStore {
-    database: Arc<Database>,
+    pub(crate) database: Arc<Database>,
     pub(super) current: ArcSwap<AppliedState>,
     /// This member's log ID.
     pub(super) id: u64,
@@ -195,11 +195,6 @@ impl StateStore {
     /// Whether the disk has space for another change. Blocks.
     pub(crate) fn has_space(&self) -> bool {
         self.database.has_space()
-    }
-
-    /// See [`Database::write_time`].
-    pub(crate) fn write_time(&self) -> std::time::Duration {
-        self.database.write_time()
     }
 
     /// Replaces the state with an unrelated one, such as a snapshot's, and writes all of it. Blocks.

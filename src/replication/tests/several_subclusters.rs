@@ -186,9 +186,8 @@ fn command_interrupted_between_repositories_completes_after_a_restart() {
     assert_eq!(server.propose(&BOTH.map(|name| server.commit(name, b"#2"))).unwrap(), [2, 2]);
 }
 
-#[test]
-fn other_member_receives_both_packs() {
-    let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+/// Returns the leader and its follower, and the list of peers.
+fn two_members(roots: &[tempfile::TempDir; 2]) -> ([LogServer; 2], String) {
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [a, b] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
     let list = format!("msgc_server {{\npeers = [\nm0 = \"{a}\"\nm1 = \"{b}\"\n]\n}}\n");
@@ -207,6 +206,28 @@ fn other_member_receives_both_packs() {
         servers[1].log.member.machine.state.current().membership.voter_ids().count() == 2
     });
 
+    (servers, list)
+}
+
+#[test]
+fn follower_with_a_hanging_log_is_not_part_of_a_quorum() {
+    let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let ([leader, follower], _) = two_members(&roots);
+    let has_leader = || leader.log.health().current().has_leader;
+    eventually(has_leader);
+    let database = &follower.log.member.machine.state.database;
+    std::thread::scope(|scope| {
+        let _frozen = database.freeze();
+        scope.spawn(|| database.put(&[]));
+        eventually(|| !has_leader());
+    });
+    eventually(has_leader);
+}
+
+#[test]
+fn other_member_receives_both_packs() {
+    let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (servers, list) = two_members(&roots);
     // Propose once through the leader and once through the follower.
     for (server, revision) in servers.iter().zip(1..) {
         let contents = [format!("{list}# {revision}\n").into_bytes(), too_large_for_an_entry()];

@@ -94,7 +94,7 @@ async fn respond(
             let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
             // openraft would acknowledge heartbeats, so a leader would count this member toward a quorum that cannot commit.
-            if local.machine.state.write_time() > MAX_APPEND_TIME {
+            if local.machine.state.database.write_time() > MAX_APPEND_TIME {
                 return Err(unavailable("this server cannot write to its replication log"));
             }
             let response = local.raft.append_entries(append).await.map_err(unavailable)?;
