@@ -168,6 +168,7 @@ impl HttpClient {
     fn ensure_connected(&mut self) -> Result<(), Error> {
         let connection = self.connection.take();
         let runtime = self.runtime();
+        let mut certificate = None;
         let connection = runtime.block_on(async {
             if let Some(connection) = connection
                 && let Some(connection) = connection.if_open().await
@@ -176,8 +177,13 @@ impl HttpClient {
             }
             let addresses = std::slice::from_ref(&self.address);
             let (address, dialed) = dial_any(addresses, &self.tls, &RESTART_RETRY_DELAYS).await?;
+            certificate = Some(dialed.certificate.clone());
             HttpConnection::open(address, dialed).await
         })?;
+        // Another trusted server may have taken over the address, and its member list must be attributed to its key.
+        if let Some(certificate) = certificate {
+            self.certificate = certificate;
+        }
         self.connection = Some(connection);
         Ok(())
     }
