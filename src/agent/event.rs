@@ -25,7 +25,7 @@ pub enum AgentEvent<'a> {
     /// A server responds again after an error.
     Reconnected(&'a Address),
     /// The node moves to a revision that does not follow its own.
-    SwitchingToOlder { subcluster: &'a str, server: &'a Address },
+    SwitchingToOlder { subcluster: &'a str, server: &'a Address, copy: &'a Path },
     /// The node leaves a release whose rollout was stopped.
     RevertingStoppedRollout { subcluster: &'a str },
     /// A stop holds back revisions that are newer than the node's.

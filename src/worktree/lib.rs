@@ -49,6 +49,7 @@ pub use self::error::Error;
 pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
 pub use self::paths::{WorkingCopyLock, WorkingCopyPaths};
 pub use self::proposed::{RestoredProposal, SavedProposal};
+pub use self::recover::replaced::keep_replaced_tree;
 pub use self::reserved_file::ReservedFile;
 pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};

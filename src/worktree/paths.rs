@@ -142,6 +142,11 @@ impl WorkingCopyPaths {
         self.state.join("set-aside")
     }
 
+    /// Copies of the tree from before it switched to an older or unrelated revision.
+    pub(crate) fn replaced(&self) -> PathBuf {
+        self.state.join("replaced")
+    }
+
     /// The directory that holds a revert that has been built ahead of time.
     pub fn standby(&self) -> PathBuf {
         self.state.join("standby")

@@ -57,6 +57,11 @@ fn automatic_pull_follows_if_the_cluster_has_nothing_newer() {
     let printed = machine.warns("pull --auto");
     assert!(printed.contains("switching to an older or unrelated revision"), "{printed}");
     assert_eq!(machine.read("a.conf"), "old\n");
+    let copy = printed
+        .lines()
+        .find_map(|line| line.strip_prefix("note: the previous files are kept in "))
+        .unwrap();
+    assert_eq!(std::fs::read_to_string(format!("{copy}/a.conf")).unwrap(), "new\n");
     assert_eq!(machine.ok("pull --auto"), "");
 }
 

@@ -316,7 +316,8 @@ impl<'a> Execution<'a> {
             let Some(server) = remote.filter(|_| self.accepts_older).map(Remote::address) else {
                 return Err(older_error(remote, subcluster));
             };
-            context.emit(AgentEvent::SwitchingToOlder { subcluster, server });
+            let copy = &ecconfigd_worktree::keep_replaced_tree(self.working_copy)?;
+            context.emit(AgentEvent::SwitchingToOlder { subcluster, server, copy });
         }
         if !secrets::fetch_secrets(self, &commits)? {
             return Ok(false);

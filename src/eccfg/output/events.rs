@@ -21,8 +21,10 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
         }
         AgentEvent::Postponed(reason) => output.info(format_args!("Skipped the update: {reason}.")),
         AgentEvent::Reconnected(server) => output.info(format_args!("Reconnected to {server}.")),
-        AgentEvent::SwitchingToOlder { subcluster, server } => output.warn(format_args!(
-            "switching to an older or unrelated revision of {subcluster} from {server}"
+        AgentEvent::SwitchingToOlder { subcluster, server, copy } => output.warn(format_args!(
+            "switching to an older or unrelated revision of {subcluster} from {server}\n\
+             note: the previous files are kept in {}",
+            copy.display()
         )),
         AgentEvent::RevertingStoppedRollout { subcluster } => output.warn(format_args!(
             "reverting the update of {subcluster} on this node because its rollout was stopped\n\

@@ -3,6 +3,7 @@
 pub mod concurrent_edits;
 pub mod intent;
 pub mod remove_tree;
+pub mod replaced;
 pub mod set_aside;
 
 use ecconfigd_base::time::timed;
