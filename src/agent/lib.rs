@@ -57,8 +57,8 @@ pub use pull::pull;
 pub use redaction::load_redactor;
 pub use rejection::{UpdateRejection, quote_details};
 pub use report::{
-    configured_name, is_node_working_copy, known_name, report_end_of_conflict, report_status,
-    send_report,
+    configured_name, is_node_working_copy, is_watch_running, known_name, report_end_of_conflict,
+    report_status, send_report,
 };
 pub use state::AgentState;
 pub use update::UpdateMode;

@@ -176,7 +176,23 @@ fn relocated_node_keeps_its_edits_and_fails_over() {
         .unwrap();
     let relocate =
         |server: &Server| node.eccfg(&["relocate", &server.address.to_string()]).output().unwrap();
-    fails(relocate(&Server::start()));
+    // The first revision of a new server depends only on the time.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    let unrelated = Server::start();
+    fails(relocate(&unrelated));
+    let pin = ecconfigd_tls::key_of(&unrelated.state("apache")).unwrap().to_string();
+    let mut verified = node.eccfg(&[
+        "-u",
+        "admin",
+        "-p",
+        &unrelated.password("admin"),
+        "relocate",
+        "--fingerprint",
+        &pin,
+    ]);
+    let printed = fails(verified.arg(unrelated.address.to_string()).output().unwrap());
+    assert!(printed.contains("no revision in common"), "{printed}");
+    assert!(!node.trusts(&pin));
     assert!(node.read("cluster.boot").contains("lost.invalid"));
 
     succeeds(relocate(machines.all[1].running()));

@@ -2,13 +2,14 @@
 
 use std::slice;
 
+use ecconfigd_agent::{fetch_commit, is_watch_running};
 use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
 use ecconfigd_momentum::{Address, RepoSource};
 use ecconfigd_tls::KeyId;
-use ecconfigd_worktree::WorkingCopyLock;
+use ecconfigd_worktree::{BOOT, WorkingCopy, WorkingCopyLock};
 
 use super::cluster_boot_file;
 use crate::Error;
@@ -20,14 +21,18 @@ use crate::session::Session;
 
 pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
-    let mut remote = connect(session, options, files)?;
-    remote.track_members(0);
-    let login_error = match remote.subclusters(&working_copy.subclusters()) {
-        Ok(_) => None,
-        // A node that is newer than the server's backup has to register there, for which it must be relocated first.
-        Err(error @ client::Error::UnknownNode(_)) => Some(error),
-        Err(error) => return Err(error.into()),
-    };
+    let trust = TrustStore::load(&session.layout)?;
+    let members = KnownMembers::load(&session.layout);
+    let checked = connect(session, options, files).and_then(|mut remote| {
+        remote.track_members(0);
+        require_common_history(session, &mut remote, &working_copy)?;
+        Ok(remote)
+    });
+    if checked.is_err() {
+        trust.save(&session.layout)?;
+        members.save(&session.layout)?;
+    }
+    let mut remote = checked?;
     let server = remote.address().clone();
     let lock = WorkingCopyLock::acquire(&working_copy.paths)?;
     json::changed(working_copy.origin()? != server);
@@ -47,7 +52,43 @@ pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> 
     session
         .output
         .info(format_args!("This node now uses {server}, and any other members of its cluster."));
-    login_error.map_or(Ok(()), |error| Err(error.into()))
+    if is_watch_running(session.agent()) {
+        session.output.info("`eccfg watch` switches after its current poll. To switch now, run `systemctl restart eccfg-watch`.");
+    }
+    Ok(())
+}
+
+/// An automatic pull would install whatever the server has, such as the templates of one that was never restored.
+fn require_common_history(
+    session: &Session,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+) -> Result<(), Error> {
+    let server = remote.address().clone();
+    let checkout = &working_copy.checkouts[0];
+    let subcluster = &checkout.subcluster;
+    let newest = remote.branch(subcluster, BOOT).map_err(|error| match error {
+        client::Error::UnknownNode(_) => Error::refused(
+            format!("{server} does not recognize this node\nnote: nothing was changed"),
+            [
+                "if the node is newer than the server's backup, add `--username NAME`",
+                "then run `eccfg register --username NAME`",
+            ],
+        ),
+        other => other.into(),
+    })?;
+    if let Some(newest) = newest {
+        fetch_commit(session.agent(), remote, checkout, newest)?;
+        if checkout.repository.merge_base(newest, working_copy.head(checkout)?).is_ok() {
+            return Ok(());
+        }
+    }
+    Err(Error::refused(
+        format!(
+            "{subcluster} on {server} has no revision in common with this node\nnote: nothing was changed"
+        ),
+        ["restore the backup on that server, or join it to the cluster"],
+    ))
 }
 
 /// A restored server has the key of a former member, so it usually needs no verification.
