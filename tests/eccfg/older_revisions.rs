@@ -62,6 +62,8 @@ fn automatic_pull_follows_if_the_cluster_has_nothing_newer() {
         .find_map(|line| line.strip_prefix("note: the previous files are kept in "))
         .unwrap();
     assert_eq!(std::fs::read_to_string(format!("{copy}/a.conf")).unwrap(), "new\n");
+    std::fs::write(format!("{copy}/default/ecelerity.conf"), "shredded").unwrap();
+    machine.assert_clean();
     assert_eq!(machine.ok("pull --auto"), "");
 }
 

@@ -1,16 +1,18 @@
 //! Keeps the files of a revision that no server has any more. After a restore, nodes may hold the only copy, and the
 //! only plaintext of a secret whose key was lost.
 
-use std::fs::{self, DirBuilder};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::DirBuilderExt;
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
-use super::set_aside::{is_occupied, link_file};
+use ecconfigd_base::files::if_present;
+use nix::unistd::syncfs;
+
 use crate::{Error, WorkingCopy};
 
-/// Links all files of the tree into a private directory that is named after the checked-out commits, and returns it.
-/// A repeated call adds what is missing.
+/// Copies all files of the tree into a private directory that is named after the checked-out commits, and returns it.
+/// A repeated call updates the copy.
 ///
 /// # Errors
 /// [`Error::File`] if the tree cannot be read or the copy cannot be written.
@@ -20,12 +22,15 @@ pub fn keep_replaced_tree(working_copy: &WorkingCopy) -> Result<PathBuf, Error> 
         commits.push(format!("{:.7}", working_copy.head(checkout)?.to_string()));
     }
     let copy = working_copy.paths.replaced().join(commits.join("-"));
-    DirBuilder::new().recursive(true).mode(0o700).create(&copy).map_err(Error::file(&copy))?;
-    link_directory(&working_copy.paths.tree, &copy)?;
+
+    copy_directory(&working_copy.paths.tree, &copy)?;
+    let directory = File::open(&copy).map_err(Error::file(&copy))?;
+    syncfs(&directory).map_err(io::Error::from).map_err(Error::file(&copy))?;
     Ok(copy)
 }
 
-fn link_directory(source: &Path, copy: &Path) -> Result<(), Error> {
+fn copy_directory(source: &Path, copy: &Path) -> Result<(), Error> {
+    DirBuilder::new().recursive(true).mode(0o700).create(copy).map_err(Error::file(copy))?;
     for entry in fs::read_dir(source).map_err(Error::file(source))? {
         let entry = entry.map_err(Error::file(source))?;
         let name = entry.file_name();
@@ -34,13 +39,23 @@ fn link_directory(source: &Path, copy: &Path) -> Result<(), Error> {
             continue;
         }
         if kind.is_dir() {
-            link_directory(&entry.path(), &copy.join(name))?;
+            copy_directory(&entry.path(), &copy.join(name))?;
         } else if kind.is_file() || kind.is_symlink() {
-            match link_file(source, copy, name.as_bytes(), name.as_bytes()) {
-                Err(error) if is_occupied(&error) => {}
-                linked => linked.map_err(Error::file(&entry.path()))?,
-            }
+            copy_file(&entry.path(), &copy.join(name)).map_err(Error::file(&entry.path()))?;
         }
+    }
+    Ok(())
+}
+
+/// A hard link would share later edits with the tree, so it is used only for a file that cannot be copied.
+fn copy_file(source: &Path, copy: &Path) -> io::Result<()> {
+    if_present(fs::remove_file(copy))?;
+    if source.is_symlink() {
+        return symlink(fs::read_link(source)?, copy);
+    }
+    if fs::copy(source, copy).is_err() {
+        if_present(fs::remove_file(copy))?;
+        if_present(fs::hard_link(source, copy))?;
     }
     Ok(())
 }
