@@ -176,8 +176,9 @@ fn relocated_node_keeps_its_edits_and_fails_over() {
         .unwrap();
     let relocate =
         |server: &Server| node.eccfg(&["relocate", &server.address.to_string()]).output().unwrap();
-    // The first revision of a new server depends only on the time.
-    std::thread::sleep(std::time::Duration::from_secs(1));
+    succeeds(machines.push(0, "default", "default/site.conf", "# ours\n"));
+    succeeds(node.pull());
+    machines.catch_up(1);
     let unrelated = Server::start();
     fails(relocate(&unrelated));
     let pin = ecconfigd_tls::key_of(&unrelated.state("apache")).unwrap().to_string();
@@ -191,7 +192,7 @@ fn relocated_node_keeps_its_edits_and_fails_over() {
         &pin,
     ]);
     let printed = fails(verified.arg(unrelated.address.to_string()).output().unwrap());
-    assert!(printed.contains("no revision in common"), "{printed}");
+    assert!(printed.contains("no change in common"), "{printed}");
     assert!(!node.trusts(&pin));
     assert!(node.read("cluster.boot").contains("lost.invalid"));
 
@@ -207,6 +208,8 @@ fn relocated_node_keeps_its_edits_and_fails_over() {
     succeeds(node.pull());
     assert_eq!(node.read("conf/default/new.conf"), "# new\n");
     assert_eq!(node.read("conf/default/common.conf"), "# draft\n");
+    succeeds(verified.arg("--allow-unrelated").output().unwrap());
+    assert!(node.trusts(&pin));
 }
 
 #[test]

@@ -564,6 +564,9 @@ pub struct TrustOptions {
 pub struct RelocateOptions {
     #[command(flatten)]
     pub verification: VerificationOptions,
+    /// Accept a server that lacks this node's history. The node's files are then replaced with the server's.
+    #[arg(long)]
+    pub allow_unrelated: bool,
     /// Server to use from now on.
     #[arg(value_name = "HOST[:PORT]")]
     pub server: String,

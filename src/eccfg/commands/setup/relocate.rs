@@ -25,7 +25,11 @@ pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> 
     let members = KnownMembers::load(&session.layout);
     let checked = connect(session, options, files).and_then(|mut remote| {
         remote.track_members(0);
-        require_common_history(session, &mut remote, &working_copy)?;
+        if !has_common_history(session, &mut remote, &working_copy)? && !options.allow_unrelated {
+let subcluster = &working_copy.checkouts[0].subcluster;
+return Err(Error::refused(format!("{subcluster} on {} has no change in common with this node\nnote: nothing was changed", remote.address()),
+["restore the backup on that server, or join it to the cluster", "to replace this node's files with the server's, add `--allow-unrelated`"]));
+}
         Ok(remote)
     });
     if checked.is_err() {
@@ -59,11 +63,11 @@ pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> 
 }
 
 /// An automatic pull would install whatever the server has, such as the templates of one that was never restored.
-fn require_common_history(
+fn has_common_history(
     session: &Session,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     let server = remote.address().clone();
     let checkout = &working_copy.checkouts[0];
     let subcluster = &checkout.subcluster;
@@ -77,18 +81,13 @@ fn require_common_history(
         ),
         other => other.into(),
     })?;
-    if let Some(newest) = newest {
-        fetch_commit(session.agent(), remote, checkout, newest)?;
-        if checkout.repository.merge_base(newest, working_copy.head(checkout)?).is_ok() {
-            return Ok(());
-        }
-    }
-    Err(Error::refused(
-        format!(
-            "{subcluster} on {server} has no revision in common with this node\nnote: nothing was changed"
-        ),
-        ["restore the backup on that server, or join it to the cluster"],
-    ))
+    let Some(newest) = newest else { return Ok(false) };
+    fetch_commit(session.agent(), remote, checkout, newest)?;
+    let head = working_copy.head(checkout)?;
+    let repository = &checkout.repository;
+    let base = repository.merge_base(newest, head).and_then(|base| repository.find_commit(base));
+    // Servers from one image, or that first started in the same second, share the revision with the templates.
+    Ok(base.is_ok_and(|base| base.parent_count() > 0 || base.id() == head))
 }
 
 /// A restored server has the key of a former member, so it usually needs no verification.
