@@ -41,8 +41,7 @@ const WITHOUT_JSON: [&str; 1] = ["export-svn"];
 #[command(after_help = after_help())]
 #[command(mut_subcommands = |command| json::with_format_option(commands::with_own_examples(command), &WITHOUT_JSON))]
 pub(crate) struct Args {
-    /// Log verbosity from 0 to 7: 3 errors, 4 warnings, 5 notices such as commits, 6 requests, 7 debug output. The
-    /// packaged service uses 5.
+    /// Log verbosity from 0 to 7: 3 errors, 4 warnings, 5 notices such as commits, 6 requests, 7 debug output.
     #[arg(long, global = true, help_heading = COMMON_OPTIONS, value_name = "LEVEL", default_value_t = 4,
           value_parser = clap::value_parser!(u8).range(0..=7))]
     log_level: u8,
