@@ -144,8 +144,8 @@ fn check_empty(state: &Path) -> Result<(), Error> {
     Err(Error::Rejected(format!(
         "{state} is not empty ({})\n\
          note: nothing was restored\n\
-         hint: to move its contents aside, run `mkdir -m 700 {state}.old && find {state}/* -prune ! -name \
-         lost+found -exec mv -t {state}.old {{}} +`",
+         hint: to move its contents aside, run `find {state}/ -mindepth 1 -maxdepth 1 ! -name lost+found \
+         -exec mv -t \"$(mktemp -d {state}.old-XXXXXX)\" {{}} +`",
         found.join(", "),
     )))
 }

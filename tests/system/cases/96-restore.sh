@@ -42,6 +42,7 @@ for host in cm4 cm5 cm6; do
     check "$host: prepare the host" at "$host" block 1
 done
 check "cm4: restore the first server" at cm4 block 2
+check "cm4: the restore can be repeated" at cm4 block 2
 check_output 'removed from the list of peers: cm1, cm2, cm3' "cm4: list the new servers" at cm4 block 3 "$secret" "$secret"
 fill_in_fingerprint 4 "$(at cm4 fingerprint)"
 for host in cm5 cm6; do
