@@ -102,5 +102,9 @@ fn server_with_an_unrelated_history_is_skipped() {
         assert_eq!(machine.read("a.conf"), "right\n");
     }
     set_servers(&machine, &[&other]);
-    assert!(machine.fails(1, "pull").contains("or a different history"));
+    for pull in ["pull", "pull --auto"] {
+        assert!(machine.fails(1, pull).contains("or a different history"));
+        assert_eq!(machine.read("a.conf"), "right\n");
+    }
+    machine.warns("pull --allow-older");
 }

@@ -308,6 +308,12 @@ impl<'a> Execution<'a> {
         let mut older = Vec::new();
         for (checkout, &commit) in self.working_copy.checkouts.iter().zip(&commits) {
             if is_named && !self.is_expected(checkout, commit, is_withdrawn)? {
+                // A restored server shares some history with the node. One that was merely reinstalled has the templates.
+                let base =
+                    checkout.repository.merge_base(commit, self.working_copy.head(checkout)?);
+                if base.is_err() && !self.update.mode.allows_older {
+                    return Err(older_error(self.remote.as_deref(), &checkout.subcluster));
+                }
                 older.push(checkout.subcluster.clone());
             }
         }

@@ -564,7 +564,7 @@ pub struct TrustOptions {
 pub struct RelocateOptions {
     #[command(flatten)]
     pub verification: VerificationOptions,
-    /// Accept a server that lacks this node's history. The node's files are then replaced with the server's.
+    /// Accept a server that lacks this node's history. To get its files, run `eccfg pull --allow-older` next.
     #[arg(long)]
     pub allow_unrelated: bool,
     /// Server to use from now on.

@@ -28,7 +28,7 @@ pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> 
         if !has_common_history(session, &mut remote, &working_copy)? && !options.allow_unrelated {
 let subcluster = &working_copy.checkouts[0].subcluster;
 return Err(Error::refused(format!("{subcluster} on {} has no change in common with this node\nnote: nothing was changed", remote.address()),
-["restore the backup on that server, or join it to the cluster", "to replace this node's files with the server's, add `--allow-unrelated`"]));
+["restore the backup on that server, or join it to the cluster", "to use it anyway, add `--allow-unrelated`, then run `eccfg pull --allow-older`"]));
 }
         Ok(remote)
     });
@@ -62,7 +62,7 @@ return Err(Error::refused(format!("{subcluster} on {} has no change in common wi
     Ok(())
 }
 
-/// An automatic pull would install whatever the server has, such as the templates of one that was never restored.
+/// A server that was never restored has only the templates, and would leave the node without updates.
 fn has_common_history(
     session: &Session,
     remote: &mut Remote,
