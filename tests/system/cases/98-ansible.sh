@@ -108,6 +108,10 @@ as_admin() { # COMMAND
     in_host env ECCFG_USERNAME=admin "ECCFG_PASSWORD=$secret" sh -ec "PATH=\$PATH:/opt/msys/ecelerity/bin; $1"
 }
 
+ip -n mta1 link set eth0 down
+check "a node without a server stops the role" stops 'cannot connect' --limit mta1
+ip -n mta1 link set eth0 up
+
 at cm1 erase
 check "a reinstalled first server stops the role" stops 'cm1: no data'
 check "also in a run for one node" stops 'cm1: no data' --limit mta1

@@ -49,6 +49,12 @@
       ansible.builtin.fail:
         msg: "{{ ansible_failed_result.stderr | default('') or ansible_failed_result.msg }}"
 
+- name: Check that the node can read from its servers
+  ansible.builtin.command: "{{ ecconfigd_eccfg }} subcluster clusters"
+  when: ecconfigd_working_copy.stat.exists and ecconfigd_is_installed
+  check_mode: false
+  changed_when: false
+
 - name: Keep the node up to date
   ansible.builtin.systemd:
     name: "{{ item }}"
