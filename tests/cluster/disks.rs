@@ -107,6 +107,25 @@ fn large_pack_damaged_before_it_is_applied_is_fetched_again() {
     machines.assert_same("default");
 }
 
+#[test]
+fn member_catches_up_after_the_others_have_purged_a_large_pack() {
+    let mut machines = Machines::cluster(3);
+    machines.stop(2);
+    let clone = machines.git(0).clone_of("default");
+    let mut noise = vec![0; 40_000];
+    getrandom::fill(&mut noise).unwrap();
+    clone.push_file("large", noise);
+    clone.push_file("later", "caught up");
+    for member in [0, 1] {
+        machines.catch_up(member);
+        for file in fs::read_dir(repository(&machines, member).with_file_name(".inbox")).unwrap() {
+            fs::remove_file(file.unwrap().path()).unwrap();
+        }
+    }
+    machines.start(2);
+    machines.assert_same("default");
+}
+
 fn repository(machines: &Machines, member: usize) -> PathBuf {
     machines.all[member].root().join("var/ecconfigd/repo/default")
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_repository::{Error, repair};
-use ecconfigd_state::{Operation, SubclusterChange};
+use ecconfigd_state::{Operation, SubclusterChange, SubclusterState};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -18,7 +18,9 @@ impl StateMachine {
         let (Some(pack), None) = (change.pack(), proposal.inline_pack(change)) else { return };
         let mut is_logged = false;
         while let Some(obstacle) = self.pack_obstacle(change).await {
-            if self.peers.fetch_pack(&self.state.members(), pack, &self.inbox).await {
+            if self.peers.fetch_pack(&self.state.members(), pack, &self.inbox).await
+                || self.fetch_from_history(change).await
+            {
                 return;
             }
             if !std::mem::replace(&mut is_logged, true) {
@@ -32,6 +34,29 @@ impl StateMachine {
             self.obstacles.send_replace(Some(obstacle));
             sleep(RETRY_INTERVAL).await;
         }
+    }
+
+    /// Fetches a change's objects from a member's repository, because members delete a pack when they purge its entry.
+    /// Returns whether any member had them.
+    async fn fetch_from_history(&self, change: &SubclusterChange) -> bool {
+        let name = change.subcluster.clone();
+        // The fetch would create an empty repository, which clients would see.
+        if !matches!(self.store.get_if_open(&name), Some(Ok(_))) {
+            return false;
+        }
+        let updates = change.transaction().into_iter().flat_map(|transaction| &transaction.updates);
+        let refs = updates
+            .filter(|update| !update.new.is_zero())
+            .map(|update| (update.name.clone(), update.new))
+            .collect();
+        let wanted = SubclusterState { name, refs, overrides: Default::default() };
+        for member in self.peers.others(&self.state.members()) {
+            match self.peers.fetch_objects(member, &self.store, &wanted).await {
+                Ok(()) => return true,
+                Err(error) => tracing::debug!("cannot fetch objects from {}: {error}", member.name),
+            }
+        }
+        false
     }
 
     /// Deletes a damaged pack so that it is fetched again. Otherwise it would be republished after every repair.
