@@ -104,6 +104,7 @@ impl Error {
             Self::Remote(error) => error.hints(),
             Self::Worktree(error) => error.hints(),
             Self::Older { .. } => at_most_two([
+                "if other servers are down, start them, because this one may be out of date",
                 "if this is expected, for example after restoring a backup, run `eccfg pull --allow-older`",
             ]),
             Self::Deferred(_) => at_most_two(["to try it again now, run `eccfg pull --retry`"]),

@@ -164,6 +164,7 @@ fn without_a_quorum_nodes_still_pull_and_every_view_explains_the_effect() {
         "{pulled:?}"
     );
     machines.all[0].running().wait_for_log(EFFECT);
+    assert!(machines.curl(0, "/subclusters/default/leader").send().text().contains(EFFECT));
 }
 
 #[test]

@@ -40,11 +40,12 @@ impl<'a> ClusterMembers<'a> {
         self.names().into_iter().find(|member| is_same_node(member, &name))
     }
 
-    /// The host name of the elected leader, or of this server if no leader is known.
-    pub fn leader(self) -> String {
-        let cluster = self.0.cluster();
-        let leader = cluster.as_ref().and_then(|cluster| cluster.leader());
-        leader.map_or_else(this_host, |(_, member)| member.name)
+    /// The host name of the leader, or of this server if it is standalone; `None` without a leader.
+    pub fn leader(self) -> Option<String> {
+        match self.0.cluster() {
+            None => Some(this_host()),
+            Some(cluster) => cluster.leader().map(|(_, member)| member.name),
+        }
     }
 
     /// The reachable members other than `leader`, and how many log entries each is behind.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ecconfigd_api::{Followers, Leader, OverrideRequest};
+use ecconfigd_api::{Followers, Impairment, Leader, OverrideRequest};
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
@@ -17,7 +17,7 @@ use crate::request::json;
 /// `GET /subclusters/NAME/leader`
 ///
 /// # Errors
-/// If the subcluster does not exist or cannot be read.
+/// If the subcluster does not exist or cannot be read, or there is no leader.
 pub(super) async fn leader(
     app: &Arc<App>,
     caller: &Caller,
@@ -31,7 +31,13 @@ async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Lead
     let pinned = subcluster.snapshot().overrides().master.clone();
     let pinned = pinned.and_then(|node| app.log.members().find(&node));
     let is_pinned = pinned.is_some();
-    let leader = pinned.unwrap_or_else(|| app.log.members().leader());
+    // An election may be under way.
+    if !is_pinned && app.log.members().leader().is_none() {
+        let _ = app.log.catch_up().await;
+    }
+    let leader = pinned
+        .or_else(|| app.log.members().leader())
+        .ok_or(Error::Impaired(Impairment::NoLeader))?;
     Ok(Leader { leader, r#override: is_pinned })
 }
 
