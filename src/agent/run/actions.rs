@@ -9,7 +9,7 @@ use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
 use ecconfigd_momentum::AutoUpdate;
 use ecconfigd_worktree::{
     Checkout, FileStatus, GLOBAL, MergeConflict, RejectedBy, TreeRejection, TreeValidator,
-    UpdateOutcome, UpdatedFiles, Validators,
+    UpdateOutcome, UpdatedFiles, Validators, WorkingCopy, keep_replaced_tree,
 };
 use git2::Oid;
 
@@ -307,13 +307,11 @@ impl<'a> Execution<'a> {
         self.fetch_commits(release)?;
         let mut older = Vec::new();
         for (checkout, &commit) in self.working_copy.checkouts.iter().zip(&commits) {
-            if is_named && !self.is_expected(checkout, commit, is_withdrawn)? {
-                // A restored server shares some history with the node. One that was merely reinstalled has the templates.
-                let base =
-                    checkout.repository.merge_base(commit, self.working_copy.head(checkout)?);
-                if base.is_err() && !self.update.mode.allows_older {
-                    return Err(older_error(self.remote.as_deref(), &checkout.subcluster));
-                }
+            let is_unrelated = is_named && is_unrelated(self.working_copy, checkout, commit)?;
+            if is_unrelated && !self.update.mode.allows_older {
+                return Err(older_error(self.remote.as_deref(), &checkout.subcluster));
+            }
+            if is_unrelated || is_named && !self.is_expected(checkout, commit, is_withdrawn)? {
                 older.push(checkout.subcluster.clone());
             }
         }
@@ -322,7 +320,7 @@ impl<'a> Execution<'a> {
             let Some(server) = remote.filter(|_| self.accepts_older).map(Remote::address) else {
                 return Err(older_error(remote, subcluster));
             };
-            let copy = &ecconfigd_worktree::keep_replaced_tree(self.working_copy)?;
+            let copy = &keep_replaced_tree(self.working_copy)?;
             context.emit(AgentEvent::SwitchingToOlder { subcluster, server, copy });
         }
         if !secrets::fetch_secrets(self, &commits)? {
@@ -607,4 +605,17 @@ fn was_validated(updated: &UpdatedFiles) -> bool {
 fn conflicting_paths(conflicts: &[MergeConflict]) -> String {
     let paths: Vec<Vec<u8>> = conflicts.iter().map(|conflict| conflict.path().to_vec()).collect();
     printable_truncated_list(&paths, 3)
+}
+
+/// Whether a commit has no history in common with the checked-out one, as on a server that was reinstalled and not
+/// restored. The upstream commit proves nothing, because a commit to such a server sets it.
+fn is_unrelated(
+    working_copy: &WorkingCopy,
+    checkout: &Checkout,
+    commit: Oid,
+) -> Result<bool, Error> {
+    if working_copy.is_moving() && checkout.subcluster != GLOBAL {
+        return Ok(false);
+    }
+    Ok(checkout.repository.merge_base(commit, working_copy.head(checkout)?).is_err())
 }
