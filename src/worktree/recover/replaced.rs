@@ -6,13 +6,12 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
-use ecconfigd_base::files::if_present;
 use nix::unistd::syncfs;
 
 use crate::{Error, WorkingCopy};
 
 /// Copies all files of the tree into a private directory that is named after the checked-out commits, and returns it.
-/// A repeated call updates the copy.
+/// A repeated call adds what is missing.
 ///
 /// # Errors
 /// [`Error::File`] if the tree cannot be read or the copy cannot be written.
@@ -47,15 +46,26 @@ fn copy_directory(source: &Path, copy: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// A hard link would share later edits with the tree, so it is used only for a file that cannot be copied.
 fn copy_file(source: &Path, copy: &Path) -> io::Result<()> {
-    if_present(fs::remove_file(copy))?;
+    if copy.symlink_metadata().is_ok() {
+        return Ok(());
+    }
     if source.is_symlink() {
         return symlink(fs::read_link(source)?, copy);
     }
-    if fs::copy(source, copy).is_err() {
-        if_present(fs::remove_file(copy))?;
-        if_present(fs::hard_link(source, copy))?;
+    let partial = copy.with_file_name(".partial");
+    // A leftover may be read-only.
+    let _ = fs::remove_file(&partial);
+    match fs::copy(source, &partial) {
+        // The file is gone, or is not one that eccfg has installed.
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied
+            ) =>
+        {
+            Ok(())
+        }
+        copied => copied.and_then(|_| fs::rename(&partial, copy)),
     }
-    Ok(())
 }
