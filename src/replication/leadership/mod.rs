@@ -1,5 +1,5 @@
-//! Which member leads. openraft elects a leader, and silences one that has no quorum. `successor` decides whether another
-//! voter is better suited, `transfer` hands over to it, and `channel` carries requests to the leader.
+//! Which member leads. openraft elects a leader, and silences one that has no quorum. `successor` decides whether
+//! another voter is better suited, `transfer` hands over to it, and `channel` carries requests to the leader.
 
 pub(super) mod channel;
 mod successor;

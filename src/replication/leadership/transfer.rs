@@ -40,7 +40,8 @@ pub async fn step_aside_loop(local: Arc<Member>) {
                 "transferring leadership to {name} because this server is impaired ({impairment})"
             ),
             None if known.fitness(local.id) == Fitness::Unfit => tracing::warn!(
-                "transferring leadership to {name} because most members cannot connect to this server; check the firewall"
+                "transferring leadership to {name} because most members cannot connect to this server; \
+                 check the firewall"
             ),
             None => tracing::info!("transferring leadership to {name}"),
         }
@@ -99,8 +100,8 @@ async fn transfer(
     timeout(TRANSFER_TIMEOUT, transferred).await.ok().flatten()
 }
 
-/// The best eligible voter that responds now and has nearly all entries. A failed transfer blocks commits until the next
-/// election, so an earlier status is not enough.
+/// The best eligible voter that responds now and has nearly all entries. A failed transfer blocks commits until the
+/// next election, so an earlier status is not enough.
 async fn find_successor(
     local: &Member,
     is_eligible: impl Fn(&Electorate, u64) -> bool,

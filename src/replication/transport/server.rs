@@ -93,7 +93,7 @@ async fn respond(
         (Method::POST, APPEND) => {
             let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
-            // openraft would acknowledge heartbeats, so a leader would count this member toward a quorum that cannot commit.
+            // openraft would acknowledge heartbeats, so this member would count toward a quorum that cannot commit.
             if local.machine.state.database.write_time() > MAX_APPEND_TIME {
                 return Err(unavailable("this server cannot write to its replication log"));
             }

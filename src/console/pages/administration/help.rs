@@ -40,7 +40,8 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
             "Download one file",
             "This verifies the server by its key, which requires curl 7.44 or later.",
             format!(
-                "curl --insecure --pinnedpubkey {pin} --user {account} https://{host}/config/default/boot/default/ecelerity.conf"
+                "curl --insecure --pinnedpubkey {pin} --user {account} \
+                 https://{host}/config/default/boot/default/ecelerity.conf"
             ),
         ),
         (

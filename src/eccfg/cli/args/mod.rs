@@ -475,8 +475,8 @@ pub enum EccfgCommand {
     Trust(TrustOptions),
     /// Point this node at a server that has moved or was restored.
     ///
-    /// The node keeps its files, local changes and key. It stops using and trusting its previous servers, and learns the
-    /// other members from the new one.
+    /// The node keeps its files, local changes and key. It stops using and trusting its previous servers, and learns
+    /// the other members from the new one.
     #[command(after_help = examples(&["eccfg relocate cm4"]))]
     Relocate(RelocateOptions),
     /// Store the service account's password on this node.

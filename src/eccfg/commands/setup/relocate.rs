@@ -26,10 +26,8 @@ pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> 
     let checked = connect(session, options, files).and_then(|mut remote| {
         remote.track_members(0);
         if !has_common_history(session, &mut remote, &working_copy)? && !options.allow_unrelated {
-let subcluster = &working_copy.checkouts[0].subcluster;
-return Err(Error::refused(format!("{subcluster} on {} has no change in common with this node\nnote: nothing was changed", remote.address()),
-["restore the backup on that server, or join it to the cluster", "to use it anyway, add `--allow-unrelated`, then run `eccfg pull --allow-older`"]));
-}
+            return Err(unrelated(&working_copy.checkouts[0].subcluster, remote.address()));
+        }
         Ok(remote)
     });
     if checked.is_err() {
@@ -57,7 +55,10 @@ return Err(Error::refused(format!("{subcluster} on {} has no change in common wi
         .output
         .info(format_args!("This node now uses {server}, and any other members of its cluster."));
     if is_watch_running(session.agent()) {
-        session.output.info("`eccfg watch` switches after its current poll. To switch now, run `systemctl restart eccfg-watch`.");
+        session.output.info(
+            "`eccfg watch` switches after its current poll. \
+             To switch now, run `systemctl restart eccfg-watch`.",
+        );
     }
     Ok(())
 }
@@ -88,6 +89,19 @@ fn has_common_history(
     let base = repository.merge_base(newest, head).and_then(|base| repository.find_commit(base));
     // Servers from one image, or that first started in the same second, share the revision with the templates.
     Ok(base.is_ok_and(|base| base.parent_count() > 0 || base.id() == head))
+}
+
+fn unrelated(subcluster: &str, server: &Address) -> Error {
+    Error::refused(
+        format!(
+            "{subcluster} on {server} has no change in common with this node\n\
+             note: nothing was changed"
+        ),
+        [
+            "restore the backup on that server, or join it to the cluster",
+            "to use it anyway, add `--allow-unrelated`, then run `eccfg pull --allow-older`",
+        ],
+    )
 }
 
 /// A restored server has the key of a former member, so it usually needs no verification.
