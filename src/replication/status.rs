@@ -58,10 +58,12 @@ impl Member {
                 Some(leader) => leader == id,
                 None => status.as_ref().is_some_and(|status| status.is_leader),
             };
-            let role = match is_voter {
-                _ if leads => MemberRole::Leader,
-                true => MemberRole::Follower,
-                false => MemberRole::Learner,
+            let role = if leads {
+                MemberRole::Leader
+            } else if is_voter {
+                MemberRole::Follower
+            } else {
+                MemberRole::Learner
             };
             let own = status.map(|status| status.public);
             let listed = self.machine.peers.addresses.listed(&key);

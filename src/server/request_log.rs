@@ -88,10 +88,11 @@ impl RequestLog {
 
     /// A span that adds the request ID to every entry logged for a change. Other requests get one only at level 7.
     pub(crate) fn span(&self) -> Span {
-        match self.is_change() {
+        if self.is_change() {
             // At the error level, the span is enabled whenever anything is logged.
-            true => tracing::error_span!("change", request_id = %self.id),
-            false => tracing::trace_span!("read", request_id = %self.id),
+            tracing::error_span!("change", request_id = %self.id)
+        } else {
+            tracing::trace_span!("read", request_id = %self.id)
         }
     }
 

@@ -155,8 +155,9 @@ impl StateMachine {
                 if is_deletion {
                     self.checkpoint().await?;
                 }
-                let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
-                result = self.apply_entry(next, log_id.index, &proposal, is_replay).await;
+                let is_replay = self.state.may_be_applied(&log_id);
+                result =
+                    self.apply_entry(&mut state.state, log_id.index, &proposal, is_replay).await;
             }
         }
         // An abandoned command must not take effect when the log is replayed.
