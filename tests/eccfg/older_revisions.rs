@@ -106,5 +106,11 @@ fn server_with_an_unrelated_history_is_skipped() {
         assert!(machine.fails(1, pull).contains("or a different history"));
         assert_eq!(machine.read("a.conf"), "right\n");
     }
+    // This makes the other history the upstream of both checkouts.
+    machine.write("b.conf", "# own\n");
+    machine.write("global/b.conf", "# shared\n");
+    machine.ok("commit --add-all -m elsewhere");
+    machine.fails(1, "pull --auto");
+    assert_eq!(machine.read("a.conf"), "right\n");
     machine.warns("pull --allow-older");
 }
