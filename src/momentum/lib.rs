@@ -1,5 +1,6 @@
 //! Parsers for the vendor's files: the configuration syntax, `cluster.boot`, `environment` and the messaging bus
 //! files. Also defines which files a working copy can contain, and masks the keys and passwords in them.
+//! `assumptions` lists what is assumed about a running mail server, and `answers` interprets its output.
 //!
 //! Invariant: the crate only turns text into values. It modifies no files and knows nothing about servers or
 //! repositories, so the server and eccfg interpret a configuration identically.
@@ -7,6 +8,8 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod address;
+pub mod answers;
+pub mod assumptions;
 mod checkout;
 mod cluster_boot;
 pub mod config;
