@@ -84,6 +84,7 @@ fn every_code_has_a_section_with_an_example() {
         "too-deep",
         "too-large",
         "needs-restart",
+        "delayed-effect",
         "missing-main-file",
         "no-listener",
         "removed-feature",

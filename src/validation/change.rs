@@ -7,7 +7,7 @@ use ecconfigd_evaluate::{GapCause, MAIN_FILE};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::{SETTINGS_FILE, ValidationAction, ValidationSettings};
 
-use super::site::{RestartNeeded, limits, restarts};
+use super::site::{RestartNeeded, changed_routes, limits, restarts};
 use super::{FileDiagnostic, Report, Site};
 
 /// The risks that follow from what is not set. They cannot be determined for `global` without a subcluster.
@@ -76,6 +76,7 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
     // A new subcluster needs no restart notes, because its nodes have yet to start their mail servers.
     if !before.files.is_empty() {
         let notes = restarts(before, after).into_iter().map(note);
+        let notes = notes.chain(routes_note(changed_routes(before, after)));
         diagnostics.extend(notes.filter_map(|note| apply(policy, note, false)));
     }
     if before.files.contains_key(SETTINGS_FILE) && !after.files.contains_key(SETTINGS_FILE) {
@@ -163,11 +164,63 @@ fn note(needed: RestartNeeded) -> FileDiagnostic {
     FileDiagnostic { file, diagnostic: Diagnostic { severity: Severity::Note, ..note } }
 }
 
+/// One note for all routes, because a change often has hundreds.
+fn routes_note(changed: Vec<RestartNeeded>) -> Option<FileDiagnostic> {
+    let count = changed.len();
+    let RestartNeeded { file, line, option, span } = changed.into_iter().next()?;
+    let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
+    let message = format!(
+        "{option} ({file}:{line}{others}) takes effect only when the mail server's cached routes expire, so the bake \
+         time does not prove it"
+    );
+    let help = "to test it during the first wave, run `ec_console /tmp/2025 refresh domain DOMAIN` on its nodes";
+    let note =
+        Diagnostic::warning(span.unwrap_or_default(), Code::DelayedEffect, message).with_help(help);
+    Some(FileDiagnostic { file, diagnostic: Diagnostic { severity: Severity::Note, ..note } })
+}
+
 #[cfg(test)]
 mod tests {
     use ecconfigd_settings::Settings;
 
     use super::*;
+    use crate::tests::TestFiles;
+
+    fn notes(before: &str, after: &str, code: Code) -> Vec<String> {
+        let site =
+            |text: &str| TestFiles::new(&[("default/ecelerity.conf", &format!("{text}\n"))]).site();
+        let report = validate_change(&site(before), &site(after), &ValidationSettings::default());
+        let diagnostics = report.diagnostics.into_iter().map(|found| found.diagnostic);
+        diagnostics.filter(|found| found.code == code).map(|found| found.message).collect()
+    }
+
+    #[test]
+    fn changed_routes_get_one_note_and_moved_ones_get_none() {
+        let route = |domain: &str, host: &str| {
+            format!("Domain \"{domain}\" {{ Routes = ( \"{host}\" ) }}\n")
+        };
+        let old = route("a.test", "192.0.2.1") + &route("b.test", "192.0.2.1");
+        let moved = route("b.test", "192.0.2.1") + &route("a.test", "192.0.2.1");
+        assert!(notes(&old, &moved, Code::DelayedEffect).is_empty());
+        for new in [old.replace(".1", ".2"), String::new()] {
+            let [note] = &notes(&old, &new, Code::DelayedEffect)[..] else { panic!("{new}") };
+            assert!(
+                note.starts_with("Routes (default/ecelerity.conf:1 and 1 more) takes effect only"),
+                "{note}"
+            );
+        }
+    }
+
+    #[test]
+    fn adaptive_module_needs_a_restart_only_with_event_loops() {
+        let event_loop = "EventLoop \"a\" { Concurrency = 2 }";
+        let with_module = format!("{event_loop} adaptive {{ }}");
+        assert_eq!(notes(event_loop, &with_module, Code::NeedsRestart).len(), 1);
+        assert!(notes("", "adaptive { }", Code::NeedsRestart).is_empty());
+        assert!(
+            notes(&with_module, &format!("{with_module} # text"), Code::NeedsRestart).is_empty()
+        );
+    }
 
     #[test]
     fn notes_about_files_are_turned_off_with_errors_and_warnings() {

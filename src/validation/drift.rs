@@ -11,6 +11,7 @@ use ecconfigd_evaluate::{
     Source, normalize,
 };
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::assumptions::IMPLICIT_SETTINGS;
 use ecconfigd_momentum::config::{Severity, decode, parse};
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_momentum::masking::{MASK, mask};
@@ -51,12 +52,20 @@ pub fn drifted_options(
     let Some(paths) = list(find) else { return Vec::new() };
     let files = NodeFiles { node, paths, find: RefCell::new(find) };
     let Ok(site) = Site::read_configuration(&files) else { return Vec::new() };
-    let committed = site.configuration();
-    let only_running = running.options().filter(|it| committed.option(it.key()).is_none());
+    running_differences(&running, site.configuration())
+}
+
+/// Compares a [`running_configuration`] with that of the first node of `committed`.
+pub fn running_differences(
+    running: &Configuration,
+    committed: &Configuration,
+) -> Vec<DriftedOption> {
+    let only_running =
+        running.options().filter(|it| committed.option(it.key()).is_none() && !is_implicit(*it));
     let mut drifted = BTreeMap::new();
     for option in committed.options().chain(only_running) {
         let Some(stanzas) = stanza_path(option.stanza()) else { continue };
-        let [set, saved] = [committed, &running].map(|it| it.option(option.key()));
+        let [set, saved] = [committed, running].map(|it| it.option(option.key()));
         let winner = set.and_then(|it| it.winner(committed.nodes().all().first()?));
         let saved: Vec<_> = saved.into_iter().flat_map(MergedOption::settings).collect();
         let is_default = |setting: &Setting<'_>| {
@@ -95,8 +104,16 @@ pub fn drifted_options(
     drifted.into_values().collect()
 }
 
-/// Parses the output of `config showrecurse`, which may be larger than a file that is checked.
-fn running_configuration(content: &[u8]) -> Option<Configuration> {
+/// Whether the mail server sets this option by itself if no file does.
+fn is_implicit(option: MergedOption<'_>) -> bool {
+    let outermost = option.stanza().ancestors().filter(|stanza| stanza.parent().is_some()).last();
+    let name = outermost.map_or(option.name(), MergedStanza::name);
+    IMPLICIT_SETTINGS.iter().any(|implicit| implicit.eq_ignore_ascii_case(name))
+}
+
+/// Parses the output of `config showrecurse`, which may be larger than a file that is checked. `None` if it
+/// has a syntax error.
+pub fn running_configuration(content: &[u8]) -> Option<Configuration> {
     let (text, _) = decode(content);
     let syntax = parse(&text);
     if syntax.diagnostics.iter().any(|found| found.severity == Severity::Error) {
@@ -227,6 +244,13 @@ mod tests {
     fn additional_running_value_is_drift_unless_it_is_committed() {
         assert_eq!(drift("a = 1\na = 2", "a = 1"), "-a = 1\n+a = 1\n+a = 2\n");
         assert_eq!(drift("a = 2\na = 1", "a = 1\na = 2"), "");
+    }
+
+    #[test]
+    fn implicit_settings_are_drift_only_if_a_file_sets_them() {
+        let running = "ThreadPool \"IO\" { Concurrency = 9 }\nTimestampFormat = \"%s\"";
+        assert_eq!(drift(running, "# empty"), "");
+        assert_ne!(drift(running, "ThreadPool \"IO\" { Concurrency = 2 }"), "");
     }
 
     #[test]

@@ -36,7 +36,10 @@ mod tests;
 
 pub use analyze::{FileAnalysis, analyze, analyze_oversized};
 pub use change::{validate_all, validate_change};
-pub use drift::{DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options};
+pub use drift::{
+    DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options, running_configuration,
+    running_differences,
+};
 pub use format::Format;
 pub use inspect::{
     InspectionError, SiteQuery, effective_diff, inspect, inspect_change, origins_to_blame,
@@ -46,5 +49,6 @@ pub use private_key::{MAX_KEY_SEARCH, new_private_key};
 pub use render::{Content, ReportFormat, TextStyle, human, human_styled};
 pub use report::{FileDiagnostic, Report, counted};
 pub use site::{
-    Files, RestartNeeded, Site, UnusedFile, may_need_restart, restarts, smtp_listeners,
+    Files, FollowUps, LoadSummary, RestartNeeded, Site, UnusedFile, may_need_restart, restarts,
+    restarts_of, smtp_listeners,
 };

@@ -92,6 +92,7 @@ pub enum Code {
     ConflictingValue,
     UndefinedReference,
     NeedsRestart,
+    DelayedEffect,
     // Risks
     OpenRelay,
     UnauthenticatedListener,

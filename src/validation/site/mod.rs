@@ -5,12 +5,14 @@
 //! | `findings` | the checks of one file that depend on where it is included, or on a neighboring file |
 //! | `cross` | the checks that follow includes and references |
 //! | `limits` | reports what a limit keeps from the checks |
-//! | `restarts` | finds changes that require a mail server restart |
+//! | `reloads` | what has to follow a reload |
+//! | `restarts` | finds changes that a reload does not apply: they need a restart, or wait for a cache |
 //! | `risks` | warns about valid changes that are dangerous |
 
 pub(crate) mod cross;
 mod findings;
 pub(crate) mod limits;
+mod reloads;
 mod restarts;
 pub(crate) mod risks;
 #[cfg(test)]
@@ -22,7 +24,9 @@ use std::io;
 use std::sync::Arc;
 
 pub use cross::UnusedFile;
-pub use restarts::{RestartNeeded, may_need_restart, restarts};
+pub use reloads::{FollowUps, LoadSummary};
+pub(crate) use restarts::changed_routes;
+pub use restarts::{RestartNeeded, may_need_restart, restarts, restarts_of};
 pub use risks::smtp_listeners;
 
 use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile};

@@ -1,4 +1,4 @@
-//! Finds changes that take effect only after a mail server restart.
+//! Finds changes that take effect only after a mail server restart, or when a cache expires.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -7,6 +7,7 @@ use ecconfigd_evaluate::{
     Configuration, Gap, GapCause, Location, MergedOption, MergedStanza, NodeId, NodeSet, Setting,
     TreeKey, normalize,
 };
+use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::config::Span;
 
 use super::Site;
@@ -36,18 +37,66 @@ impl RestartNeeded {
 /// neither does encrypting or decrypting a file, or adding or removing a binding.
 pub fn restarts(before: &Site, after: &Site) -> Vec<RestartNeeded> {
     let mut needed = BTreeSet::new();
-    for configuration in [Site::configuration, Site::manager_configuration] {
-        let [old, new] = [before, after].map(configuration);
-        let pairs = node_pairs(old, new);
-        let (old, new) = (Revision::new(old, new), Revision::new(new, old));
-        changed_bindings([&old, &new], &pairs, &mut needed);
-        for (this, other, is_new) in [(&new, &old, true), (&old, &new, false)] {
-            let pairs =
-                pairs.iter().map(|&[old, new]| if is_new { [new, old] } else { [old, new] });
-            Direction { this, other, is_new, pairs: pairs.collect() }.find(&mut needed);
-        }
+    for product in [Product::MailServer, Product::Manager] {
+        needed.extend(restarts_of(product, before, after));
     }
     needed.into_iter().collect()
+}
+
+/// Like [`restarts`], for one of the two programs.
+pub fn restarts_of(product: Product, before: &Site, after: &Site) -> Vec<RestartNeeded> {
+    let [old, new] = [before, after].map(match product {
+        Product::MailServer => Site::configuration,
+        Product::Manager => Site::manager_configuration,
+    });
+    let pairs = node_pairs(old, new);
+    let old_revision = Revision::new(old, new);
+    let new_revision = Revision::new(new, old);
+    let mut needed = BTreeSet::new();
+    changed_bindings([&old_revision, &new_revision], &pairs, &mut needed);
+    for direction in Direction::both(&old_revision, &new_revision, &pairs) {
+        direction.find(&mut needed);
+    }
+    needed.extend(added_adaptive_module(old, new, &pairs));
+    needed.into_iter().collect()
+}
+
+/// The `Routes` whose value changes on any node. The mail server keeps using the old ones for each domain that it has
+/// cached (manual page `4/config/ref-routes`).
+pub(crate) fn changed_routes(before: &Site, after: &Site) -> Vec<RestartNeeded> {
+    let old = before.configuration();
+    let new = after.configuration();
+    let pairs = node_pairs(old, new);
+    let old_revision = Revision::new(old, new);
+    let new_revision = Revision::new(new, old);
+    let mut changed = BTreeSet::new();
+    for direction in Direction::both(&old_revision, &new_revision, &pairs) {
+        let routes =
+            direction.this.configuration.stanzas().filter_map(|stanza| stanza.option("routes"));
+        for setting in routes.flat_map(|option| direction.changes(option)) {
+            changed.insert(RestartNeeded::at(setting.name(), setting.location(), direction.is_new));
+        }
+    }
+    changed.into_iter().collect()
+}
+
+/// With several event loops, a reload cannot load this module (manual page `4/modules/4-adaptive`).
+fn added_adaptive_module(
+    old: &Configuration,
+    new: &Configuration,
+    pairs: &BTreeSet<[NodeId; 2]>,
+) -> Option<RestartNeeded> {
+    let has = |configuration: &Configuration, scope, node| {
+        configuration.root().children_in(scope).any(|stanza| stanza.nodes().contains(node))
+    };
+    let module = new.root().children_in(OptionScope::Adaptive).next()?;
+    let location = module.openings().next()?.location;
+    let is_added = |&[old_node, new_node]: &[NodeId; 2]| {
+        has(new, OptionScope::Adaptive, new_node)
+            && has(new, OptionScope::Eventloop, new_node)
+            && !has(old, OptionScope::Adaptive, old_node)
+    };
+    pairs.iter().any(is_added).then(|| RestartNeeded::at(module.name(), location, true))
 }
 
 /// Whether editing one file could make [`restarts`] report anything. Adding or removing a file can also do so by
@@ -57,7 +106,9 @@ pub fn may_need_restart(before: &FileAnalysis, after: &FileAnalysis) -> bool {
         let needs_restart = |name: &str| specs(name).iter().any(|spec| spec.needs_restart);
         // The file could be included in a stanza that needs a restart as a whole.
         let mut scopes = specs(name).iter().flat_map(|spec| spec.scopes);
-        needs_restart(name) || is_top_level && scopes.any(|scope| needs_restart(scope.label()))
+        needs_restart(name)
+            || OptionScope::named(name) == Some(OptionScope::Adaptive)
+            || is_top_level && scopes.any(|scope| needs_restart(scope.label()))
     };
     [before, after].iter().all(|file| file.source.unreadable != Some(GapCause::SyntaxErrors))
         && before.source.digest(is_wanted) != after.source.digest(is_wanted)
@@ -124,7 +175,20 @@ struct Direction<'r, 'c> {
     pairs: Vec<[NodeId; 2]>,
 }
 
-impl Direction<'_, '_> {
+impl<'r, 's> Direction<'r, 's> {
+    /// From the new revision to the old one, and back. Each pair has an old node and a new one.
+    fn both(
+        old: &'r Revision<'s>,
+        new: &'r Revision<'s>,
+        pairs: &BTreeSet<[NodeId; 2]>,
+    ) -> [Self; 2] {
+        let reversed = pairs.iter().map(|&[old_node, new_node]| [new_node, old_node]);
+        [
+            Self { this: new, other: old, is_new: true, pairs: reversed.collect() },
+            Self { this: old, other: new, is_new: false, pairs: pairs.iter().copied().collect() },
+        ]
+    }
+
     fn find(&self, needed: &mut BTreeSet<RestartNeeded>) {
         let mut report = |name: &str, location: Location<'_>| {
             needed.insert(RestartNeeded::at(name, location, self.is_new));
