@@ -39,6 +39,7 @@ pub use git::small_packs::combine_small_packs;
 pub use heads::{HeadsQuery, HeadsResponse};
 pub use health::{HEALTH_TIMEOUT, Health, check_health};
 pub use http::dial::probe_certificate;
+pub use http::local::{LocalHttpError, get_local};
 pub use http::problem::{ServerRejection, ServerRejectionKind};
 pub use http::request::percent_encode;
 pub use redaction::{RedactedFile, RedactedReport, Redactor, RetiredSecrets};

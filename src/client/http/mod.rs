@@ -2,6 +2,7 @@
 
 mod connection;
 pub mod dial;
+pub mod local;
 pub mod problem;
 pub mod request;
 pub mod response;

@@ -1,7 +1,12 @@
-//! Parses the output of `ECCFG_METRICS` and of Momentum's console command `summary`.
+//! Parses the mail server's counters: Momentum's `/stats/summary`, its console command `summary`, or the lines that
+//! `ECCFG_METRICS` prints.
 
 use ecconfigd_api::TrafficCounts;
+use ecconfigd_momentum::assumptions::{
+    CounterNames, STATS_DEFERRED, STATS_FIELDS, SUMMARY_DELAYED, SUMMARY_LABELS,
+};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 /// Maximum size of the output, in bytes.
 const MAX_OUTPUT: usize = 64 << 10;
@@ -22,8 +27,21 @@ pub struct CounterReading {
     pub epoch: Option<String>,
     /// The seconds since the counters started.
     pub age: Option<u64>,
-    /// Whether the rejections include those of the SMTP probe, which `summary` cannot tell from others.
-    pub includes_probe: bool,
+    /// The format that the reading had.
+    pub format: CounterFormat,
+}
+
+/// How counters are printed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CounterFormat {
+    /// Lines such as `received 120`.
+    #[default]
+    Plain,
+    /// The JSON object of Momentum's `/stats/summary`.
+    Stats,
+    /// The output of Momentum's console command `summary`, which is dangerous to poll.
+    Console,
 }
 
 /// Why output is not a reading. It never quotes the output, which may contain anything.
@@ -32,6 +50,9 @@ pub enum CounterError {
     /// The output exceeds the limit.
     #[error("more than {} kB of output", MAX_OUTPUT >> 10)]
     TooLong,
+    /// The output starts like a JSON object, but is none.
+    #[error("invalid JSON")]
+    InvalidJson,
     /// No line has a known name.
     #[error("no counters, such as \"received 120\"")]
     Empty,
@@ -44,7 +65,7 @@ pub enum CounterError {
 }
 
 impl CounterReading {
-    /// Parses either format. Lines with unknown names are ignored.
+    /// Parses any [`CounterFormat`]. Unknown names are ignored.
     ///
     /// # Errors
     /// If the output is too long, has no counter, or has a malformed or repeated one.
@@ -52,39 +73,60 @@ impl CounterReading {
         if output.len() > MAX_OUTPUT {
             return Err(CounterError::TooLong);
         }
-        let mut reading = Self::default();
-        for line in String::from_utf8_lossy(output).lines().map(str::trim) {
-            let is_separator = |c: char| c.is_whitespace() || matches!(c, ':' | '=');
-            let (word, rest) = line.split_once(is_separator).unwrap_or((line, ""));
-            // Only Momentum's labels are capitalized, and they have several words.
-            let (name, value) = match line.starts_with(char::is_uppercase) {
-                true => line.split_once(':').unwrap_or_default(),
-                false => (word, rest),
-            };
-            reading.set(name.trim_end(), value.trim_start_matches(is_separator))?;
-        }
-        match (reading.totals, reading.queue, reading.delayed) {
-            (totals, None, None) if totals == TrafficCounts::default() => Err(CounterError::Empty),
-            _ => Ok(reading),
-        }
+        let text = String::from_utf8_lossy(output);
+        let reading = if text.trim_start().starts_with('{') {
+            Self::of_json(&text)?
+        } else {
+            Self::of_lines(&text)?
+        };
+        let is_empty = reading.totals == TrafficCounts::default()
+            && reading.queue.is_none()
+            && reading.delayed.is_none();
+        if is_empty { Err(CounterError::Empty) } else { Ok(reading) }
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), CounterError> {
-        // Compares text: this is a label in Momentum's `summary`.
-        self.includes_probe |= name == "Rejected Messages";
-        let field = match name {
-            "received" | "Received Messages" => &mut self.totals.received,
-            "rejected" | "Rejected Messages" => &mut self.totals.rejected,
-            "delivered" | "Successfully Delivered Messages" => &mut self.totals.delivered,
-            "deferred" => &mut self.totals.deferred,
-            "failed" | "Failed Messages" => &mut self.totals.failed,
-            "queue" | "Total Queue Size" => &mut self.queue,
-            "Delayed Queue Size" => &mut self.delayed,
-            "Statistics Last Reset" | "Uptime" => {
-                let seconds = value.strip_suffix("seconds").and_then(|it| it.trim().parse().ok());
-                self.age = self.age.into_iter().chain(seconds).min();
-                return Ok(());
+    fn of_json(text: &str) -> Result<Self, CounterError> {
+        let fields: Map<String, Value> =
+            serde_json::from_str(text).map_err(|_| CounterError::InvalidJson)?;
+        let mut reading = Self { format: CounterFormat::Stats, ..Self::default() };
+        for (name, value) in &fields {
+            if name == STATS_DEFERRED {
+                set_once(&mut reading.totals.deferred, name, value.as_u64())?;
+            } else {
+                reading.set_named(&STATS_FIELDS, name, value.as_u64())?;
             }
+        }
+        Ok(reading)
+    }
+
+    fn of_lines(text: &str) -> Result<Self, CounterError> {
+        let mut reading = Self::default();
+        for line in text.lines().map(str::trim) {
+            // Only Momentum's labels are capitalized, and they have several words.
+            if line.starts_with(char::is_uppercase) {
+                let (label, value) = line.split_once(':').unwrap_or_default();
+                reading.set_labeled(
+                    label.trim_end(),
+                    value.trim_end_matches("seconds").trim().parse().ok(),
+                )?;
+            } else {
+                let is_separator =
+                    |letter: char| letter.is_whitespace() || matches!(letter, ':' | '=');
+                let (name, value) = line.split_once(is_separator).unwrap_or((line, ""));
+                reading.set_plain(name, value.trim_start_matches(is_separator))?;
+            }
+        }
+        Ok(reading)
+    }
+
+    fn set_plain(&mut self, name: &str, value: &str) -> Result<(), CounterError> {
+        let field = match name {
+            "received" => &mut self.totals.received,
+            "rejected" => &mut self.totals.rejected,
+            "delivered" => &mut self.totals.delivered,
+            "deferred" => &mut self.totals.deferred,
+            "failed" => &mut self.totals.failed,
+            "queue" => &mut self.queue,
             "epoch" => {
                 let epoch = (value.len() <= MAX_EPOCH).then(|| value.to_owned());
                 return set_once(&mut self.epoch, name, epoch);
@@ -92,6 +134,43 @@ impl CounterReading {
             _ => return Ok(()),
         };
         set_once(field, name, value.parse().ok())
+    }
+
+    fn set_labeled(&mut self, label: &str, value: Option<u64>) -> Result<(), CounterError> {
+        if label == SUMMARY_LABELS.rejected {
+            self.format = CounterFormat::Console;
+        }
+        if label == SUMMARY_DELAYED {
+            return set_once(&mut self.delayed, label, value);
+        }
+        self.set_named(&SUMMARY_LABELS, label, value)
+    }
+
+    fn set_named(
+        &mut self,
+        names: &CounterNames,
+        name: &str,
+        value: Option<u64>,
+    ) -> Result<(), CounterError> {
+        if names.ages.contains(&name) {
+            self.age = self.age.into_iter().chain(value).min();
+        }
+        let fields = [
+            (names.received, &mut self.totals.received),
+            (names.rejected, &mut self.totals.rejected),
+            (names.delivered, &mut self.totals.delivered),
+            (names.failed, &mut self.totals.failed),
+            (names.queue, &mut self.queue),
+        ];
+        match fields.into_iter().find(|(known, _)| *known == name) {
+            Some((_, field)) => set_once(field, name, value),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether the rejections include those of the SMTP probe, which Momentum cannot tell from others.
+    pub(super) fn includes_probe(&self) -> bool {
+        self.format != CounterFormat::Plain
     }
 
     /// Whether deferrals have to be estimated from the growth of the delayed queue.

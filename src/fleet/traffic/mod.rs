@@ -11,7 +11,7 @@ use std::time::Duration;
 use ecconfigd_api::{Assignment, ReleaseId, TrafficCounts, TrafficInterval, TrafficReport};
 use serde::{Deserialize, Serialize};
 
-pub use counters::{CounterError, CounterReading};
+pub use counters::{CounterError, CounterFormat, CounterReading};
 
 const SECOND: u64 = 1000;
 const MINUTE: u64 = 60 * SECOND;
@@ -130,7 +130,7 @@ impl TrafficHistory {
                 Some(_) if length < SECOND => return,
                 Some(mut counts) => {
                     if let Some(rejected) =
-                        counts.rejected.as_mut().filter(|_| earlier.includes_probe)
+                        counts.rejected.as_mut().filter(|_| earlier.includes_probe())
                     {
                         self.probe.subtract_from(rejected);
                     }
@@ -145,7 +145,7 @@ impl TrafficHistory {
     /// Records the rejections of one round of the SMTP probe. It runs mostly on updated nodes, so they would count
     /// against the release.
     pub fn exclude_probe(&mut self, rejections: u64) {
-        if self.last.as_ref().is_some_and(|(_, reading)| reading.includes_probe) {
+        if self.last.as_ref().is_some_and(|(_, reading)| reading.includes_probe()) {
             let pending = self.probe.pending.saturating_add(rejections);
             self.probe = ProbeRejections { pending, last_round: rejections };
         }
@@ -199,6 +199,11 @@ impl TrafficHistory {
     /// The time since the last reading or failed attempt, if there was one.
     pub fn idle_time(&self, now: u64) -> Option<Duration> {
         self.attempted.map(|time| Duration::from_millis(now.saturating_sub(time)))
+    }
+
+    /// The format of the last successful reading.
+    pub fn format(&self) -> Option<CounterFormat> {
+        self.last.as_ref().map(|(_, reading)| reading.format)
     }
 
     /// Why the last reading failed.

@@ -47,12 +47,31 @@ fn both_formats_are_parsed() {
         failed: Some(2),
     };
     let plain = CounterReading { totals, queue: Some(12), ..CounterReading::default() };
-    let momentum =
-        CounterReading { delayed: Some(7), age: Some(30), includes_probe: true, ..plain.clone() };
+    let momentum = CounterReading {
+        delayed: Some(7),
+        age: Some(30),
+        format: CounterFormat::Console,
+        ..plain.clone()
+    };
     assert_eq!(parse(SUMMARY), Ok(momentum));
     let text = "# deferred 1\nreceived 94\n\n rejected=4\ndelivered: 80\nfailed = 2\nqueue\t12\n\
                 received_bytes x\nepoch 7:a";
     assert_eq!(parse(text), Ok(CounterReading { epoch: Some("7:a".into()), ..plain }));
+}
+
+#[test]
+fn stats_summary_has_real_deferrals() {
+    let text = r#"{ "ReceivedMessages": 94, "RejectedMessages": 4, "DeliveredMessages": 80, "FailedMessages": 2,
+        "TransientFailures": 9, "DelayedQueueSize": 7, "TotalQueueSize": 12, "DNSResolver": "ares",
+        "DeliveryRate": 1.5, "StatisticsLastReset": 900, "Uptime": 30 }"#;
+    let reading = parse(text).unwrap();
+    let totals = TrafficCounts { deferred: Some(9), ..parse(SUMMARY).unwrap().totals };
+    assert_eq!((reading.totals, reading.queue, reading.age), (totals, Some(12), Some(30)));
+    assert!(!reading.estimates_deferrals() && reading.includes_probe());
+    assert_eq!(parse("{}"), Err(CounterError::Empty));
+    assert_eq!(parse("{ <html>"), Err(CounterError::InvalidJson));
+    let negative = parse(r#"{ "FailedMessages": -1 }"#);
+    assert_eq!(negative, Err(CounterError::Invalid("FailedMessages".into())));
 }
 
 #[test]
