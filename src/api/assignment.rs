@@ -165,11 +165,25 @@ pub struct AgentReport {
     pub failed: Option<FailedRelease>,
     /// Whether updates reload a mail server.
     pub has_mail_server: bool,
+    /// Whether updates reload Momentum's cluster manager instead. `loaded` and `health` then describe that.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_manager: bool,
     /// How the node learns about new assignments.
     pub updates: UpdateMethod,
 }
 
 impl AgentReport {
+    /// The same report from the cluster manager, which carries no mail and so proves nothing about a release.
+    #[must_use]
+    pub fn of_manager(self) -> Self {
+        Self { has_mail_server: false, is_manager: self.has_mail_server, ..self }
+    }
+
+    /// Whether updates reload any program and check its health.
+    pub fn reloads(&self) -> bool {
+        self.has_mail_server || self.is_manager
+    }
+
     /// The report of a watching node whose mail server has loaded `release` and is healthy.
     pub fn running(release: ReleaseId) -> Self {
         Self {
@@ -180,6 +194,7 @@ impl AgentReport {
             was_unhealthy: false,
             failed: None,
             has_mail_server: true,
+            is_manager: false,
             updates: UpdateMethod::Watch,
         }
     }

@@ -148,6 +148,8 @@ pub struct NodeStatus {
     pub age: u64,
     /// Whether updates reload a mail server.
     pub has_mail_server: bool,
+    /// Whether updates reload Momentum's cluster manager instead.
+    pub is_manager: bool,
     /// The health of the mail server with the checked-out release.
     pub health: NodeHealth,
     /// When its health was last checked.

@@ -45,7 +45,7 @@ impl MailServerState {
     pub(crate) fn of(agent: &AgentReport) -> Self {
         let is_loaded = agent.loaded == Some(agent.current);
         match agent.health {
-            _ if !agent.has_mail_server => Self::Running,
+            _ if !agent.reloads() => Self::Running,
             NodeHealth::Unhealthy => Self::Unhealthy,
             NodeHealth::Healthy if is_loaded => Self::Running,
             _ => Self::Pending,

@@ -53,6 +53,7 @@ impl Node {
             was_unhealthy: false,
             failed: has_failed.then_some(FailedRelease { release, attempt, generation }),
             has_mail_server: true,
+            is_manager: false,
             updates: UpdateMethod::Watch,
         };
         let report = NodeReport {

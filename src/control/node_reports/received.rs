@@ -81,7 +81,7 @@ impl ReceivedReport {
 
     /// When the node last checked the health of its mail server, in Unix seconds.
     pub fn health_checked(&self) -> Option<u64> {
-        let age = self.report.health_age.filter(|_| self.report.agent.has_mail_server)?;
+        let age = self.report.health_age.filter(|_| self.report.agent.reloads())?;
         Some(self.seen.seconds().saturating_sub(age.into()))
     }
 

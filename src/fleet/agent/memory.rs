@@ -196,6 +196,7 @@ impl AgentMemory {
             was_unhealthy: self.was_unhealthy && self.installed == Some(current),
             failed: failed.or(self.failures.last()).copied(),
             has_mail_server,
+            is_manager: false,
             updates,
         }
     }

@@ -119,6 +119,7 @@ fn write_list(
             seen: received.seen.seconds(),
             age: now.after(received.seen).as_secs(),
             has_mail_server: report.agent.has_mail_server,
+            is_manager: report.agent.is_manager,
             health: report.agent.health,
             health_checked: received.health_checked(),
             error: row.verdict.failure.clone().map(|error| match restricted {

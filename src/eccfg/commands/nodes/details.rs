@@ -13,15 +13,17 @@ const LABEL_WIDTH: usize = 13;
 /// Formats one line per field, followed by the output of the failed command, if any.
 pub fn details(node: &NodeStatus) -> Vec<String> {
     let address = node.from.map(|address| format!(" from {address}")).unwrap_or_default();
+    let reloads = node.has_mail_server || node.is_manager;
     let facts = [
         ("Node", Some(node.node.clone())),
         ("State", Some(state_word(node).to_owned())),
-        ("Health", node.has_mail_server.then(|| health(node))),
+        ("Role", node.is_manager.then(|| "cluster manager, carries no mail".to_owned())),
+        ("Health", reloads.then(|| health(node))),
         ("Conflict", name_conflict(node)),
         ("Subcluster", Some(node.subcluster.clone())),
         ("Revision", Some(revision(node, &node.own))),
         ("Global", Some(revision(node, &node.global))),
-        ("Loaded", node.has_mail_server.then(|| loaded(node))),
+        ("Loaded", reloads.then(|| loaded(node))),
         ("Held", node.hold.as_ref().map(ToString::to_string)),
         ("Groups", (!node.groups.is_empty()).then(|| node.groups.join(", "))),
         ("Last seen", Some(format!("{} ago{address}", duration(node.age)))),

@@ -43,7 +43,7 @@ fn cells(node: &NodeStatus) -> Vec<String> {
 /// A node that does not reload a mail server is not shown as `ok`, because its files may not be in use.
 pub fn state_word(node: &NodeStatus) -> &'static str {
     match node.state {
-        NodeState::Ok if !node.has_mail_server => "no-reload",
+        NodeState::Ok if !node.has_mail_server && !node.is_manager => "no-reload",
         state => state.word(),
     }
 }

@@ -30,6 +30,7 @@ fn node(name: &str) -> NodeStatus {
         seen: 1597,
         age: 3,
         has_mail_server: true,
+        is_manager: false,
         health: NodeHealth::Healthy,
         health_checked: Some(1588),
         version: "1.0.0".into(),

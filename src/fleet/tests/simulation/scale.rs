@@ -79,6 +79,7 @@ fn report_success(servers: &mut Servers, history: &CommitGraph, now: Millis) {
             loaded: Some(release),
             health: NodeHealth::Healthy,
             was_unhealthy: false,
+            is_manager: false,
             failed: None,
             has_mail_server: true,
             updates: UpdateMethod::Watch,
