@@ -58,6 +58,12 @@ pub enum AgentEvent<'a> {
     NoReloadCommand { variable: &'a str },
     /// The update of another working copy does not reload, because the node's own files must not be loaded.
     ReloadWithheld,
+    /// The mail server is about to be reloaded a second time, for a listener that has moved.
+    ReloadingAgain,
+    /// The console has neither confirmed nor rejected a reload, with this answer. Reported once for each answer.
+    UnrecognizedReloadAnswer(&'a str),
+    /// The command that synchronizes the owners of DuraVIP addresses has failed after a reload.
+    DuravipNotAnnounced(&'a NodeFailure),
     /// The mail server is about to be restarted.
     Restarting,
     /// A change takes effect only after a restart of the mail server.
@@ -78,6 +84,8 @@ pub enum AgentEvent<'a> {
     HookFailed(&'a Error),
     /// The traffic counters have stopped being readable.
     CountersUnreadable { cause: &'a str },
+    /// The counters come from a console command that is dangerous to poll.
+    PollingConsole,
     /// A variable is not set, but shell code in this line of the `environment` file might set it.
     VariableMayBeHidden { name: &'a str, line: usize },
     /// An error after which the agent continues.

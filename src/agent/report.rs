@@ -15,6 +15,7 @@ use super::redaction::redactor;
 use super::rejection::failure_of;
 use super::state::{AgentState, ids};
 use crate::mail_server::confirm::health_age;
+use crate::mail_server::console::is_manager;
 use crate::mail_server::reload::reload_command;
 use crate::mail_server::restart::pending_restart;
 use crate::mail_server::traffic;
@@ -53,7 +54,10 @@ pub fn node_report(
         _ if is_watch_running(context) => UpdateMethod::Watch,
         _ => UpdateMethod::Timer,
     };
-    let agent = memory.report(current, reloads, updates);
+    let mut agent = memory.report(current, reloads, updates);
+    if is_manager(context) {
+        agent = agent.of_manager();
+    }
     let commits = ids(&commits_of(working_copy, current));
     let edits = local_edits(working_copy, &record).unwrap_or_else(|error| {
         tracing::debug!("cannot scan for local changes: {error}");

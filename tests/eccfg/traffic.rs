@@ -1,7 +1,6 @@
 //! Traffic counters, from the node's command to `eccfg nodes`.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 
 use crate::fixture::{Server, checked_json, eventually, succeeds};
 use crate::machine::Machine;
@@ -18,29 +17,6 @@ fn failed_reading_is_shown_and_does_not_affect_an_update() {
     let expected = "Traffic:      unknown\n\
                     Counters:     error: the metrics command exited with status 3: no log\n";
     assert!(shown.contains(expected) && shown.contains("State:        ok"), "{shown}");
-}
-
-#[test]
-fn console_is_not_asked_for_counters_even_with_gates() {
-    let server = Server::start();
-    let settings = "rollout { waves = ( \"100%\" ) bake = 30 gates = report }\n";
-    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
-    let machine = Machine::named(&server, "mta1");
-    let calls = machine.root.join("calls");
-    let console = machine.root.join("opt/msys/ecelerity/bin/ec_console");
-    fs::create_dir_all(console.parent().unwrap()).unwrap();
-    fs::write(&console, format!("#!/bin/sh\necho \"$2\" >>'{}'\n", calls.display())).unwrap();
-    fs::set_permissions(&console, Permissions::from_mode(0o755)).unwrap();
-    server.git().clone_of("default").push_file("notes.txt", "new\n");
-    eventually("the node has the change", || {
-        succeeds(machine.eccfg(&["pull", "--auto"]).output().unwrap());
-        machine.has("notes.txt")
-    });
-    succeeds(machine.eccfg(&["pull", "--auto"]).output().unwrap());
-    let requests = fs::read_to_string(&calls).unwrap();
-    assert!(requests.contains("version") && !requests.contains("summary"), "{requests}");
-    let shown = machine.ok("nodes mta1");
-    assert!(shown.contains("gates need counters, but ECCFG_METRICS is not set"), "{shown}");
 }
 
 #[test]

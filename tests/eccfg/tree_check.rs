@@ -285,6 +285,7 @@ fn validate_config_is_the_default_check_and_runs_on_live_files() {
         (syntax_error, 0, false),
         (syntax_error, 1, false),
         ("no license", 1, false),
+        ("No configuration found", 0, false),
     ] {
         install_check(words, code);
         let content = format!("new {words} {code}\n");

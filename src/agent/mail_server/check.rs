@@ -5,11 +5,13 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use ecconfigd_api::FailureStage;
+use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::tunable::Tunable;
+use ecconfigd_momentum::answers::{confirms_check, reports_failure, reports_syntax_error};
+use ecconfigd_momentum::assumptions::{CHECK_PASSED, CHECK_PROGRAM, DUMP_PROGRAM};
 use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
-use super::shell::{ShellCommand, has_printed, has_program};
+use super::shell::{ShellCommand, answer_of, configured_command, has_program};
 use crate::rejection::reject;
 use crate::report::is_node_working_copy;
 use crate::{Context, Error};
@@ -19,15 +21,11 @@ pub const VARIABLE: &str = "ECCFG_CHECK";
 /// Whether the command can only check files that are already installed.
 const LIVE_VARIABLE: &str = "ECCFG_CHECK_LIVE";
 /// Passes the path of the new files to the command.
-const TREE_VARIABLE: &str = "ECCFG_TREE";
+pub const TREE_VARIABLE: &str = "ECCFG_TREE";
 /// A check that runs longer is killed and counts as failed.
-static TIME_LIMIT: Tunable = Tunable::new("CHECK_TIMEOUT", Duration::from_secs(30));
-
-/// The mail server's own check. It takes no path and checks the installed files.
-const VALIDATE_CONFIG: &str = "validate_config";
-// The verdicts that it prints.
-const VALID: &str = "Configuration valid";
-const INVALID: &str = "Syntax error in ";
+pub static TIME_LIMIT: Tunable = Tunable::new("CHECK_TIMEOUT", Duration::from_secs(30));
+/// The rejected files stay live for this long at most while the mail server explains them.
+const DUMP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The command that checks new configurations on this node.
 pub struct TreeCheck<'a> {
@@ -44,11 +42,9 @@ impl<'a> TreeCheck<'a> {
     /// # Errors
     /// [`Error::Refused`] if a setting is invalid, or another [`Error`] if it cannot be read.
     pub fn of(context: Context<'a>, working_copy: &WorkingCopy) -> Result<Option<Self>, Error> {
-        let command = context.variable(VARIABLE)?.filter(|command| !command.trim().is_empty());
-        let default = || has_program(context, VALIDATE_CONFIG).then(|| VALIDATE_CONFIG.to_owned());
-        let Some(command) = command.or_else(default) else { return Ok(None) };
+        let Some(command) = check_command(context)? else { return Ok(None) };
         let is_live = match context.variable(LIVE_VARIABLE)?.as_deref().map(str::trim) {
-            None | Some("") => command.contains(VALIDATE_CONFIG),
+            None | Some("") => command.contains(CHECK_PROGRAM),
             Some("yes") => true,
             Some("no") => false,
             Some(other) => {
@@ -70,10 +66,52 @@ impl<'a> TreeCheck<'a> {
         self.failed_on_full_disk.get()
     }
 
-    fn has_accepted(&self, output: &Output) -> bool {
-        // The output of the mail server's command is documented, but its exit status is not.
-        let reports_valid = self.command.trim() == VALIDATE_CONFIG && has_printed(output, VALID);
-        !has_printed(output, INVALID) && (output.status.success() || reports_valid)
+    /// The vendor's check rejects files without a word, and they will be gone before anybody can ask for the reason.
+    fn explain_silence(&self, failure: &mut NodeFailure) {
+        if !is_vendor_check(&self.command)
+            || !failure.output.is_empty()
+            || failure.exit_status.is_none()
+        {
+            return;
+        }
+        // Any other output is the whole configuration, with its passwords.
+        let has_no_explanation = |output: &Output| {
+            let answer = answer_of(output);
+            answer.contains("<?xml") || !reports_syntax_error(&answer) && !reports_failure(&answer)
+        };
+        let dump = ShellCommand {
+            time_limit: DUMP_TIMEOUT,
+            ..ShellCommand::new(self.context, "dump", DUMP_PROGRAM)
+        };
+        if has_program(self.context, DUMP_PROGRAM)
+            && let Err(explanation) = dump.run(has_no_explanation)
+        {
+            failure.output = explanation.at_stage(FailureStage::Check).output;
+        }
+        if failure.output.is_empty() {
+            failure.output.push(format!("{CHECK_PROGRAM} did not print \"{CHECK_PASSED}\""));
+        }
+    }
+}
+
+/// The configured check, or else the mail server's own if that is installed.
+pub fn check_command(context: Context<'_>) -> Result<Option<String>, Error> {
+    let default = || has_program(context, CHECK_PROGRAM).then(|| CHECK_PROGRAM.to_owned());
+    Ok(configured_command(context, VARIABLE)?.or_else(default))
+}
+
+/// Whether the result of a command line is that of the vendor's check.
+pub fn is_vendor_check(command: &str) -> bool {
+    command.trim_end().rsplit([' ', '/']).next() == Some(CHECK_PROGRAM)
+}
+
+/// Whether the check `command` has accepted the files. The vendor documents the output of its own, but no exit status.
+pub fn has_accepted(command: &str, output: &Output) -> bool {
+    let answer = answer_of(output);
+    if is_vendor_check(command) {
+        confirms_check(&answer)
+    } else {
+        output.status.success() && !reports_syntax_error(&answer)
     }
 }
 
@@ -85,10 +123,14 @@ impl TreeValidator for TreeCheck<'_> {
             ..ShellCommand::new(self.context, "check", &self.command)
         };
         self.failed_on_full_disk.set(false);
-        let Err(failure) = command.run(|output| self.has_accepted(output)) else { return Ok(()) };
+        let Err(failure) = command.run(|output| has_accepted(&self.command, output)) else {
+            return Ok(());
+        };
         // Tested now, because deleting the rejected files frees some space.
         let paths = self.context.host.working_copy_paths();
         self.failed_on_full_disk.set(paths.is_ok_and(|paths| paths.is_disk_full()));
-        Err(reject(*failure.at_stage(FailureStage::Check)))
+        let mut failure = failure.at_stage(FailureStage::Check);
+        self.explain_silence(&mut failure);
+        Err(reject(*failure))
     }
 }

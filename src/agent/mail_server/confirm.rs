@@ -11,26 +11,31 @@ use std::time::{Duration, Instant, SystemTime};
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_fleet::probation::{MailServerSignal, Probation, ProbationVerdict};
 use ecconfigd_fleet::probe::ProbeBaseline;
+use ecconfigd_momentum::assumptions::{
+    ANNOUNCE_REQUEST, BROADCAST_REQUEST, CONSOLE_PROGRAM, VERSION_REQUEST,
+};
 use ecconfigd_worktree::{TreeRejection, TreeValidator};
 use nix::libc::O_NOFOLLOW;
 
+use super::console::{self, installed_console_command};
+use super::loaded::PendingLoad;
 use super::reload::reload_command;
-use super::shell::{ShellCommand, has_succeeded, mail_server_command};
+use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
 use crate::probe::verify;
 use crate::rejection::reject;
 use crate::{AgentEvent, Context, Error};
 
 /// Overrides the health check command. Set in the process environment or the `environment` file.
-const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
+pub const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
 /// The command that restarts the mail server. It has no default.
-const RESTART_VARIABLE: &str = "ECCFG_RESTART";
-/// The default health check: a console command that succeeds whenever the mail server is running.
-const REQUEST: &str = "version";
+pub const RESTART_VARIABLE: &str = "ECCFG_RESTART";
 /// An empty file whose modification time is that of the last health check. Setting it needs no disk space and no sync.
 const HEALTH_STAMP: &str = "health-checked";
 /// The timeout of a health check that does not follow a reload.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
+pub const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of `version` on a node that has another health check.
+const IDENTIFICATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time since the last health check.
 pub fn health_age(context: Context<'_>) -> Option<Duration> {
@@ -48,7 +53,10 @@ fn stamp_health_check(context: Context<'_>) -> Result<(), Error> {
 pub struct MailServer<'a> {
     context: Context<'a>,
     reload: String,
+    /// The configured health check.
     health: Option<String>,
+    /// The console's `version`, which is the default health check.
+    version: Option<String>,
     restart: Option<String>,
     loaded_at: Cell<Option<SystemTime>>,
 }
@@ -60,9 +68,10 @@ impl<'a> MailServer<'a> {
     /// If the `environment` file is invalid or unreadable.
     pub fn of(context: Context<'a>) -> Result<Option<Self>, Error> {
         let Some(reload) = reload_command(context)? else { return Ok(None) };
-        let health = mail_server_command(context, HEALTH_VARIABLE, REQUEST)?;
-        let restart = context.variable(RESTART_VARIABLE)?.filter(|line| !line.trim().is_empty());
-        Ok(Some(Self { context, reload, health, restart, loaded_at: Cell::default() }))
+        let health = configured_command(context, HEALTH_VARIABLE)?;
+        let version = installed_console_command(context, VERSION_REQUEST)?;
+        let restart = configured_command(context, RESTART_VARIABLE)?;
+        Ok(Some(Self { context, reload, health, version, restart, loaded_at: Cell::default() }))
     }
 
     pub fn can_restart(&self) -> bool {
@@ -70,21 +79,65 @@ impl<'a> MailServer<'a> {
     }
 
     /// Has the mail server load the checked-out files, with a restart if `restarts` is set and it has such a command.
-    /// A reload is killed after `time_limit`.
+    /// Each reload is killed after `time_limit`.
     pub fn load(&self, restarts: bool, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
-        let command = match self.restart.as_ref().filter(|_| restarts) {
-            Some(restart) => {
-                self.context.emit(AgentEvent::Restarting);
-                ShellCommand::new(self.context, "restart", restart)
-            }
-            None => ShellCommand {
-                time_limit,
-                ..ShellCommand::new(self.context, "reload", &self.reload)
-            },
-        };
+        let restart = self.restart.as_ref().filter(|_| restarts);
+        let pending = PendingLoad::begin(self.context);
         self.loaded_at.set(Some(SystemTime::now()));
-        let result = around_reload(self.context, || command.run(has_succeeded).map(drop));
-        result.map_err(|failure| failure.at_stage(FailureStage::Reload))
+        around_reload(self.context, || match restart {
+            Some(line) => self.run_restart(line),
+            None => self.run_reloads(pending.follow_ups.reloads_again, time_limit),
+        })?;
+        if restart.is_none() && pending.follow_ups.announces_duravip {
+            self.announce_duravip();
+        }
+        pending.finish();
+        Ok(())
+    }
+
+    fn run_restart(&self, line: &str) -> Result<(), Box<NodeFailure>> {
+        self.context.emit(AgentEvent::Restarting);
+        let result = ShellCommand::new(self.context, "restart", line).run(has_succeeded);
+        result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
+    }
+
+    fn run_reloads(
+        &self,
+        reloads_again: bool,
+        time_limit: Duration,
+    ) -> Result<(), Box<NodeFailure>> {
+        let command =
+            ShellCommand { time_limit, ..ShellCommand::new(self.context, "reload", &self.reload) };
+        let reload =
+            || command.run(has_succeeded).map_err(|failure| failure.at_stage(FailureStage::Reload));
+        let mut result = reload();
+        // The first reload may report the port as in use, so the second one decides. One that hangs is not repeated.
+        let has_timed_out = result.as_ref().is_err_and(|failure| failure.timeout.is_some());
+        if reloads_again && !has_timed_out {
+            self.context.emit(AgentEvent::ReloadingAgain);
+            result = reload();
+        }
+        let output = result?;
+        if self.reload.contains(CONSOLE_PROGRAM) {
+            console::record_reload(self.context, &output);
+        }
+        Ok(())
+    }
+
+    /// A failure does not fail the release, because a revert would need the same command.
+    fn announce_duravip(&self) {
+        // Only the manager can broadcast. It may reload before the others, so each of them announces its view too.
+        let broadcast = format!("{BROADCAST_REQUEST} {ANNOUNCE_REQUEST}");
+        let request = if console::is_manager(self.context) { &broadcast } else { ANNOUNCE_REQUEST };
+        let Ok(Some(line)) = installed_console_command(self.context, request) else { return };
+        let command = ShellCommand {
+            time_limit: HEALTH_TIMEOUT,
+            ..ShellCommand::new(self.context, "announce", &line)
+        };
+        if let Err(failure) = command.run(has_succeeded) {
+            self.context
+                .emit(AgentEvent::DuravipNotAnnounced(&failure.at_stage(FailureStage::Reload)));
+        }
     }
 
     /// When [`Self::load`] last started.
@@ -148,11 +201,30 @@ impl<'a> MailServer<'a> {
         if let Err(error) = stamp_health_check(self.context) {
             tracing::debug!("{error}");
         }
-        let Some(line) = &self.health else { return Ok(()) };
+        let result = match &self.health {
+            Some(line) => self.run_health_command(line, time_limit),
+            None => self.ask_version(time_limit),
+        };
+        result.map_err(|failure| failure.at_stage(FailureStage::Health))
+    }
+
+    fn run_health_command(&self, line: &str, time_limit: Duration) -> Result<(), CommandFailure> {
+        ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) }
+            .run(has_succeeded)?;
+        // Only the console can tell the cluster manager from a mail server. It has no say in the health here.
+        if console::known_product(self.context).is_none() || self.loaded_at().is_some() {
+            let _ = self.ask_version(IDENTIFICATION_TIMEOUT);
+        }
+        Ok(())
+    }
+
+    fn ask_version(&self, time_limit: Duration) -> Result<(), CommandFailure> {
+        let Some(line) = &self.version else { return Ok(()) };
         let command =
             ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) };
-        let result = command.run(has_succeeded);
-        result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Health))
+        command
+            .run(|output| has_succeeded(output) && console::record_version(self.context, output))
+            .map(drop)
     }
 }
 

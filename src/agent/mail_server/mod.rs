@@ -3,13 +3,17 @@
 //! | file | content |
 //! |---|---|
 //! | `shell` | runs one command, and redacts its output |
+//! | `console` | Momentum's console, and what it has answered |
 //! | `check` | the configuration check |
 //! | `reload`, `restart` | has the mail server load the files, and tracks what needs a restart |
+//! | `loaded` | what it has loaded, which decides what has to follow a reload |
 //! | `confirm` | the health check, and the trial of a new configuration |
 //! | `traffic` | the counters |
 
 pub mod check;
 pub mod confirm;
+pub mod console;
+pub mod loaded;
 pub mod reload;
 pub mod restart;
 pub mod shell;

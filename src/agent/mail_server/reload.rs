@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_momentum::ClusterBoot;
+use ecconfigd_momentum::assumptions::RELOAD_REQUEST;
 use ecconfigd_worktree::{TreeValidator, WorkingCopy, WorkingCopyPaths};
 
 use super::check::TreeCheck;
@@ -16,10 +17,8 @@ use crate::rejection::quote_details;
 use crate::state::AgentState;
 use crate::{AgentEvent, Context, Error};
 
-/// The console command that reloads the mail server by default.
-const REQUEST: &str = "config reload";
 /// Overrides the reload command. Set in the process environment or the `environment` file.
-const VARIABLE: &str = "ECCFG_RELOAD";
+pub const VARIABLE: &str = "ECCFG_RELOAD";
 /// The variable that holds the hook command.
 pub const HOOK: &str = "ECCFG_HOOK";
 
@@ -57,7 +56,7 @@ pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Err
 /// # Errors
 /// If the node's settings cannot be read.
 pub fn reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
-    mail_server_command(context, VARIABLE, REQUEST)
+    mail_server_command(context, VARIABLE, RELOAD_REQUEST)
 }
 
 /// Whether updates reload the mail server, which requires a reload command and that cluster.boot allows it.

@@ -4,11 +4,13 @@
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::timed;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::answers::Product;
 use ecconfigd_validation::{RestartNeeded, counted};
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
+use super::console::known_product;
 use super::reload::reload_command;
 use crate::node::changed_options::may_need_restart;
 use crate::node::moment::{Moment, was_started_after};
@@ -180,7 +182,8 @@ impl PendingRestart {
             // The repositories may have been recreated since.
             .or_else(|_| CommittedFiles::at(working_copy, &change.before))?;
         let after = CommittedFiles::at(working_copy, &change.after)?;
-        let needed = before.restarts(&after, &own_profile(context)?)?;
+        let product = known_product(context).unwrap_or(Product::MailServer);
+        let needed = before.restarts(&after, &own_profile(context)?, product)?;
         let text = |needed: &RestartNeeded| {
             let RestartNeeded { file, line, option, .. } = needed;
             printable(format!("{option} ({file}:{line})").as_bytes()).to_string()

@@ -15,39 +15,24 @@ use ecconfigd_base::files::check_visible;
 use ecconfigd_base::message::quote;
 use ecconfigd_base::time::timed;
 use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
+use ecconfigd_momentum::answers::reports_failure;
 use nix::fcntl::{FcntlArg, SealFlag, fcntl};
 use nix::sys::signal::{SIGKILL, killpg};
 use nix::unistd::Pid;
 use rustix::fs::{MemfdFlags, memfd_create};
 
+use super::console::installed_console_command;
 use crate::redaction::redactor;
 use crate::{Context, Error};
 
 /// A command that runs longer is killed, along with its process group.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The socket of the mail server's console.
-const CONSOLE: &str = "/tmp/2025";
-/// The client for the mail server's console.
-const CONSOLE_PROGRAM: &str = "ec_console";
-/// The console prints this when it rejects a configuration. Its exit status does not reflect the failure.
-const RECONFIGURE_FAILED: &str = "Reconfigure failed";
 
 /// Absolute, because searching the child's `PATH` would require forking this whole process.
 const SHELL: &str = "/bin/sh";
 /// Detaches a command from the terminal. Otherwise a command configured by the service user could inject input into
 /// root's terminal when root runs eccfg.
 const SETSID: &str = "/usr/bin/setsid";
-
-/// The shell command that sends `request` to the mail server's console. `CONTROL` overrides the socket.
-///
-/// # Errors
-/// If the `environment` file cannot be read.
-pub fn console_command(context: Context<'_>, request: &str) -> Result<String, Error> {
-    let socket = context.variable("CONTROL")?.unwrap_or_else(|| CONSOLE.to_owned());
-    // Quoting fails only for a NUL, which a variable cannot contain.
-    let socket = shlex::try_quote(&socket).unwrap_or_default();
-    Ok(format!("{CONSOLE_PROGRAM} {socket} {request}"))
-}
 
 /// The command in `variable`, or else the one that sends `request` to the mail server's console. `None` if the
 /// variable is empty and the console is not installed.
@@ -56,13 +41,15 @@ pub fn mail_server_command(
     variable: &str,
     request: &str,
 ) -> Result<Option<String>, Error> {
-    match context.variable(variable)?.filter(|command| !command.trim().is_empty()) {
+    match configured_command(context, variable)? {
         Some(command) => Ok(Some(command)),
-        None if has_program(context, CONSOLE_PROGRAM) => {
-            console_command(context, request).map(Some)
-        }
-        None => Ok(None),
+        None => installed_console_command(context, request),
     }
+}
+
+/// The command in `variable`, unless that is unset or empty.
+pub fn configured_command(context: Context<'_>, variable: &str) -> Result<Option<String>, Error> {
+    Ok(context.variable(variable)?.filter(|command| !command.trim().is_empty()))
 }
 
 /// Whether one of the mail server's programs is installed. A user's checkout never runs them.
@@ -200,16 +187,16 @@ fn detached_shell() -> Command {
     shell
 }
 
-/// Checks both the exit status and the output.
+/// Checks both the exit status and the output, because the console's exit status need not reflect a failure.
 pub fn has_succeeded(output: &Output) -> bool {
-    output.status.success() && !has_printed(output, RECONFIGURE_FAILED)
+    output.status.success() && !reports_failure(&answer_of(output))
 }
 
-/// Searches both standard output and standard error.
-pub fn has_printed(output: &Output, text: &str) -> bool {
-    let contains =
-        |stream: &Vec<u8>| stream.windows(text.len()).any(|part| part == text.as_bytes());
-    [&output.stdout, &output.stderr].into_iter().any(contains)
+/// Standard output, followed by standard error. The manuals do not say which of them a message goes to.
+pub fn answer_of(output: &Output) -> String {
+    let separator: &[u8] =
+        if output.stdout.is_empty() || output.stderr.is_empty() { b"" } else { b"\n" };
+    String::from_utf8_lossy(&[&output.stdout, separator, &output.stderr].concat()).into_owned()
 }
 
 /// An anonymous in-memory file. A pipe would have to be read until any daemon that the command started closes it, and

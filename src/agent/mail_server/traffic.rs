@@ -3,30 +3,34 @@
 //! Nothing here can fail an update. A reading that is lost leaves a gap, which gates treat as missing evidence.
 
 use std::fs::{self, File};
-use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use std::{fmt, io};
 
 use ecconfigd_api::{FailureStage, ReleaseId, TrafficReport};
-use ecconfigd_client::sanitize;
-use ecconfigd_fleet::traffic::{CounterReading, TrafficDemand, TrafficHistory};
+use ecconfigd_client::{get_local, sanitize};
+use ecconfigd_fleet::traffic::{CounterFormat, CounterReading, TrafficDemand, TrafficHistory};
+use ecconfigd_momentum::assumptions::STATS_PATH;
 use ecconfigd_worktree::WorkingCopyPaths;
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
-use super::shell::ShellCommand;
+use super::console::is_manager;
+use super::loaded::last_loaded;
+use super::shell::{ShellCommand, configured_command};
+use crate::probe::is_own_address;
 use crate::state::AgentState;
 use crate::{AgentEvent, Context};
 
-/// The command that prints the counters. It has no default, because Momentum's manual warns that frequent calls of its
-/// console command `summary` can make the watchdog restart a busy mail server.
-const VARIABLE: &str = "ECCFG_METRICS";
+/// The command that prints the counters, instead of Momentum's HTTP API. The console is never polled by default.
+pub const VARIABLE: &str = "ECCFG_METRICS";
 const FILE: &str = "traffic.json";
 /// Locked during a reading and during a reload, so that neither overlaps with a reading.
 const READING_LOCK: &str = "traffic.lock";
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a reload waits for a reading.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(1);
 const LOCK_RETRY: Duration = Duration::from_millis(10);
@@ -48,22 +52,82 @@ struct StoredHistory {
     history: TrafficHistory,
 }
 
+/// Where the counters come from.
+pub enum CounterSource {
+    /// The command line in [`VARIABLE`].
+    Command(String),
+    /// The listener for Momentum's HTTP API.
+    Stats(SocketAddr),
+}
+
+impl CounterSource {
+    /// `stats_listener` is the one in the mail server's configuration. An invalid `environment` file is reported as the
+    /// node's failure.
+    pub fn of(
+        context: Context<'_>,
+        stats_listener: impl FnOnce() -> Option<SocketAddr>,
+    ) -> Option<Self> {
+        if let Some(line) = configured_command(context, VARIABLE).ok()? {
+            return Some(Self::Command(line));
+        }
+        // An address of another machine would report that machine's mail.
+        let listener = stats_listener().filter(|listener| is_own_address(listener.ip()))?;
+        (!is_manager(context)).then_some(Self::Stats(listener))
+    }
+
+    /// The text of the counters, or a sentence that says why there is none.
+    pub fn fetch(&self, context: Context<'_>, time_limit: Duration) -> Result<Vec<u8>, String> {
+        match self {
+            Self::Stats(listener) => match get_local(*listener, STATS_PATH, time_limit) {
+                Ok(body) => Ok(body.to_vec()),
+                Err(error) => Err(format!("{self} {error}")),
+            },
+            Self::Command(line) => {
+                let command =
+                    ShellCommand { time_limit, ..ShellCommand::new(context, "metrics", line) };
+                let output = command.run(|output| output.status.success()).map_err(|failure| {
+                    let failure = failure.at_stage(FailureStage::Unknown).truncated();
+                    let cause = failure.output.last().map(|line| format!(": {line}"));
+                    format!("{self} {}{}", failure.outcome(), cause.unwrap_or_default())
+                })?;
+                Ok(output.stdout)
+            }
+        }
+    }
+
+    /// Parses the result of [`Self::fetch`].
+    pub fn parse(&self, text: &[u8]) -> Result<CounterReading, String> {
+        let verb = if matches!(self, Self::Stats(_)) { "returned" } else { "printed" };
+        CounterReading::parse(text).map_err(|error| format!("{self} {verb} {error}"))
+    }
+}
+
+/// The command line is left out, because a long one would crowd out the cause of a failure.
+impl fmt::Display for CounterSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Command(_) => f.write_str("the metrics command"),
+            Self::Stats(listener) => write!(f, "http://{listener}{STATS_PATH}"),
+        }
+    }
+}
+
 /// The counters of this node's mail server.
 pub struct MailCounters<'a> {
     context: Context<'a>,
     /// The state directory of the node's own working copy.
     directory: PathBuf,
-    command: String,
+    source: CounterSource,
     demand: TrafficDemand,
 }
 
 impl<'a> MailCounters<'a> {
-    /// `None` if the node has no counters. An invalid `environment` file is reported as the node's failure.
+    /// `None` if the node has no counters.
     pub fn of(context: Context<'a>) -> Option<Self> {
-        let command = context.variable(VARIABLE).ok()?.filter(|line| !line.trim().is_empty())?;
+        let source = CounterSource::of(context, || last_loaded(context)?.stats_listener)?;
         let directory = WorkingCopyPaths::of(&context.layout.working_copy()).ok()?.state;
         let demand = AgentState::load(&directory).traffic;
-        Some(Self { context, directory, command, demand })
+        Some(Self { context, directory, source, demand })
     }
 
     /// Takes the reading for the report of a timer's run.
@@ -120,21 +184,16 @@ impl<'a> MailCounters<'a> {
     }
 
     fn read(&self, time_limit: Duration) -> Result<CounterReading, String> {
-        let line = &self.command;
-        let command =
-            ShellCommand { time_limit, ..ShellCommand::new(self.context, "metrics", line) };
-        // The command line is left out, because a long one would crowd out the cause.
-        let reading = match command.run(|output| output.status.success()) {
-            Ok(output) => {
-                CounterReading::parse(&output.stdout).map_err(|error| format!("printed {error}"))
-            }
-            Err(failure) => {
-                let failure = failure.at_stage(FailureStage::Unknown).truncated();
-                let cause = failure.output.last().map(|line| format!(": {line}"));
-                Err(failure.outcome() + &cause.unwrap_or_default())
-            }
-        };
-        reading.map_err(|error| sanitize(format!("the metrics command {error}").as_bytes()))
+        let reading =
+            self.source.fetch(self.context, time_limit).and_then(|text| self.source.parse(&text));
+        let reading = reading.map_err(|error| sanitize(error.as_bytes()))?;
+        // The format shows this even if a script hides the console command.
+        if reading.format == CounterFormat::Console
+            && self.load().format() != Some(CounterFormat::Console)
+        {
+            self.context.emit(AgentEvent::PollingConsole);
+        }
+        Ok(reading)
     }
 
     fn lock_readings(&self, time_limit: Duration) -> Option<File> {
@@ -221,8 +280,9 @@ pub fn around_reload<E>(
 /// The traffic for the node's report.
 pub fn report(context: Context<'_>, demand: TrafficDemand) -> Option<TrafficReport> {
     let Some(counters) = MailCounters::of(context) else {
-        let error = Some(format!("gates need counters, but {VARIABLE} is not set"));
-        return demand.has_gates.then(|| TrafficReport { error, ..TrafficReport::default() });
+        let error = Some(format!("gates have no counters without {STATS_PATH} or {VARIABLE}"));
+        let needs_counters = demand.has_gates && !is_manager(context);
+        return needs_counters.then(|| TrafficReport { error, ..TrafficReport::default() });
     };
     let history = counters.load();
     Some(if demand.interval.is_some() { history.series(now()) } else { history.total(now()) })

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `identity` | its key and its registered name |
 //! | `environment` | the variables that configure it |
+//! | `live_files` | the files that its mail server reads |
 //! | `moment` | its time since boot |
 //! | `profile` | its search path and main file |
 //! | `settings` | the cluster's settings, from the history of its working copy |
@@ -12,6 +13,7 @@
 pub mod changed_options;
 pub mod environment;
 pub mod identity;
+pub mod live_files;
 pub mod moment;
 pub mod profile;
 pub mod settings;

@@ -4,11 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use ecconfigd_momentum::assumptions::{MAIL_SERVER_PROCESS, MANAGER_PROCESS};
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-
-/// The mail server's process name.
-const NAME: &str = "ecelerity";
 
 /// The kernel reports process start times in hundredths of a second since boot.
 const TICKS_PER_SECOND: u64 = 100;
@@ -42,17 +40,21 @@ impl Moment {
     }
 }
 
-/// Whether the running mail server started at or after `moment`. Uses its oldest process, because it can fork at any
-/// time.
+/// Whether the running mail server, or else the cluster manager, started at or after `moment`.
 pub fn was_started_after(moment: &Moment) -> bool {
-    let Ok(processes) = fs::read_dir("/proc") else { return false };
-    let oldest = processes.flatten().filter_map(|process| start(&process.path())).min();
-    oldest.is_some_and(|start| moment.boot != boot() || start >= moment.ticks)
+    let start = oldest_start(MAIL_SERVER_PROCESS).or_else(|| oldest_start(MANAGER_PROCESS));
+    start.is_some_and(|start| moment.boot != boot() || start >= moment.ticks)
 }
 
-/// The start time of a mail server process. `None` for any other program.
-fn start(process: &Path) -> Option<u64> {
-    if fs::read_to_string(process.join("comm")).ok()?.trim_end() != NAME {
+/// The start time of the program with this name. Uses its oldest process, because it can fork at any time.
+pub fn oldest_start(name: &str) -> Option<u64> {
+    let processes = fs::read_dir("/proc").ok()?;
+    processes.flatten().filter_map(|process| start(&process.path(), name)).min()
+}
+
+/// `None` if the process has another name.
+fn start(process: &Path, name: &str) -> Option<u64> {
+    if fs::read_to_string(process.join("comm")).ok()?.trim_end() != name {
         return None;
     }
     let status = fs::read_to_string(process.join("stat")).ok()?;

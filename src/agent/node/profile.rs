@@ -2,12 +2,13 @@
 
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::Environment;
+use ecconfigd_momentum::assumptions::{MAIN_FILE_VARIABLE, SEARCH_PATH_VARIABLE};
 
 use crate::report::node_name;
 use crate::{Context, Error};
 
 /// The variables that determine which files the mail server reads.
-const VARIABLES: [&str; 2] = ["EC_CONF_SEARCH_PATH", "CONFFILE"];
+const VARIABLES: [&str; 2] = [SEARCH_PATH_VARIABLE, MAIN_FILE_VARIABLE];
 
 /// This node, as its `environment` file describes it. The caller's environment is not the mail server's.
 ///
@@ -25,9 +26,14 @@ pub fn own_profile(context: Context<'_>) -> Result<NodeProfile, Error> {
 /// # Errors
 /// If the `environment` file cannot be read.
 pub fn ignored_variables(context: Context<'_>) -> Result<Vec<&'static str>, Error> {
-    let variables = VARIABLES.into_iter().zip(own_variables(context)?);
-    let ignored = variables.filter(|(_, value)| value.as_deref().is_some_and(needs_shell));
-    Ok(ignored.map(|(name, _)| name).collect())
+    let file = context.layout.environment();
+    let environment = Environment::read(&file).map_err(Error::file(&file))?;
+    let is_ignored = |name: &&str| {
+        let assignment = format!("{name}=");
+        environment.variables.get(*name).is_some_and(|value| needs_shell(value))
+            || environment.bad_lines.iter().any(|line| line.text.contains(&assignment))
+    };
+    Ok(VARIABLES.into_iter().filter(is_ignored).collect())
 }
 
 fn needs_shell(value: &str) -> bool {

@@ -8,8 +8,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_momentum::answers::Product;
 use ecconfigd_validation::{
-    FileAnalysis, Files, Format, RestartNeeded, Site, analyze, restarts, smtp_listeners,
+    FileAnalysis, Files, Format, RestartNeeded, Site, analyze, restarts_of, smtp_listeners,
 };
 use ecconfigd_worktree::{FileVersion, GLOBAL, WorkingCopy};
 use git2::{Oid, Repository};
@@ -47,15 +48,21 @@ impl<'a> CommittedFiles<'a> {
         Ok(smtp_listeners(site.configuration()))
     }
 
-    /// The options that differ in `after` and need a restart of the node's mail server.
-    pub fn restarts(&self, after: &Self, node: &NodeProfile) -> Result<Vec<RestartNeeded>, Error> {
+    /// The options that differ in `after` and need a restart of this program on the node.
+    pub fn restarts(
+        &self,
+        after: &Self,
+        node: &NodeProfile,
+        product: Product,
+    ) -> Result<Vec<RestartNeeded>, Error> {
         let settings = settings_in(self.working_copy, self.commits);
         let policy = settings.validation.of(&self.working_copy.checkouts[0].subcluster);
         if policy.is_off() {
             return Ok(Vec::new());
         }
         let analyses = Analyses::default();
-        let mut needed = restarts(&self.site(node, &analyses)?, &after.site(node, &analyses)?);
+        let mut needed =
+            restarts_of(product, &self.site(node, &analyses)?, &after.site(node, &analyses)?);
         needed.retain(|option| !policy.ignores(&option.file));
         Ok(needed)
     }

@@ -10,6 +10,7 @@ use ecconfigd_settings::{MAX_PROBE_ENDPOINTS, probe_endpoint};
 use ecconfigd_worktree::WorkingCopy;
 
 use crate::assignment::commits_of;
+use crate::mail_server::console::is_manager;
 use crate::node::profile::own_profile;
 use crate::node::site::CommittedFiles;
 use crate::{Context, Error};
@@ -27,6 +28,10 @@ impl EndpointOverride {
     /// If the value or the `environment` file is invalid.
     pub fn of(context: Context<'_>) -> Result<Self, Error> {
         let value = context.variable(VARIABLE)?.unwrap_or_default();
+        // The listeners in the files are those of the mail servers.
+        if value.trim().is_empty() && is_manager(context) {
+            return Ok(Self(Some(Vec::new())));
+        }
         Self::parse(&value).ok_or_else(|| {
             Error::refused(
                 format!(

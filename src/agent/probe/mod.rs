@@ -11,6 +11,7 @@ mod endpoints;
 mod smtp;
 pub mod status;
 
+use std::net::SocketAddr;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use crate::AgentEvent;
 
 pub use self::endpoints::EndpointOverride;
+pub use self::smtp::is_own_address;
 use crate::mail_server::traffic::MailCounters;
 use crate::redaction::redactor;
 use crate::{Context, Error};
@@ -109,6 +111,25 @@ pub fn verify(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<
             }
         }
     }
+}
+
+/// The result of [`survey`].
+pub struct ProbeSurvey {
+    /// How many of the endpoints are on this node right now, and so were probed.
+    pub endpoints: usize,
+    pub failures: Vec<String>,
+    /// Whether every failure is a timeout.
+    pub is_only_silent: bool,
+}
+
+/// Runs one round, and records nothing.
+pub fn survey(context: Context<'_>, rules: &ProbeRules, endpoints: &[SocketAddr]) -> ProbeSurvey {
+    let mut targets = targets(rules, endpoints);
+    targets.retain(smtp::is_local);
+    let round = smtp::run_round(&targets, MAX_REPLY_TIMEOUT, &redactor(context));
+    let mut causes = round.results.iter().filter_map(|result| result.failure.as_deref());
+    let is_only_silent = causes.all(|cause| cause == smtp::TIMED_OUT);
+    ProbeSurvey { endpoints: targets.len(), failures: round.failures(), is_only_silent }
 }
 
 #[cfg(test)]

@@ -292,7 +292,12 @@ fn connect(target: &ProbeTarget, timeout: Duration) -> io::Result<TcpStream> {
 
 /// False if the endpoint or the source is known not to be an address of this node right now.
 pub fn is_local(target: &ProbeTarget) -> bool {
-    [target.endpoint.ip()].into_iter().chain(target.source).all(|it| is_own(it).unwrap_or(true))
+    [target.endpoint.ip()].into_iter().chain(target.source).all(is_own_address)
+}
+
+/// False if the address is known not to be one of this node right now.
+pub fn is_own_address(address: IpAddr) -> bool {
+    is_own(address).unwrap_or(true)
 }
 
 fn is_own(address: IpAddr) -> io::Result<bool> {

@@ -30,7 +30,7 @@ use crate::mail_server::check::TreeCheck;
 use crate::mail_server::confirm::MailServer;
 use crate::mail_server::reload::ReloadError;
 use crate::mail_server::traffic::MailCounters;
-use crate::mail_server::{reload, restart};
+use crate::mail_server::{loaded, reload, restart};
 use crate::report::report_status;
 use crate::{AgentEvent, Error};
 
@@ -189,6 +189,9 @@ impl Execution<'_> {
         // The mail server does not read another working copy, so a commit in it leaves nothing to load.
         if !self.is_node && !self.state.memory.reload_pending {
             self.state.memory.installed = Some(self.current);
+        }
+        if self.commands.mail_server.is_some() {
+            loaded::initialize(self.update.context);
         }
         let files = CheckedOutFiles(self.working_copy, self.current);
         let memory = &mut self.state.memory;

@@ -5,6 +5,10 @@ use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, quote};
 use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_momentum::assumptions::{
+    ANNOUNCE_REQUEST, BROADCAST_REQUEST, CONSOLE_PROGRAM, CONSOLE_SOCKET, RELOAD_SUCCEEDED,
+    STATS_PATH, STATS_SCRIPT, SUMMARY_WARNING,
+};
 
 use super::logging::log_to_journal;
 use super::{Output, changes};
@@ -80,13 +84,32 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
             quote_details(failure)
         )),
         AgentEvent::NoReloadCommand { variable } => output.warn(format_args!(
-            "the mail server was not reloaded because ec_console is not installed\n\
+            "the mail server was not reloaded because {CONSOLE_PROGRAM} is not installed\n\
              hint: to use another command, set {variable} in {}",
             layout.environment().display()
         )),
         AgentEvent::ReloadWithheld => output.warn(
             "the mail server was not reloaded, because the node's own files are untested or fail \
              its check",
+        ),
+        AgentEvent::ReloadingAgain => output.info(
+            "Reloading a second time, which Momentum needs if a listener moves to or from the wildcard address.",
+        ),
+        AgentEvent::UnrecognizedReloadAnswer(answer) => {
+            let message = format!(
+                "the console did not confirm the reload with \"{RELOAD_SUCCEEDED}\", so the health check decides{}",
+                quote(answer)
+            );
+            output.note(&message);
+            log_to_journal(&message);
+        }
+        AgentEvent::DuravipNotAnnounced(failure) => warn_and_log(
+            output,
+            &format!(
+                "cannot synchronize the owners of the DuraVIP addresses after the reload{}\n\
+                 hint: on the cluster manager, run `{CONSOLE_PROGRAM} {CONSOLE_SOCKET} {BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`",
+                quote_details(failure)
+            ),
         ),
         AgentEvent::Restarting => output.info("Restarting the mail server."),
         AgentEvent::RestartNeeded { reason } => {
@@ -120,6 +143,14 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
         AgentEvent::CountersUnreadable { cause } => {
             output.warn(format_args!("cannot read the traffic counters: {cause}"))
         }
+        AgentEvent::PollingConsole => warn_and_log(
+            output,
+            &format!(
+                "ECCFG_METRICS polls the mail server's console\n\
+                 note: {SUMMARY_WARNING}\n\
+                 hint: to use {STATS_PATH} instead, load the script {STATS_SCRIPT} and unset ECCFG_METRICS"
+            ),
+        ),
         AgentEvent::VariableMayBeHidden { name, line } => output.warn(format_args!(
             "{}: line {line}: ignoring shell code that might set {name}\n\
              hint: set {name} in that file itself; an empty value selects the default",

@@ -1,13 +1,14 @@
 //! `eccfg put`: commits a single file or the mail server's running configuration.
 
 use std::path::Path;
-use std::process::Output;
 
 use ecconfigd_agent::{
-    ShellCommand, compare_running, configured_name, console_command, has_succeeded, load_redactor,
+    ShellCommand, compare_running, configured_name, console_command, has_printed_configuration,
+    load_redactor,
 };
 use ecconfigd_base::print::printable;
 use ecconfigd_client::{PasswordSource, RedactedFile, SaveResult};
+use ecconfigd_momentum::assumptions::RUNNING_REQUEST;
 use ecconfigd_validation::RUNNING_FILE;
 use ecconfigd_worktree::{
     Checkout, FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories,
@@ -22,8 +23,6 @@ use crate::commit::{RUNNING, Submitter, finish, print_commit, revisions_of};
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// The console command that prints the running configuration. `config show` would omit nested scopes.
-const REQUEST: &str = "config showrecurse";
 /// Overrides the command. Read from the process environment or the `environment` file.
 const VARIABLE: &str = "ECCFG_RUNNING";
 
@@ -85,14 +84,10 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     let command = match (&options.running_command, session.agent().variable(VARIABLE)?) {
         (Some(command), _) => command.clone(),
         (None, Some(command)) => command,
-        (None, None) => console_command(session.agent(), REQUEST)?,
+        (None, None) => console_command(session.agent(), RUNNING_REQUEST)?,
     };
-    // A command that writes only to standard error has failed, whatever its exit status.
-    let is_success = |output: &Output| {
-        has_succeeded(output) && (!output.stdout.is_empty() || output.stderr.is_empty())
-    };
-    let output =
-        ShellCommand::new(session.agent(), "running configuration", &command).run(is_success);
+    let output = ShellCommand::new(session.agent(), "running configuration", &command)
+        .run(has_printed_configuration);
     let not_saved = |reason: String| {
         Error::refused(format!("cannot save the running configuration: {reason}"), [])
     };

@@ -1,0 +1,121 @@
+//! Momentum's console, and the record of what it has answered on this node.
+//!
+//! The records are text files in the state directory. They are written only when they change, and losing one never
+//! fails an update.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Output;
+
+use ecconfigd_base::files;
+use ecconfigd_base::message::shorten;
+use ecconfigd_client::sanitize;
+use ecconfigd_momentum::answers::{Product, confirms_reload, reports_failure, version_line};
+use ecconfigd_momentum::assumptions::{CONSOLE_PROGRAM, CONSOLE_SOCKET, CONSOLE_VARIABLE};
+use ecconfigd_worktree::WorkingCopyPaths;
+
+use super::shell::{answer_of, has_program};
+use crate::redaction::redactor;
+use crate::{AgentEvent, Context, Error};
+
+/// The version line of the console, or its last answer to `version` if it has never printed one.
+const VERSION_FILE: &str = "console-version";
+/// The answer to the last reload that did not fail.
+const RELOAD_FILE: &str = "console-reload";
+/// Maximum length of a recorded answer, in characters.
+const MAX_RECORDED: usize = 500;
+
+/// The shell command that sends `request` to the mail server's console.
+///
+/// # Errors
+/// If the `environment` file cannot be read.
+pub fn console_command(context: Context<'_>, request: &str) -> Result<String, Error> {
+    let socket = context.variable(CONSOLE_VARIABLE)?.unwrap_or_else(|| CONSOLE_SOCKET.to_owned());
+    // Quoting fails only for a NUL, which a variable cannot contain.
+    let socket = shlex::try_quote(&socket).unwrap_or_default();
+    Ok(format!("{CONSOLE_PROGRAM} {socket} {request}"))
+}
+
+/// Like [`console_command`], but `None` if the console is not installed.
+pub fn installed_console_command(
+    context: Context<'_>,
+    request: &str,
+) -> Result<Option<String>, Error> {
+    if !has_program(context, CONSOLE_PROGRAM) {
+        return Ok(None);
+    }
+    console_command(context, request).map(Some)
+}
+
+/// Whether a command has printed a configuration. Only the first line can be an error, because the values in a
+/// configuration may contain any text.
+pub fn has_printed_configuration(output: &Output) -> bool {
+    let answer = answer_of(output);
+    let first_line = answer.trim_start().lines().next().unwrap_or_default();
+    let has_only_errors = output.stdout.is_empty() && !output.stderr.is_empty();
+    output.status.success() && !has_only_errors && !reports_failure(first_line)
+}
+
+/// The program that has last identified itself on this node's console.
+pub fn known_product(context: Context<'_>) -> Option<Product> {
+    version_line(&read_record(context, VERSION_FILE)?).map(Product::of)
+}
+
+/// Whether this node runs the cluster manager instead of a mail server.
+pub fn is_manager(context: Context<'_>) -> bool {
+    known_product(context) == Some(Product::Manager)
+}
+
+/// Records an answer to `version`. Returns false if it lacks the version line that this console has printed before: the
+/// client may exit with status 0 even if it cannot connect.
+pub fn record_version(context: Context<'_>, output: &Output) -> bool {
+    let answer = answer_of(output);
+    match version_line(&answer) {
+        Some(line) => _ = write_record(context, VERSION_FILE, &sanitize(line.as_bytes())),
+        None if known_product(context).is_some() => return false,
+        None => _ = write_record(context, VERSION_FILE, &presentable(context, &answer)),
+    }
+    true
+}
+
+/// Records the answer to a reload that has not failed, and reports a new one that does not confirm it.
+pub fn record_reload(context: Context<'_>, output: &Output) {
+    let answer = answer_of(output);
+    let recorded = presentable(context, &answer);
+    let is_new = write_record(context, RELOAD_FILE, &recorded);
+    if is_new && !confirms_reload(&answer) {
+        context.emit(AgentEvent::UnrecognizedReloadAnswer(&recorded));
+    }
+}
+
+/// The answer that [`record_reload`] has stored.
+pub fn last_reload_answer(context: Context<'_>) -> Option<String> {
+    read_record(context, RELOAD_FILE)
+}
+
+fn presentable(context: Context<'_>, answer: &str) -> String {
+    let redacted = redactor(context).redact(answer.trim().as_bytes());
+    shorten(&String::from_utf8_lossy(&redacted), MAX_RECORDED)
+}
+
+/// A file in the state directory of the node's own working copy. A user's checkout has no mail server.
+pub(super) fn record_path(context: Context<'_>, name: &str) -> Option<PathBuf> {
+    let paths = WorkingCopyPaths::of(&context.layout.working_copy()).ok()?;
+    context.is_node().then(|| paths.state.join(name))
+}
+
+fn read_record(context: Context<'_>, name: &str) -> Option<String> {
+    fs::read_to_string(record_path(context, name)?).ok()
+}
+
+/// Returns whether the text is new.
+fn write_record(context: Context<'_>, name: &str, text: &str) -> bool {
+    let Some(path) = record_path(context, name) else { return false };
+    if fs::read_to_string(&path).is_ok_and(|stored| stored == text) {
+        return false;
+    }
+    if let Err(error) = files::replace(&path, text, 0o644, None) {
+        tracing::debug!("cannot write {}: {error}", path.display());
+    }
+    true
+}
