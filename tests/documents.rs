@@ -189,20 +189,31 @@ fn pages() -> Vec<PathBuf> {
     docs.chain(["README.md", "CONTRIBUTING.md"].map(PathBuf::from)).collect()
 }
 
+/// Checks the part of a page that is generated from `source`, or rewrites it if `UPDATE` is set.
+fn assert_generated(path: &str, source: &str, generated: &str) {
+    let mark = format!("<!-- The rest of this page is generated from {source}. -->\n");
+    let page = fs::read_to_string(path).unwrap();
+    let (introduction, _) = page.split_once(&mark).unwrap();
+    let expected = format!("{introduction}{mark}{generated}");
+    match std::env::var_os("UPDATE") {
+        Some(_) => fs::write(path, expected).unwrap(),
+        None => assert!(page == expected, "{path} is stale: UPDATE=1 cargo test --test documents"),
+    }
+}
+
 #[test]
 fn settings_reference_is_up_to_date() {
-    const MARK: &str =
-        "<!-- The rest of this page is generated from src/settings/stanzas.rs. -->\n";
-    let page = fs::read_to_string("docs/settings.md").unwrap();
-    let (introduction, _) = page.split_once(MARK).unwrap();
-    let expected = format!("{introduction}{MARK}{}", ecconfigd_settings::reference());
-    match std::env::var_os("UPDATE") {
-        Some(_) => fs::write("docs/settings.md", expected).unwrap(),
-        None => assert!(
-            page == expected,
-            "docs/settings.md is stale: UPDATE=1 cargo test --test documents"
-        ),
-    }
+    assert_generated(
+        "docs/settings.md",
+        "src/settings/stanzas.rs",
+        &ecconfigd_settings::reference(),
+    );
+}
+
+#[test]
+fn assumptions_about_momentum_are_up_to_date() {
+    let tables = ecconfigd_momentum::assumptions::page();
+    assert_generated("docs/momentum.md", "src/momentum/assumptions.rs", &tables);
 }
 
 #[test]

@@ -10,6 +10,7 @@
 //! | `monitor` | check the mail server between updates, and revert without a server |
 //! | `mail_server`, `probe` | check the files, have them loaded, and test the result |
 //! | `report`, `drift`, `rejection`, `redaction` | what the node reports, without its secrets |
+//! | `doctor` | tests the assumptions about the mail server, and changes nothing |
 //! | `node`, `state` | what the agent knows about the node, and what it stores there |
 //!
 //! Invariant: a revision that the check or the mail server rejects does not stay live. The agent neither prints nor
@@ -19,6 +20,7 @@
 
 mod assignment;
 mod context;
+pub mod doctor;
 mod drift;
 mod error;
 mod event;

@@ -2,10 +2,12 @@
 
 use std::io::Read;
 use std::slice;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use ecconfigd_momentum::Address;
+use headers::{Date, Header};
 use hyper::StatusCode;
+use hyper::header::{DATE, HeaderValue};
 use rustls::ClientConfig;
 
 use crate::Error;
@@ -24,6 +26,8 @@ pub struct Health {
     pub status: StatusCode,
     /// The body without surrounding whitespace. It is not sanitized.
     pub text: String,
+    /// The server's time, from the `Date` header.
+    pub time: Option<SystemTime>,
 }
 
 /// Requests the health check at `path`. Does not wait for a server that is busy or restarting, because that is what the
@@ -38,8 +42,10 @@ pub fn check_health(address: &Address, tls: ClientConfig, path: &str) -> Result<
         HttpRequest { response_timeout: HEALTH_TIMEOUT, ..HttpRequest::get(path.to_owned()) };
     let response = client.execute(&request, &mut |_| {})?;
     let status = response.status();
+    let date = response.header(DATE).and_then(|text| HeaderValue::from_str(text).ok());
+    let time = Date::decode(&mut date.iter()).ok().map(SystemTime::from);
     let mut body = Vec::new();
     let mut reader = response.reader().take(MAX_BODY_BYTES);
     reader.read_to_end(&mut body).map_err(|error| interrupted(address, error.kind()))?;
-    Ok(Health { status, text: String::from_utf8_lossy(&body).trim().to_owned() })
+    Ok(Health { status, time, text: String::from_utf8_lossy(&body).trim().to_owned() })
 }

@@ -56,6 +56,7 @@ pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};
 pub use self::snapshot::{EditSnapshot, NewEdit, SavedEdits};
+pub use self::swap::exchange::{ExchangeSupport, test_exchange};
 pub use self::swap::plan::UpdatePlan;
 pub use self::swap::standby::Standby;
 pub use self::swap::{

@@ -37,6 +37,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
     (
         "This node",
         &[
+            "doctor",
             "bootstrap",
             "takeover",
             "register",

@@ -42,6 +42,7 @@ impl EccfgCommand {
             Self::Takeover(_) => Node("takeover"),
             Self::Register(_) => Node("register"),
             Self::Join(_) => Node("join"),
+            Self::Doctor { .. } => Node("doctor"),
             Self::Watch => Node("watch"),
             Self::Helper { .. } => Node("helper"),
             Self::Trust(_) => Node("trust"),

@@ -3,6 +3,7 @@
 pub mod audit;
 mod change;
 mod changes;
+mod doctor;
 mod helper;
 mod inspect;
 pub mod nodes;
@@ -69,6 +70,10 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         && let Some(clone) = check::clone_of_caller(session)
     {
         return eval::files(session, options, Some(&clone));
+    }
+    // Everything below may change the owners of the node's files.
+    if let EccfgCommand::Doctor { bundle } = &command {
+        return doctor::run(session, bundle.as_deref());
     }
     let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
     let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
@@ -164,6 +169,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref()),
         EccfgCommand::Rollout(options) => rollout::run(session, &options),
         EccfgCommand::Helper { action } => helper::run(session, &action),
+        EccfgCommand::Doctor { .. } => unreachable!("it has run before the switch of users"),
         EccfgCommand::Watch => watch::run(session),
         EccfgCommand::Subcluster(command) => subcluster::run(session, &command),
         EccfgCommand::Override(pin) => subcluster::run(session, &SubclusterCommand::Override(pin)),

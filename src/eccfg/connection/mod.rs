@@ -68,11 +68,19 @@ impl Session {
 
     /// This node's servers, in the order they are tried.
     pub fn servers(&self, working_copy: Option<&WorkingCopy>) -> Result<Vec<Address>, Error> {
+        working_copy.inspect(|working_copy| self.learn_members_locally(working_copy));
+        self.stored_servers(working_copy)
+    }
+
+    /// Like [`Self::servers`], but does not update the stored list from a server on this machine.
+    pub fn stored_servers(
+        &self,
+        working_copy: Option<&WorkingCopy>,
+    ) -> Result<Vec<Address>, Error> {
         let origin = match &self.user {
             Some(user) => Some(user.server.clone()),
             None => working_copy.map(WorkingCopy::origin).transpose()?,
         };
-        working_copy.inspect(|working_copy| self.learn_members_locally(working_copy));
         let mut learned = Learned::default();
         if let Some((known, origin)) = self.known_members()?.zip(origin.as_ref()) {
             let known = known.for_origin(&origin.with_default_port());

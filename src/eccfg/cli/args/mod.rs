@@ -184,6 +184,17 @@ pub enum EccfgCommand {
     /// a delay of up to about a minute.
     #[command(after_help = examples(&["eccfg watch"]))]
     Watch,
+    /// Test whether this node behaves as eccfg assumes.
+    ///
+    /// Changes nothing and never reloads, so it is safe on a production node, also before the migration. Each check
+    /// has passed, has failed and names a fix, or is unknown. Also lists the protections that are off. Exits with
+    /// status 1 if a check has failed.
+    #[command(after_help = examples(&["eccfg doctor", "eccfg doctor --bundle doctor.json"]))]
+    Doctor {
+        /// Also create FILE for a bug report, with the versions and the mail server's answers. Secrets are masked.
+        #[arg(long, value_name = "FILE")]
+        bundle: Option<PathBuf>,
+    },
     /// Run an action of this node's privileged helper.
     ///
     /// For commands such as ECCFG_RELOAD that need root. eccfg-helper.socket runs /etc/eccfg/helper as root, with

@@ -1,0 +1,180 @@
+//! The checks of the console, the health check and the mail server's process.
+
+use std::process::Output;
+
+use ecconfigd_accounts::SERVICE;
+use ecconfigd_momentum::answers::{Product, confirms_reload, is_access_denied, version_line};
+use ecconfigd_momentum::assumptions::{
+    CONSOLE_PROGRAM, CONSOLE_VARIABLE, DoctorCheck, MAIL_SERVER_PROCESS, MANAGER_PROCESS,
+    RELOAD_REQUEST, RUNNING_REQUEST, VERSION_REQUEST,
+};
+
+use super::{DoctorResult, Examination, NoAnswer};
+use crate::Error;
+use crate::mail_server::confirm::{HEALTH_TIMEOUT, HEALTH_VARIABLE};
+use crate::mail_server::console::{known_product, last_reload_answer};
+use crate::mail_server::reload::{self, reload_command};
+use crate::mail_server::shell::{answer_of, configured_command, has_succeeded};
+use crate::node::moment::oldest_start;
+
+/// Asking this socket shows what the console's client does when the mail server is down.
+const MISSING_SOCKET: &str = "/nonexistent/eccfg-doctor";
+
+pub fn product_of(version: &Output) -> Option<Product> {
+    version_line(&answer_of(version)).map(Product::of)
+}
+
+/// `version` is `None` if the console is not installed.
+pub fn check_console(
+    examination: &Examination<'_>,
+    version: Option<&Result<Output, NoAnswer>>,
+) -> Result<DoctorResult, Error> {
+    let check = DoctorCheck::Console;
+    let context = examination.context;
+    let environment = context.layout.environment();
+    let environment = environment.display();
+    let start_it =
+        format!("start the mail server, or set {CONSOLE_VARIABLE} in {environment} to its socket");
+    let output = match version {
+        None if reload_command(context)?.is_some() => {
+            return Ok(DoctorResult::passed(
+                check,
+                format!("not needed, because {} is set", reload::VARIABLE),
+            ));
+        }
+        None => {
+            return Ok(DoctorResult::failed(
+                check,
+                format!("{CONSOLE_PROGRAM} is not installed, so nothing would be reloaded"),
+                format!("install the mail server, or set {} in {environment}", reload::VARIABLE),
+            ));
+        }
+        Some(Err(NoAnswer(outcome))) => {
+            return Ok(DoctorResult::failed(check, "the console does not answer", start_it)
+                .with_output(outcome));
+        }
+        Some(Ok(output)) => output,
+    };
+    let answer = answer_of(output);
+    let line = version_line(&answer);
+    let result = if is_access_denied(&answer) {
+        DoctorResult::failed(
+            check,
+            "the console denies access",
+            format!(
+                "let {SERVICE} run `{VERSION_REQUEST}`, `{RELOAD_REQUEST}` and `{RUNNING_REQUEST}` without a password"
+            ),
+        )
+    } else if !has_succeeded(output) || line.is_none() && known_product(context).is_some() {
+        DoctorResult::failed(check, "the console does not answer", start_it)
+    } else if let Some(line) = line {
+        let summary = match Product::of(line) {
+            Product::MailServer => "a mail server answers",
+            Product::Manager => "the cluster manager answers, which does not count in a rollout",
+        };
+        return Ok(DoctorResult::passed(check, summary).with_output(line));
+    } else {
+        DoctorResult::unknown(check, format!("the answer to `{VERSION_REQUEST}` is not recognized"))
+    };
+    Ok(result.with_output(&answer))
+}
+
+/// Tests that the health check passes now. For the default one, also that it would fail without a mail server.
+pub fn check_health(
+    examination: &Examination<'_>,
+    version: Option<&Output>,
+) -> Result<DoctorResult, Error> {
+    let check = DoctorCheck::Health;
+    if let Some(line) = configured_command(examination.context, HEALTH_VARIABLE)? {
+        let summary = format!("{HEALTH_VARIABLE} fails, so a bad update would not be reverted");
+        let failed =
+            DoctorResult::failed(check, summary, "start the mail server, or correct that command");
+        return Ok(
+            match examination.run(HEALTH_VARIABLE, &examination.command(&line, HEALTH_TIMEOUT)) {
+                Ok(output) if has_succeeded(&output) => {
+                    DoctorResult::passed(check, format!("{HEALTH_VARIABLE} succeeds"))
+                }
+                Ok(output) => failed.with_output(&answer_of(&output)),
+                Err(NoAnswer(outcome)) => failed.with_output(&outcome),
+            },
+        );
+    }
+    let Some(version) = version.filter(|version| has_succeeded(version)) else {
+        return Ok(DoctorResult::unknown(check, format!("needs the console or {HEALTH_VARIABLE}")));
+    };
+    let line = format!("{CONSOLE_PROGRAM} {MISSING_SOCKET} {VERSION_REQUEST}");
+    let without_server = examination.run(&line, &examination.command(&line, HEALTH_TIMEOUT));
+    let looks_healthy = |output: &Output| {
+        has_succeeded(output) && (product_of(output).is_some() || product_of(version).is_none())
+    };
+    Ok(if without_server.is_ok_and(|output| looks_healthy(&output)) {
+        DoctorResult::failed(
+            check,
+            format!("`{VERSION_REQUEST}` seems to succeed even if the mail server is down"),
+            format!("set {HEALTH_VARIABLE} to a command that fails in that case"),
+        )
+    } else {
+        DoctorResult::passed(
+            check,
+            format!("`{VERSION_REQUEST}` shows whether the mail server is running"),
+        )
+    })
+}
+
+pub fn check_process(product: Option<Product>) -> DoctorResult {
+    process_result(product, |name| oldest_start(name).is_some())
+}
+
+fn process_result(product: Option<Product>, is_running: impl Fn(&str) -> bool) -> DoctorResult {
+    let check = DoctorCheck::Process;
+    let expected =
+        if product == Some(Product::Manager) { MANAGER_PROCESS } else { MAIL_SERVER_PROCESS };
+    if is_running(expected) {
+        DoctorResult::passed(check, format!("{expected} is running"))
+    } else if is_running(MANAGER_PROCESS) {
+        DoctorResult::failed(
+            check,
+            format!("only {MANAGER_PROCESS} is running, but the node would count as a mail server"),
+            "set reload_config_on_update=false in cluster.boot, and reload the manager by hand",
+        )
+    } else {
+        DoctorResult::unknown(
+            check,
+            format!("no process is called {expected}, so a restart would go unnoticed"),
+        )
+    }
+}
+
+/// Shows the answer that the last update has recorded.
+pub fn check_reload(examination: &Examination<'_>) -> DoctorResult {
+    let check = DoctorCheck::Reload;
+    let Some(answer) = last_reload_answer(examination.context) else {
+        return DoctorResult::unknown(check, "eccfg has not reloaded the mail server yet");
+    };
+    let request = format!("{CONSOLE_PROGRAM} {RELOAD_REQUEST}");
+    examination.keep(&request, "recorded by an earlier update", examination.masker.mask(&answer));
+    if confirms_reload(&answer) {
+        DoctorResult::passed(check, "the console has confirmed the last successful reload")
+    } else {
+        DoctorResult::unknown(check, "the answer to the last reload is not recognized")
+            .with_output(&answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::DoctorStatus;
+
+    #[test]
+    fn manager_that_does_not_identify_itself_is_found_by_its_process() {
+        let status =
+            |product, running: &str| process_result(product, |name| running.contains(name)).status;
+        for product in [None, Some(Product::MailServer)] {
+            assert!(matches!(status(product, "eccmgr"), DoctorStatus::Failed { .. }));
+            assert_eq!(status(product, "eccmgr ecelerity"), DoctorStatus::Passed);
+            assert_eq!(status(product, ""), DoctorStatus::Unknown);
+        }
+        assert_eq!(status(Some(Product::Manager), "eccmgr"), DoctorStatus::Passed);
+    }
+}

@@ -1,0 +1,107 @@
+//! The checks of the traffic counters and the SMTP probe.
+
+use ecconfigd_fleet::probe::rules_for;
+use ecconfigd_fleet::traffic::CounterFormat;
+use ecconfigd_momentum::assumptions::{
+    CONSOLE_PROGRAM, DoctorCheck, STATS_PATH, STATS_SCRIPT, SUMMARY_REQUEST, SUMMARY_WARNING,
+};
+use ecconfigd_validation::{LoadSummary, counted, smtp_listeners};
+
+use super::{DoctorResult, Examination};
+use crate::Error;
+use crate::mail_server::traffic::{self, CounterSource};
+use crate::probe::{EndpointOverride, survey};
+
+pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
+    let check = DoctorCheck::Counters;
+    let stats_listener = || LoadSummary::of(examination.site.as_ref()?).stats_listener;
+    let Some(source) = CounterSource::of(examination.context, stats_listener) else {
+        let summary = format!(
+            "none, because no HTTP listener serves {STATS_PATH} and {} is unset",
+            traffic::VARIABLE
+        );
+        return DoctorResult::unknown(check, summary);
+    };
+    let polls_console = DoctorResult::failed(
+        check,
+        format!("{} polls the console", traffic::VARIABLE),
+        format!("unset it; to get counters from {STATS_PATH}, load the script {STATS_SCRIPT}"),
+    );
+    let polls_console = polls_console.with_output(SUMMARY_WARNING);
+    if let CounterSource::Command(line) = &source
+        && line.contains(CONSOLE_PROGRAM)
+        && line.contains(SUMMARY_REQUEST)
+    {
+        return polls_console;
+    }
+    let fix = match source {
+        CounterSource::Command(_) => format!("correct {}", traffic::VARIABLE),
+        CounterSource::Stats(_) => {
+            format!(
+                "allow it without a password on Momentum 4.4.1 or later with Supercharger, or remove {STATS_SCRIPT}"
+            )
+        }
+    };
+    let text = source.fetch(examination.context, traffic::TIMEOUT);
+    if let Ok(text) = &text {
+        examination.keep(
+            &source.to_string(),
+            "succeeded",
+            examination.masker.mask(&String::from_utf8_lossy(text)),
+        );
+    }
+    let reading = match text.and_then(|text| source.parse(&text)) {
+        Ok(reading) if reading.format == CounterFormat::Console => return polls_console,
+        Ok(reading) => reading,
+        Err(error) => {
+            return DoctorResult::failed(check, "cannot read the counters", fix)
+                .with_output(&error);
+        }
+    };
+    let totals = reading.totals;
+    let counts = [
+        ("received", totals.received),
+        ("rejected", totals.rejected),
+        ("delivered", totals.delivered),
+        ("deferred", totals.deferred),
+        ("failed", totals.failed),
+    ];
+    let missing: Vec<&str> =
+        counts.iter().filter(|(_, count)| count.is_none()).map(|(name, _)| *name).collect();
+    if missing.is_empty() {
+        return DoctorResult::passed(check, format!("{source} has all counters"));
+    }
+    let summary = format!("{source} has no count of {} messages", missing.join(" or "));
+    DoctorResult::failed(
+        check,
+        summary,
+        format!("set {} to a command that prints all counters", traffic::VARIABLE),
+    )
+}
+
+pub fn check_probe(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
+    let check = DoctorCheck::Probe;
+    let own = EndpointOverride::of(examination.context)?;
+    if own.is_off() {
+        return Ok(DoctorResult::unknown(check, "turned off on this node"));
+    }
+    let stanza = rules_for(&examination.settings, &examination.subcluster);
+    let rules = stanza.clone().unwrap_or_default();
+    let listeners = examination.site.as_ref().map(|site| smtp_listeners(site.configuration()));
+    let listeners = listeners.unwrap_or_default();
+    let chosen = own.endpoints(&rules);
+    let found = survey(examination.context, &rules, chosen.unwrap_or(&listeners));
+    let endpoints = counted(found.endpoints, "endpoint");
+    Ok(if found.endpoints == 0 {
+        DoctorResult::unknown(check, "no SMTP listener is on an address of this node")
+    } else if found.failures.is_empty() {
+        DoctorResult::passed(check, format!("all checks pass at {endpoints}"))
+    } else if found.is_only_silent && stanza.is_none() && chosen.is_none() {
+        let summary = "a listener is silent, as it would be with TLS or the PROXY protocol";
+        DoctorResult::unknown(check, summary).with_details(found.failures)
+    } else {
+        let summary = "some checks already fail, so they cannot revert a bad update";
+        let fix = "repair the listener, or choose other endpoints in the probe stanza or with ECCFG_PROBE";
+        DoctorResult::failed(check, summary, fix).with_details(found.failures)
+    })
+}

@@ -1,0 +1,177 @@
+//! The checks of `eccfg doctor`: tests the assumptions about the mail server on this node.
+//!
+//! | file | content |
+//! |---|---|
+//! | `result` | the result of one check |
+//! | `files` | the live files, their permissions and their file system |
+//! | `console` | the console, the health check and the mail server's process |
+//! | `values` | compares the running values with the files and with the evaluator |
+//! | `mail` | the counters and the SMTP probe |
+//! | `protections` | which protections are off |
+//! | `masking` | keeps secrets out of the results |
+//!
+//! Invariant: no check writes to the node's files, takes its lock, or sends a command that changes or burdens the mail
+//! server. All of them work without a working copy.
+
+mod console;
+mod files;
+mod mail;
+mod masking;
+mod protections;
+mod result;
+mod values;
+
+use std::cell::RefCell;
+use std::process::Output;
+use std::time::Duration;
+
+use ecconfigd_api::FailureStage;
+use ecconfigd_momentum::answers::Product;
+use ecconfigd_momentum::assumptions::{CONSOLE_PROGRAM, DoctorCheck, VERSION_REQUEST};
+use ecconfigd_settings::Settings;
+use ecconfigd_validation::Site;
+use ecconfigd_worktree::WorkingCopy;
+use serde::Serialize;
+
+use self::masking::Masker;
+pub use self::protections::DisabledProtection;
+pub use self::result::{DoctorResult, DoctorStatus};
+use crate::mail_server::confirm::HEALTH_TIMEOUT;
+use crate::mail_server::console::{console_command, known_product};
+use crate::mail_server::shell::{ShellCommand, answer_of, has_program};
+use crate::node::live_files::LiveFiles;
+use crate::node::settings::checked_out_settings;
+use crate::{Context, Error};
+
+/// What the checks have found. It contains no secrets.
+pub struct Diagnosis {
+    /// One result for each check that applies to this node.
+    pub results: Vec<DoctorResult>,
+    /// The protections that this node does not have.
+    pub disabled: Vec<DisabledProtection>,
+    /// What the mail server has answered, for a bug report.
+    pub answers: Vec<RawAnswer>,
+}
+
+/// One request to the mail server or to one of its programs.
+#[derive(Clone, Debug, Serialize)]
+pub struct RawAnswer {
+    /// The command or URL. A configured command is named by its variable, because it may contain a password.
+    pub request: String,
+    /// How it ended, such as `exit status: 0`.
+    pub outcome: String,
+    /// Its masked output.
+    pub output: String,
+}
+
+/// What the checks share.
+struct Examination<'a> {
+    context: Context<'a>,
+    live: Result<LiveFiles, Error>,
+    /// `None` if the live files cannot be read.
+    site: Option<Site>,
+    /// The defaults before the migration.
+    settings: Settings,
+    subcluster: String,
+    masker: Masker,
+    answers: RefCell<Vec<RawAnswer>>,
+}
+
+/// Why a command has no output: a phrase such as `timed out after 5 s`.
+struct NoAnswer(String);
+
+/// Runs all checks that need no configuration server. `working_copy` is `None` before the migration.
+pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Diagnosis {
+    let live = LiveFiles::list(context);
+    let examination = Examination {
+        context,
+        site: live.as_ref().ok().and_then(|files| Site::read(files).ok()),
+        settings: working_copy.map(checked_out_settings).unwrap_or_default(),
+        subcluster: working_copy
+            .map(|copy| copy.checkouts[0].subcluster.clone())
+            .unwrap_or_default(),
+        masker: Masker::new(context, live.as_ref().ok()),
+        answers: RefCell::default(),
+        live,
+    };
+    let mut results = Vec::new();
+    let mut add = |check: DoctorCheck, result: Result<DoctorResult, Error>| {
+        let unknown = |error: Error| {
+            DoctorResult::unknown(check, "cannot run this check").with_output(&error.to_string())
+        };
+        results.push(result.unwrap_or_else(unknown).masked(&examination.masker));
+    };
+    add(DoctorCheck::Environment, files::check_environment(&examination));
+    add(DoctorCheck::Files, files::check_files(&examination));
+    add(DoctorCheck::VendorCheck, files::check_with_vendor(&examination));
+    add(DoctorCheck::Permissions, files::check_permissions(&examination));
+    add(DoctorCheck::Exchange, files::check_exchange(&examination));
+
+    let version =
+        examination.has_console().then(|| examination.ask_console(VERSION_REQUEST, HEALTH_TIMEOUT));
+    let answer = version.as_ref().and_then(|answer| answer.as_ref().ok());
+    let product = answer.and_then(console::product_of).or_else(|| known_product(context));
+    add(DoctorCheck::Console, console::check_console(&examination, version.as_ref()));
+    add(DoctorCheck::Health, console::check_health(&examination, answer));
+    if examination.has_console() {
+        add(DoctorCheck::Process, Ok(console::check_process(product)));
+        add(DoctorCheck::Reload, Ok(console::check_reload(&examination)));
+        let product = product.unwrap_or(Product::MailServer);
+        let running = values::read_running(&examination, answer);
+        add(DoctorCheck::Running, values::check_running(&examination, &running, product));
+        add(DoctorCheck::Eval, Ok(values::check_eval(&examination, &running)));
+    }
+    let carries_mail = product != Some(Product::Manager);
+    if carries_mail {
+        add(DoctorCheck::Counters, Ok(mail::check_counters(&examination)));
+        add(DoctorCheck::Probe, mail::check_probe(&examination));
+    }
+    let disabled = protections::disabled(&examination, carries_mail);
+    Diagnosis { results, disabled, answers: examination.answers.into_inner() }
+}
+
+impl Examination<'_> {
+    fn has_console(&self) -> bool {
+        has_program(self.context, CONSOLE_PROGRAM)
+    }
+
+    fn ask_console(&self, request: &str, time_limit: Duration) -> Result<Output, NoAnswer> {
+        let line =
+            console_command(self.context, request).map_err(|error| NoAnswer(error.to_string()))?;
+        self.run(&format!("{CONSOLE_PROGRAM} {request}"), &self.command(&line, time_limit))
+    }
+
+    fn command<'c>(&'c self, line: &'c str, time_limit: Duration) -> ShellCommand<'c> {
+        ShellCommand { time_limit, ..ShellCommand::new(self.context, "doctor", line) }
+    }
+
+    /// Runs a command, and keeps its answer under the name `request`.
+    fn run(&self, request: &str, command: &ShellCommand<'_>) -> Result<Output, NoAnswer> {
+        self.run_masked(request, command, Masker::mask)
+    }
+
+    fn run_masked(
+        &self,
+        request: &str,
+        command: &ShellCommand<'_>,
+        mask: fn(&Masker, &str) -> String,
+    ) -> Result<Output, NoAnswer> {
+        let result = command.run(|_| true);
+        let result =
+            result.map_err(|failure| NoAnswer(failure.at_stage(FailureStage::Unknown).outcome()));
+        match &result {
+            Ok(output) => self.keep(
+                request,
+                &output.status.to_string(),
+                mask(&self.masker, &answer_of(output)),
+            ),
+            Err(NoAnswer(outcome)) => self.keep(request, &self.masker.mask(outcome), String::new()),
+        }
+        result
+    }
+
+    fn keep(&self, request: &str, outcome: &str, output: String) {
+        let request = self.masker.mask(request);
+        self.answers.borrow_mut().push(RawAnswer { request, outcome: outcome.to_owned(), output });
+    }
+}

@@ -1,0 +1,92 @@
+//! Lists the protections that are off. That is a choice of the site, and so never a failed check.
+
+use ecconfigd_fleet::probe::rules_for;
+use ecconfigd_momentum::assumptions::{STATS_PATH, STATS_SCRIPT};
+use ecconfigd_settings::{GateMode, SETTINGS_FILE};
+use ecconfigd_validation::LoadSummary;
+use serde::Serialize;
+
+use super::Examination;
+use crate::mail_server::check::{self, check_command};
+use crate::mail_server::confirm::RESTART_VARIABLE;
+use crate::mail_server::reload;
+use crate::mail_server::shell::configured_command;
+use crate::mail_server::traffic::{self, CounterSource};
+use crate::probe::EndpointOverride;
+
+/// A protection that this node does not have.
+#[derive(Clone, Debug, Serialize)]
+pub struct DisabledProtection {
+    /// One word, such as `waves`.
+    pub name: &'static str,
+    /// What can happen without it.
+    pub consequence: &'static str,
+    /// How to turn it on, as a phrase that starts with a verb.
+    pub fix: String,
+}
+
+pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<DisabledProtection> {
+    let Examination { context, settings, subcluster, site, .. } = examination;
+    let context = *context;
+    let rollout = settings.rollout.of(subcluster);
+    let mut disabled = Vec::new();
+    let mut add = |name, consequence, fix: String| {
+        disabled.push(DisabledProtection { name, consequence, fix })
+    };
+    if settings.validation.of(subcluster).is_off() {
+        add(
+            "validation",
+            "the servers accept any commit",
+            format!("remove `off` from `validation` in {SETTINGS_FILE}"),
+        );
+    }
+    if rollout.waves.is_empty() {
+        add(
+            "waves",
+            "every change reaches all nodes at once",
+            format!("set `waves` in {SETTINGS_FILE}"),
+        );
+    }
+    if rollout.waves.is_empty() || rollout.gates != GateMode::Enforce {
+        let fix = format!("set `gates = enforce` along with `waves` in {SETTINGS_FILE}");
+        add("gates", "more deferred or rejected mail does not stop a rollout", fix);
+    }
+    if matches!(check_command(context), Ok(None)) {
+        add(
+            "check",
+            "new files are loaded without a check on this node",
+            format!("set {}", check::VARIABLE),
+        );
+    }
+    if matches!(reload::is_enabled(context), Ok(false)) {
+        let fix = format!(
+            "allow reload_config_on_update in cluster.boot, and set {} if needed",
+            reload::VARIABLE
+        );
+        add("reload", "updates are neither loaded nor reverted on this node", fix);
+    }
+    if !carries_mail {
+        return disabled;
+    }
+    if CounterSource::of(context, || LoadSummary::of(site.as_ref()?).stats_listener).is_none() {
+        let fix = format!(
+            "load the script {STATS_SCRIPT} for {STATS_PATH}, or set {}",
+            traffic::VARIABLE
+        );
+        add("counters", "gates cannot see this node's mail", fix);
+    }
+    let probe_consequence = "a change that closes a port or opens a relay is not reverted";
+    if rules_for(settings, subcluster).is_none() {
+        add("probe", probe_consequence, format!("add a `probe` stanza to {SETTINGS_FILE}"));
+    } else if EndpointOverride::of(context).is_ok_and(|own| own.is_off()) {
+        add("probe", probe_consequence, "unset ECCFG_PROBE".to_owned());
+    }
+    if matches!(configured_command(context, RESTART_VARIABLE), Ok(None)) {
+        add(
+            "restart",
+            "a mail server that a change kills stays down",
+            format!("set {RESTART_VARIABLE}"),
+        );
+    }
+    disabled
+}
