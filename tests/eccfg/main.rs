@@ -31,6 +31,7 @@ mod logins;
 mod lost_responses;
 mod machine;
 mod merge_like_git;
+mod momentum;
 mod node;
 mod node_keys;
 mod node_secrets;
