@@ -19,9 +19,17 @@ section() { # TITLE [BLOCK-GLOB]
     for block in "$blocks"/${2:-*}; do
         host=$(sed -n '1s/^# on //p' "$block")
         sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"
-        check "$1, on $host: $(sed -n 2p "$block")" at "$host" run_block "$block"
+        local responses=()
+        ! grep -q -e --username "$block" || responses=("$old_secret")
+        check "$1, on $host: $(sed -n 2p "$block")" at "$host" run_block "$block" "${responses[@]}"
         blocks_run+=("$1 ${block##*/}")
     done
+}
+switch_over() {
+    section "Switch over"
+    section "Migrate one node"
+    check "the other nodes are still those of the original" at mta2 in_host test -d "$conf/.svn"
+    section "Migrate the other nodes"
 }
 eccfg_at() { # HOST ARGUMENTS…
     at "$1" in_host env ECCFG_PASSWORD="$old_secret" /opt/msys/ecelerity/bin/eccfg --username admin "${@:2}"
@@ -52,22 +60,36 @@ check_within 20 "the original serves" at manager old_svn checkout "$url/default/
 at manager old_svn --quiet mkdir "$conf/default"
 at manager old_svn --quiet propset svn:externals "global $url/global/boot" "$conf"
 at manager old_svn --quiet commit --message Global "$conf"
+write manager default/eccluster.conf manager
 check "the original accepts commits" old_commit first
 for host in manager mta1 mta2; do
     check "$host is a node of the original" at "$host" old_svn checkout "$url/default/boot" "$conf"
 done
+at manager old_mail_server --manager
+for host in mta1 mta2; do at "$host" old_mail_server; done
 write mta1 default/mine.txt unversioned
 for host in manager config2; do at "$host" copy_package "$(package)"; done
 programs >"$WORK/programs"
 
-section "Install the package"
+node_files() {
+    at mta1 in_host find /opt/msys/ecelerity/etc -printf '%p %u %m %T@ %C@\n'
+}
+node_files >"$WORK/node-files"
+
+section "Check every host with \`eccfg doctor\`"
+check_same "$WORK/node-files" "doctor leaves a node of the original untouched" node_files
+at mta1 in_host install -m 600 /dev/null "$conf/default/private.key"
+check_output 'failed   permissions: ecuser cannot read' "doctor reads the files as ecuser" \
+    at mta1 in_host /usr/lib/ecconfigd/eccfg doctor
+at mta1 in_host rm "$conf/default/private.key"
 section "Do a dry run"
 check "the original still accepts commits" old_commit second
 began=$SECONDS
-section "Switch over"
+switch_over
 figure "a manager and its three working copies are taken over in $((SECONDS - began)) s"
 check_within 30 "nodes receive the last Subversion commit" has mta2 second
 check_output '^r4 \| admin ' "its revision number and author are preserved" eccfg_at mta2 log
+check_output 'cluster manager' "the manager is recognized" eccfg_at mta1 nodes manager
 check_equal "?    default/mine.txt" "$(eccfg_at mta1 status)" "an unversioned file is kept"
 check "the unrelated cron job is kept" at mta1 in_host grep ec_rotate /etc/cron.d/msys-ecelerity-others
 check_equal "0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate" \
@@ -76,7 +98,7 @@ check_equal stop "$(at mta1 in_host cat /run/eccfg-action)" "the original's eccf
 check_code 1 "the original's eccfg service was removed" at mta1 sh_in_host 'test -e /etc/init.d/eccfg || test -L /etc/rc3.d/S86eccfg'
 at mta1 host_reboot
 check_code 7 "a node opens no port, even after a reboot" at mta1 responds
-check_output 'Committed revision 5' "the old password commits the next revision" new_commit manager third
+check_output 'Committed revision 6' "the old password commits the next revision" new_commit manager third
 check_within 30 "the nodes receive that revision" has mta1 third
 check_code 64 "an undo that would lose a revision is rejected" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 check "a server starts on a node" at mta1 in_host systemctl start ecconfigd
@@ -84,7 +106,7 @@ check_within 20 "that server responds" at mta1 responds
 at mta1 in_host install -o ecuser -m 600 /dev/null /var/ecconfigd/logins
 section "Undo the migration"
 check_same "$WORK/programs" "the original's programs are restored" programs
-check_output 'revision 5' "the original has the new revision" at mta1 old_svn update "$conf"
+check_output 'revision 6' "the original has the new revision" at mta1 old_svn update "$conf"
 check "the node has the new revision" has mta1 third
 check_equal "" "$(at mta1 old_svn status --quiet --ignore-externals "$conf")" "the node has no local changes"
 at manager host_reboot
@@ -96,11 +118,11 @@ check "the new host is a node of its own server" at config2 sh_in_host \
 check "the new host has a working copy" eccfg_at config2 bootstrap --singlenode
 check "the new host accepts a commit" new_commit config2 fourth
 section "Migrate nodes gradually" 03
-check_output 'revision 6' "an old node gets it with svn update" at mta2 old_svn update "$conf"
+check_output 'revision 7' "an old node gets it with svn update" at mta2 old_svn update "$conf"
 check "the old node has the file" has mta2 fourth
 check_output 'has moved' "the old server rejects commits" at mta2 old_svn mkdir --message No "$url/default/boot/no"
 
-section "Switch over"
+switch_over
 check_within 30 "after the second takeover nodes follow again" has mta1 fourth
 check "a server starts on that node again" at mta1 in_host systemctl start ecconfigd
 at mta1 in_host systemctl stop ecconfigd.socket ecconfigd

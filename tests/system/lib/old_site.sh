@@ -9,11 +9,21 @@ old_secret='the old password'
 
 # Prints the path of a layer with those programs, and creates it on first use.
 old_layer() {
-    layer_with subversion '
+    layer_with old-site '
         mkdir -p /root/.ssh && cd /root/.ssh && ssh-keygen -q -t ed25519 -N "" -f id_ed25519
         cp id_ed25519.pub authorized_keys
         echo "* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts' \
-        subversion apache2-bin libapache2-mod-svn openssh-server
+        subversion apache2-bin libapache2-mod-svn openssh-server python3
+}
+
+# Starts the simulated mail server, now and at each boot. Its configuration must exist.
+old_mail_server() { # [--manager]
+    install -m 755 ../../examples/simulated-momentum "$host_root/usr/local/bin/"
+    # Without a umask, ecuser may use the console's socket.
+    printf '%s\n' '[Service]' "ExecStart=/usr/local/bin/simulated-momentum / ${1-}" UMask=0 \
+        'ExecStartPost=sh -c "until test -S /tmp/2025; do sleep 0.1; done"' '[Install]' WantedBy=multi-user.target \
+        >"$host_root/etc/systemd/system/momentum.service"
+    in_host systemctl --quiet enable --now momentum
 }
 
 old_host() {
