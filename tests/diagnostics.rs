@@ -90,7 +90,6 @@ fn every_code_has_a_section_with_an_example() {
         "removed-feature",
         "removed-peer",
         "expired-certificate",
-        "wrong-key",
         "private-key",
     ];
     for (code, text) in sections.iter().filter(|(code, _)| !without.contains(code)) {

@@ -27,7 +27,7 @@ pub struct FileAnalysis {
     pub(super) acknowledgments: Acknowledgments,
     /// The names that a script refers to.
     pub(super) script: foreign::ScriptNames,
-    pub(super) certificates: Option<Box<foreign::Certificates>>,
+    pub(super) key_file: Option<Box<foreign::KeyFileSummary>>,
     /// The peers in a valid `msgc_server.conf` or `mbus.conf`.
     pub(super) peers: Option<Vec<peers::Peer>>,
 }
@@ -120,9 +120,8 @@ pub fn analyze(format: Format, content: &[u8]) -> FileAnalysis {
         Format::ClusterBoot => Vec::from_iter(foreign::cluster_boot(&text)).into(),
         Format::Environment => foreign::environment(&text).into(),
         Format::Pem => {
-            let (certificates, damaged) = foreign::certificates(&text);
-            let certificates = Some(Box::new(certificates));
-            FileAnalysis { certificates, ..Vec::from_iter(damaged).into() }
+            let key_file = Some(Box::new(foreign::KeyFileSummary::of(&text)));
+            FileAnalysis { key_file, ..FileAnalysis::default() }
         }
     };
     mask_quotations(&mut analysis, &text);

@@ -19,7 +19,7 @@ pub enum Format {
     Json,
     /// XML.
     Xml,
-    /// Certificates and private keys in PEM format.
+    /// Certificates and private keys in PEM format. They are checked where the configuration uses them.
     Pem,
     /// `cluster.boot`.
     ClusterBoot,

@@ -40,6 +40,7 @@ pub use drift::{
     DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options, running_configuration,
     running_differences,
 };
+pub use foreign::KeyFileSummary;
 pub use format::Format;
 pub use inspect::{
     InspectionError, SiteQuery, effective_diff, inspect, inspect_change, origins_to_blame,

@@ -103,6 +103,8 @@ pub enum Code {
     BlockedMail,
     ExtremeValue,
     WeakSecurity,
+    WrongKey,
+    ExpiredCertificate,
     RemovedFeature,
     // Other file formats
     TooLarge,
@@ -110,9 +112,6 @@ pub enum Code {
     InvalidLua,
     InvalidJson,
     InvalidXml,
-    InvalidCertificate,
-    ExpiredCertificate,
-    WrongKey,
     PrivateKey,
     InvalidClusterBoot,
     InvalidEnvironment,
@@ -135,6 +134,8 @@ impl Code {
         Self::BlockedMail,
         Self::ExtremeValue,
         Self::WeakSecurity,
+        Self::WrongKey,
+        Self::ExpiredCertificate,
         Self::RemovedFeature,
     ];
 

@@ -1,13 +1,14 @@
 //! Checks the scripts, data files and certificates that the mail server or its modules read. Problems are only
 //! warnings, because we cannot know how these files are used.
 
-mod certificate;
+mod key_file;
 mod lua;
 mod script;
 #[cfg(test)]
 mod tests;
 
-pub(super) use certificate::{CertificateInfo, Certificates, certificates};
+pub use key_file::KeyFileSummary;
+pub(super) use key_file::{Algorithm, Flaw};
 
 use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use ecconfigd_momentum::{ClusterBoot, ClusterBootError, Environment};

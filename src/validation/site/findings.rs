@@ -2,15 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use ecconfigd_base::time::{format_utc, unix_now};
 use ecconfigd_evaluate::options::OptionScope;
 use ecconfigd_evaluate::{MAIN_FILE, MANAGER_MAIN_FILE, StatementScope};
-use ecconfigd_momentum::config::{Code, Diagnostic};
+use ecconfigd_momentum::config::Diagnostic;
 use ecconfigd_settings::ValidationSettings;
 
 use super::Site;
 use crate::configuration::{TopLevel, wrong_scope};
-use crate::foreign::CertificateInfo;
 
 /// The files that belong at the top level, even if no node reads them.
 const TOP_LEVEL_FILES: [&str; 3] = [MAIN_FILE, MANAGER_MAIN_FILE, "ecelerity-cluster.conf"];
@@ -60,7 +58,6 @@ impl Site {
                 }
             }
         }
-        find_bad_certificates(self, &mut findings);
         findings.found
     }
 }
@@ -79,50 +76,5 @@ fn top_level(statement: &TopLevel, scope_set: &BTreeSet<StatementScope>) -> Opti
         Some(problem) if is_known || problem.1 => Some(problem.0.clone()),
         _ if !is_known => None,
         _ => wrong_scope(&statement.name, statement.span, statement.known, &scopes?, true),
-    }
-}
-
-/// Reports expired certificates and mismatched private keys. A key is compared with the certificate in the same file,
-/// or else in the file with the same name and a different extension.
-fn find_bad_certificates<'s>(site: &'s Site, findings: &mut SiteFindings<'s, '_>) {
-    let now = unix_now();
-    let mut certificates: HashMap<&str, (&str, &CertificateInfo)> = HashMap::new();
-    let files = || {
-        site.files.iter().filter_map(|(path, analysis)| {
-            let found = analysis.certificates.as_deref()?;
-            let stem = path.rsplit_once('.').map_or(path.as_str(), |(stem, _)| stem);
-            Some((path.as_str(), stem, found))
-        })
-    };
-    for (file, stem, found) in files() {
-        let Some(certificate) = &found.certificate else { continue };
-        certificates.insert(stem, (file, certificate));
-        if certificate.end < now {
-            let warning = Diagnostic::warning(
-                certificate.span,
-                Code::ExpiredCertificate,
-                format!("certificate expired on {}", format_utc("%F", certificate.end)),
-            );
-            findings.add(file, None, warning.with_help("renew the certificate"));
-        }
-    }
-    for (file, stem, found) in files() {
-        let Some((span, key)) = found.private_key else { continue };
-        let own = found.certificate.as_ref().map(|certificate| (file, certificate));
-        let Some((other, certificate)) = own.or_else(|| certificates.get(stem).copied()) else {
-            continue;
-        };
-        if certificate.key != key {
-            let message = match file == other {
-                true => "private key does not match the certificate in this file".to_owned(),
-                false => format!("private key does not match the certificate {other}"),
-            };
-            let warning = Diagnostic::warning(span, Code::WrongKey, message);
-            findings.add(
-                file,
-                None,
-                warning.with_help("commit the key together with its matching certificate"),
-            );
-        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `findings` | the checks of one file that depend on where it is included, or on a neighboring file |
+//! | `findings` | the checks of one file that depend on where it is included |
 //! | `cross` | the checks that follow includes and references |
 //! | `limits` | reports what a limit keeps from the checks |
 //! | `reloads` | what has to follow a reload |
@@ -29,10 +29,11 @@ pub(crate) use restarts::changed_routes;
 pub use restarts::{RestartNeeded, may_need_restart, restarts, restarts_of};
 pub use risks::smtp_listeners;
 
+use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile};
 
 use self::limits::{MAX_ANALYZED_BYTES, skipped};
-use super::{FileAnalysis, Format};
+use super::{FileAnalysis, Format, KeyFileSummary};
 
 /// The files of a revision or a working copy, by working copy path. The files of `global` are under `global/`.
 pub trait Files {
@@ -44,6 +45,15 @@ pub trait Files {
     /// # Errors
     /// If the file cannot be read.
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>>;
+
+    /// The result of [`KeyFileSummary::of_secret`] for this `.age` file, or `None` if its plaintext is not available.
+    /// It is only called for the secrets that the configuration uses as keys or certificates.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    fn secret_key_file(&self, _path: &str) -> io::Result<Option<KeyFileSummary>> {
+        Ok(None)
+    }
 
     /// Whether this top-level directory could belong to a node that [`Self::nodes`] does not list.
     fn is_searched(&self, _directory: &str) -> bool {
@@ -62,13 +72,15 @@ pub struct Site {
     /// The files that are checked.
     pub(super) files: BTreeMap<String, Arc<FileAnalysis>>,
     pub(super) configurations: Configurations,
+    /// The files that are used as keys or certificates, with their content if it is known. Secrets lack the suffix.
+    key_files: BTreeMap<String, Option<KeyFileSummary>>,
 }
 
 /// A site without files.
 impl Default for Site {
     fn default() -> Self {
         let configurations = Configurations::read(Vec::new(), &[], true, &|_| false, &mut |_| None);
-        Self { files: BTreeMap::new(), configurations }
+        Self { files: BTreeMap::new(), configurations, key_files: BTreeMap::new() }
     }
 }
 
@@ -79,7 +91,7 @@ impl Site {
     /// If a file cannot be read.
     pub fn read(files: &dyn Files) -> io::Result<Self> {
         let known = files.nodes();
-        Self::read_with(files, &known, known.is_empty(), Format::of)
+        Self::read_with(files, &known, known.is_empty(), Format::of)?.with_key_files(files)
     }
 
     /// Like [`Self::read`], for validation with nodes that certainly exist. Unlike with [`Files::nodes`], the files are
@@ -88,7 +100,7 @@ impl Site {
     /// # Errors
     /// If a file cannot be read.
     pub fn read_with_nodes(files: &dyn Files, nodes: &[NodeProfile]) -> io::Result<Self> {
-        Self::read_with(files, nodes, true, Format::of)
+        Self::read_with(files, nodes, true, Format::of)?.with_key_files(files)
     }
 
     /// Analyzes only the files that some node reads as configuration. This is enough for everything but validation.
@@ -140,7 +152,27 @@ impl Site {
                 entry.insert(analysis);
             }
         }
-        Ok(Self { files: analyses, configurations })
+        Ok(Self { files: analyses, configurations, key_files: BTreeMap::new() })
+    }
+
+    /// Reads the files that the configuration uses as keys or certificates, regardless of their names.
+    fn with_key_files(self, files: &dyn Files) -> io::Result<Self> {
+        let mut key_files = BTreeMap::new();
+        for used in cross::key_uses(&self) {
+            let Entry::Vacant(entry) = key_files.entry(used.file.to_owned()) else { continue };
+            let content = if self.configuration().is_secret(used.file) {
+                files.secret_key_file(&format!("{}{SUFFIX}", used.file))?
+            } else {
+                files.analysis(used.file, Format::Pem)?.key_file.as_deref().copied()
+            };
+            entry.insert(content);
+        }
+        Ok(Self { key_files, ..self })
+    }
+
+    /// What a file that is used as a key or certificate contains, if that is known.
+    fn key_file(&self, path: &str) -> Option<KeyFileSummary> {
+        *self.key_files.get(path)?
     }
 
     /// The mail server's configuration on all nodes.
@@ -156,6 +188,7 @@ impl Site {
     /// Whether the content of this file matters to the checks. For all other files, only the path does.
     pub fn is_analyzed(&self, path: &str) -> bool {
         self.files.contains_key(path)
+            || self.key_files.contains_key(path.strip_suffix(SUFFIX).unwrap_or(path))
     }
 
     /// Whether all files are in `global`, so that a subcluster may have whatever seems to be missing.
@@ -166,7 +199,11 @@ impl Site {
     /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
         let files = self.files.iter().map(|(path, analysis)| 64 + path.len() + analysis.size());
-        files.sum::<usize>() + self.configuration().size() + self.manager_configuration().size()
+        let key_files =
+            self.key_files.keys().map(|path| 64 + path.len() + size_of::<KeyFileSummary>());
+        files.chain(key_files).sum::<usize>()
+            + self.configuration().size()
+            + self.manager_configuration().size()
     }
 
     /// Whether the mail server or the cluster manager reads this file as configuration on any node.

@@ -1,6 +1,7 @@
 //! Fixtures for this crate's tests.
 
 mod hostile;
+pub mod keys;
 mod patterns;
 mod sample_site;
 
@@ -11,7 +12,10 @@ use std::sync::Arc;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_settings::ValidationSettings;
 
-use super::{FileAnalysis, Files, Format, Report, Site, analyze, validate_all, validate_change};
+use super::{
+    FileAnalysis, Files, Format, KeyFileSummary, Report, Site, analyze, validate_all,
+    validate_change,
+};
 
 /// In-memory files by path. Each version is analyzed once, so unchanged files share their analysis.
 #[derive(Clone, Default)]
@@ -76,6 +80,13 @@ impl Files for TestFiles {
 
     fn nodes(&self) -> Vec<NodeProfile> {
         self.1.clone()
+    }
+
+    /// A secret is stored as its plaintext, or as a placeholder if it cannot be decrypted.
+    fn secret_key_file(&self, path: &str) -> io::Result<Option<KeyFileSummary>> {
+        let (text, _) = &self.0[path];
+        let is_encrypted = text.starts_with("A placeholder");
+        Ok((!is_encrypted).then(|| KeyFileSummary::of_secret(text.as_bytes())))
     }
 
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {

@@ -1,6 +1,4 @@
-//! Problems in scripts, data files and certificates.
-
-use std::time::{Duration, SystemTime};
+//! Problems in scripts and data files.
 
 use crate::tests::TestFiles;
 
@@ -98,37 +96,4 @@ fn deep_nesting_does_not_overflow_the_stack() {
     }
     assert_eq!(diagnostics("a.json", &"[".repeat(100_000)).len(), 1);
     assert_eq!(diagnostics("a.xml", &"<a>".repeat(100_000)).len(), 1);
-}
-
-#[test]
-fn certificates_are_checked_for_expiry_and_key_mismatch() {
-    let pair = || rcgen::KeyPair::generate().unwrap();
-    let certificate = |key: &rcgen::KeyPair, end: SystemTime| {
-        let mut parameters = rcgen::CertificateParams::new(["mta1.example".to_owned()]).unwrap();
-        parameters.not_after = end.into();
-        parameters.self_signed(key).unwrap().pem()
-    };
-    let (key, other) = (pair(), pair());
-    let (now, day) = (SystemTime::now(), Duration::from_secs(86_400));
-    let (valid, old) = (certificate(&key, now + day), certificate(&key, now - day));
-
-    let both = valid.clone() + &key.serialize_pem();
-    let site = TestFiles::new(&[
-        ("tls/a.crt", &valid),
-        ("tls/a.key", &key.serialize_pem()),
-        ("b.pem", &both),
-    ]);
-    assert_eq!(site.diagnostics(), [""; 0]);
-    let diagnostics =
-        site.with(&[("tls/a.key", &other.serialize_pem()), ("b.pem", &old)]).diagnostics();
-    assert!(
-        diagnostics[0].starts_with("warning expired-certificate b.pem, line 1"),
-        "{diagnostics:?}"
-    );
-    assert!(diagnostics[1].starts_with("warning wrong-key tls/a.key, line 1"), "{diagnostics:?}");
-    let damaged = valid.replace("\nMII", "\nMI");
-    assert!(
-        self::diagnostics("c.pem", &damaged)[0]
-            .starts_with("warning invalid-certificate c.pem, line 1")
-    );
 }

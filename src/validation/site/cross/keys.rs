@@ -31,15 +31,41 @@ pub(super) fn survey<'s>(survey: &mut Survey<'s>, module: MergedStanza<'s>) {
             for (selector, nodes) in inherited(survey, stanza, "selector", &nodes) {
                 let path = template.replace("%{s}", selector.and_then(text).unwrap_or("*"));
                 let file = FileUse::new(key.value().location().into(), "key", &path, &nodes);
-                match stanza == module {
-                    // The module's own key is only a fallback if it lists its domains.
-                    true if has_domains => any_domain(survey, file.optional(), Some(module.key())),
-                    true => any_domain(survey, file, Some(module.key())),
-                    false => one_domain(survey, file, stanza),
+                if stanza != module {
+                    one_domain(survey, file, key, stanza);
+                    continue;
                 }
+                let paths = vec![path];
+                record(survey, SigningKey { setting: key, stanza, paths, nodes });
+                // The module's own key is only a fallback if it lists its domains.
+                let file = if has_domains { file.optional() } else { file };
+                any_domain(survey, file, Some(module.key()));
             }
         }
     }
+}
+
+/// The key of a domain's stanza, or of a module.
+pub(super) struct SigningKey<'s> {
+    pub setting: Setting<'s>,
+    pub stanza: MergedStanza<'s>,
+    /// The first of these that exists is the key. Only that of a module can contain `%{d}`.
+    pub paths: Vec<String>,
+    pub nodes: NodeSet,
+}
+
+fn record<'s>(survey: &mut Survey<'s>, mut key: SigningKey<'s>) {
+    // Repeated variables can multiply the length of a path.
+    key.paths.retain(|path| path.len() <= 2 * MAX_LENGTH);
+    key.paths.dedup();
+    if survey.is_complete() {
+        survey.signing_keys.push(key);
+    }
+}
+
+/// Whether a signing module has a stanza for this domain.
+pub(super) fn has_stanza(module: MergedStanza<'_>, domain: &str) -> bool {
+    DOMAIN_STANZAS.iter().any(|name| module.child(name, Some(domain)).is_some())
 }
 
 /// The path of the keys of all domains that have no stanza in a signing module.
@@ -82,17 +108,15 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
         let keys = before.below(prefix).iter();
         for domain in keys.filter_map(|key| key[prefix.len()..].strip_suffix(suffix.as_str())) {
             let path = format!("{}{domain}{}", new.around.0, new.around.1);
-            let has_stanza = |survey: &Survey<'_>| {
+            let is_listed = |survey: &Survey<'_>| {
                 let module = survey.configuration.stanza(new.module);
-                DOMAIN_STANZAS
-                    .iter()
-                    .any(|name| module.and_then(|it| it.child(name, Some(domain))).is_some())
+                module.is_some_and(|module| has_stanza(module, domain))
             };
             if lost.len() < MAX_REPORTED
                 && !after.has(&path)
                 && !domain.contains('/')
-                && !has_stanza(before)
-                && !has_stanza(after)
+                && !is_listed(before)
+                && !is_listed(after)
                 && !change.policy.is_node_local(&path)
             {
                 lost.insert(path, (domain, new));
@@ -110,7 +134,12 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
     lost.into_iter().map(report).collect()
 }
 
-fn one_domain<'s>(survey: &mut Survey<'s>, file: FileUse<'s>, stanza: MergedStanza<'s>) {
+fn one_domain<'s>(
+    survey: &mut Survey<'s>,
+    file: FileUse<'s>,
+    setting: Setting<'s>,
+    stanza: MergedStanza<'s>,
+) {
     let is_literal = |it: &&str| it.len() <= MAX_LENGTH && !it.contains(['/', '*']);
     let Some(domain) = stanza.argument().filter(is_literal) else {
         return any_domain(survey, file.optional(), None);
@@ -128,10 +157,12 @@ fn one_domain<'s>(survey: &mut Survey<'s>, file: FileUse<'s>, stanza: MergedStan
             continue;
         }
         // The manuals leave open whether `%{d}` is the base domain, and whether it keeps its case.
-        let mut lacking = nodes;
-        for path in [path, expanded(domain), expanded(&domain.to_ascii_lowercase())] {
-            lacking = survey.find(&path, &lacking);
+        let paths = vec![path, expanded(domain), expanded(&domain.to_ascii_lowercase())];
+        let mut lacking = nodes.clone();
+        for path in &paths {
+            lacking = survey.find(path, &lacking);
         }
+        record(survey, SigningKey { setting, stanza, paths, nodes });
         survey.conclude(file, lacking);
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `survey` | collects the files and names that a configuration and its scripts refer to |
 //! | `keys` | expands the paths of signing keys |
+//! | `key_uses` | the files that are used as keys and certificates |
 //! | `includes` | main files, missing includes, cycles, and stray files in included directories |
 //! | `needed` | scripts, keys and other files that are missing |
 //! | `names` | undefined bindings, data sources and other stanzas |
@@ -15,6 +16,7 @@
 
 mod conflicts;
 mod includes;
+mod key_uses;
 mod keys;
 mod names;
 mod needed;
@@ -29,6 +31,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::ValidationSettings;
 
+pub(crate) use key_uses::{KeyRole, KeyUse, key_uses};
 pub use unused::UnusedFile;
 
 use ecconfigd_evaluate::{Location, NodeId, NodeSet};

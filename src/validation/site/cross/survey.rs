@@ -74,6 +74,7 @@ pub(super) struct Survey<'s> {
     pub missing: Vec<FileUse<'s>>,
     pub names: Vec<NameUse<'s>>,
     pub key_templates: Vec<keys::KeyTemplate<'s>>,
+    pub signing_keys: Vec<keys::SigningKey<'s>>,
     /// The scripts that have yet to be followed for these nodes.
     pending: BTreeMap<&'s str, NodeSet>,
     by_name: OnceCell<HashMap<&'s str, Vec<&'s str>>>,
@@ -113,6 +114,18 @@ impl<'s> FileUse<'s> {
 
 impl<'s> Survey<'s> {
     pub(super) fn new(site: &'s Site, is_manager: bool) -> Self {
+        let mut survey = Self::empty(site, is_manager);
+        let configuration = survey.configuration;
+        configuration.options().for_each(|option| survey.option(option));
+        configuration.root().children().for_each(|module| keys::survey(&mut survey, module));
+        while let Some((script, nodes)) = survey.pending.pop_first() {
+            survey.script(script, &nodes);
+        }
+        survey
+    }
+
+    /// A survey that has not followed any reference yet.
+    pub(super) fn empty(site: &'s Site, is_manager: bool) -> Self {
         let configuration =
             if is_manager { site.manager_configuration() } else { site.configuration() };
         let mut survey = Self {
@@ -127,6 +140,7 @@ impl<'s> Survey<'s> {
             missing: Vec::new(),
             names: Vec::new(),
             key_templates: Vec::new(),
+            signing_keys: Vec::new(),
             pending: BTreeMap::new(),
             by_name: OnceCell::new(),
             searchers: OnceCell::new(),
@@ -138,11 +152,6 @@ impl<'s> Survey<'s> {
             is_manager || !has(MANAGER_MAIN_FILE) || has(MAIN_FILE)
         };
         survey.nodes = configuration.nodes().all().iter().filter(may_run).collect();
-        configuration.options().for_each(|option| survey.option(option));
-        configuration.root().children().for_each(|module| keys::survey(&mut survey, module));
-        while let Some((script, nodes)) = survey.pending.pop_first() {
-            survey.script(script, &nodes);
-        }
         survey
     }
 
@@ -368,18 +377,7 @@ impl<'s> Survey<'s> {
     /// Marks the files that these nodes find at a path, and returns the nodes that certainly find none.
     pub(super) fn find(&mut self, path: &str, nodes: &NodeSet) -> NodeSet {
         let mut lacking = NodeSet::default();
-        if nodes.is_empty() || path.len() > MAX_LENGTH || !self.spend(1) {
-            return lacking;
-        }
-        if let Some(file) = self.sole_match(path, nodes) {
-            self.mark(file, nodes);
-            return lacking;
-        }
-        let configuration = self.configuration;
-        if !path.starts_with('/') && !self.spend(configuration.groups().len()) {
-            return lacking;
-        }
-        for (found, nodes) in configuration.lookup_all(nodes, path) {
+        for (found, nodes) in self.lookup(path, nodes) {
             match found {
                 FileLookup::File(file) | FileLookup::Possible(file) => self.mark(file, &nodes),
                 FileLookup::Directory(directory) if !directory.is_empty() => {
@@ -390,6 +388,30 @@ impl<'s> Survey<'s> {
             }
         }
         lacking
+    }
+
+    /// The files that these nodes certainly find at a path, each with its nodes.
+    pub(super) fn locate(&mut self, path: &str, nodes: &NodeSet) -> Vec<(&'s str, NodeSet)> {
+        let as_file = |(found, nodes)| match found {
+            FileLookup::File(file) => Some((file, nodes)),
+            _ => None,
+        };
+        self.lookup(path, nodes).into_iter().filter_map(as_file).collect()
+    }
+
+    /// Partitions the nodes by what they find at a path. Beyond the budget, the result is empty.
+    fn lookup(&mut self, path: &str, nodes: &NodeSet) -> Vec<(FileLookup<'s>, NodeSet)> {
+        if nodes.is_empty() || path.len() > MAX_LENGTH || !self.spend(1) {
+            return Vec::new();
+        }
+        if let Some(file) = self.sole_match(path, nodes) {
+            return vec![(FileLookup::File(file), nodes.clone())];
+        }
+        let configuration = self.configuration;
+        if !path.starts_with('/') && !self.spend(configuration.groups().len()) {
+            return Vec::new();
+        }
+        configuration.lookup_all(nodes, path)
     }
 
     /// Marks the files that match a pattern for paths in the working copy.

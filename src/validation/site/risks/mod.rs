@@ -5,12 +5,14 @@
 //! | `listeners` | open relays, listeners without authentication, and port conflicts |
 //! | `values` | the table of dangerous values |
 //! | `removals` | what a node had and no longer has: listeners, modules, and the addresses of bindings |
+//! | `keys` | keys and certificates that are unusable or do not match |
 //! | `acknowledgments` | the comments that suppress a warning |
 //!
 //! Revisions are compared node by node, so a risk that spreads to another node is new, and one that moves to another
 //! file is not.
 
 mod acknowledgments;
+mod keys;
 mod listeners;
 mod removals;
 #[cfg(test)]
@@ -100,9 +102,18 @@ impl<'c> Change<'c> {
         site_before: &Site,
         find: fn(&'c Configuration) -> Vec<Risk<'c>>,
     ) -> Vec<Risk<'c>> {
-        let mut risks = find(self.after);
+        self.without_known(site_before, find(self.after), find)
+    }
+
+    /// Limits each risk to the nodes for which `find_old` does not return it.
+    fn without_known(
+        &self,
+        site_before: &Site,
+        mut risks: Vec<Risk<'c>>,
+        find_old: impl Fn(&'c Configuration) -> Vec<Risk<'c>>,
+    ) -> Vec<Risk<'c>> {
         let mut known = HashMap::<_, NodeSet>::new();
-        for old in self.before.filter(|_| !risks.is_empty()).into_iter().flat_map(find) {
+        for old in self.before.filter(|_| !risks.is_empty()).into_iter().flat_map(find_old) {
             if !old.is_acknowledged(site_before) {
                 *known.entry((old.code, old.identity)).or_default() |= &old.nodes;
             }
@@ -148,6 +159,7 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
     risks.extend(downgrades.filter(|risk| !risk.places.iter().any(|it| reported.contains(it))));
     risks.extend(server.introduced(before, values::find));
     risks.extend(removals::find(&server));
+    risks.extend(server.without_known(before, keys::find(after), |_| keys::find(before)));
     let risks = risks.into_iter().map(|risk| (risk, false));
     let of_manager = manager.introduced(before, listeners::find).into_iter().map(|it| (it, true));
 
@@ -164,7 +176,9 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
         };
         let place = risk.places.iter().find(is_changed).or(risk.places.first());
         let Some(&place) = place.filter(|_| !is_acknowledged) else { continue };
-        let key = (risk.code, place, risk.is_removal.then(|| risk.message.clone()));
+        // One line can also name many keys, and each needs its own repair.
+        let is_distinct = risk.is_removal || risk.code == Code::WrongKey;
+        let key = (risk.code, place, is_distinct.then(|| risk.message.clone()));
         let nodes = risk.nodes.clone();
         let (first, is_of_manager) = merged.entry(key).or_insert((risk, is_manager));
         if *is_of_manager == is_manager {
