@@ -1,6 +1,7 @@
 //! Finds, checks and decrypts the secrets in a subcluster. A secret is a file `PATH.age`, which nodes write as `PATH`.
 //!
 //! Invariant: plaintext leaves this module only through [`read`], and only for a commit that is or was a revision.
+//! Validation gets only a [`KeyFileSummary`], which holds what is public about a key or a certificate.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
@@ -21,6 +22,7 @@ use ecconfigd_repository::{
 };
 use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, Recipient, SecretError, SecretKey};
 use ecconfigd_settings::SETTINGS_NAME;
+use ecconfigd_validation::KeyFileSummary;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::proposals::base_of;
@@ -95,6 +97,16 @@ impl SubclusterKeys {
         });
         let found = attempts.find(|attempt| !matches!(attempt, Err(SecretError::WrongRecipient)));
         Ok(found.unwrap_or(Err(SecretError::WrongRecipient)))
+    }
+
+    /// What a secret offers as a key or a certificate, or `None` if it cannot be decrypted.
+    pub(crate) fn key_file(
+        &self,
+        repository: &Repository,
+        blob: Oid,
+    ) -> Result<Option<KeyFileSummary>, git2::Error> {
+        let decrypted = self.decrypt(repository, blob)?.ok();
+        Ok(decrypted.map(|(_, plaintext)| KeyFileSummary::of_secret(&plaintext)))
     }
 
     /// The error for the file `path`, which cannot be decrypted.

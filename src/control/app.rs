@@ -7,13 +7,14 @@ use std::sync::Arc;
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor;
+use ecconfigd_changes::secrets::SubclusterKeys;
 use ecconfigd_changes::{ClusterFacts, ConfigStore, active_settings, known_nodes};
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_http::{Drain, Quota, WorkPool};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_policy::running::RunningBudget;
-use ecconfigd_replication::Log;
+use ecconfigd_replication::{Keyring, Log};
 use ecconfigd_repository::{RevisionInfo, Subcluster};
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
@@ -166,6 +167,10 @@ impl ClusterFacts for App {
         let profiles = profiles.map(|profile| (profile.name.clone(), Some(profile)));
         let without_mail_server = reports.filter(|report| !report.agent.has_mail_server);
         profiles.chain(without_mail_server.map(|report| (report.node.clone(), None))).collect()
+    }
+
+    fn secret_keys(&self, subcluster: &str) -> SubclusterKeys {
+        Keyring::of(&self.log).local_keys(subcluster)
     }
 
     fn has_administrator(&self, account: &str) -> bool {

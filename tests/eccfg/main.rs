@@ -50,6 +50,7 @@ mod saved_proposals;
 mod scheduled;
 mod scripting;
 mod secret_commands;
+mod secret_tls_keys;
 mod signatures;
 mod single_directory;
 mod single_file;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `site_files` | the files of a revision, combined with `global` |
 //! | `site_cache` | compares two revisions, and keeps the newer one for the next change |
+//! | `secret_key_files` | summarizes the secrets that are used as keys or certificates |
 //! | `known_nodes` | the nodes that have reported, with their search paths |
 //! | `inspect` | effective values and the files that nodes read |
 //! | `live_change` | validates a change to the live configuration |
@@ -22,6 +23,7 @@ mod known_nodes;
 mod live_change;
 mod proposal;
 mod rules;
+mod secret_key_files;
 mod site_cache;
 mod site_files;
 mod whole_subcluster;
@@ -47,6 +49,7 @@ use ecconfigd_validation::{FileAnalysis, Format, analyze, analyze_oversized};
 use git2::{Oid, Repository};
 use parking_lot::Mutex;
 
+use self::secret_key_files::SummaryCache;
 use self::site_cache::SiteCache;
 use crate::settings::SettingsCache;
 
@@ -54,6 +57,7 @@ use crate::settings::SettingsCache;
 #[derive(Default)]
 pub(crate) struct CheckCaches {
     analyses: AnalysisCache,
+    secret_key_files: SummaryCache,
     sites: SiteCache,
     /// Held while a change is summarized, which any reader can request and which builds two sites.
     summary_lock: Mutex<()>,

@@ -12,6 +12,7 @@ use ecconfigd_validation::{FileDiagnostic, Files};
 
 use super::AnalysisCache;
 use super::site_files::{RevisionTree, SiteFiles};
+use crate::secrets::SubclusterKeys;
 
 /// What the rules and the validation depend on outside the repositories.
 pub trait ClusterFacts: Sync {
@@ -21,6 +22,9 @@ pub trait ClusterFacts: Sync {
     /// The profiles that the nodes of this subcluster have reported with their keys, by name. `None` for a node without
     /// a mail server. Blocks while it asks the other members.
     fn reported_profiles(&self, subcluster: &str) -> HashMap<String, Option<NodeProfile>>;
+
+    /// The keys for the secrets of a subcluster. It does not wait for those that this server lacks.
+    fn secret_keys(&self, subcluster: &str) -> SubclusterKeys;
 
     /// Whether an administrator has this account name.
     fn has_administrator(&self, account: &str) -> bool;
@@ -99,6 +103,10 @@ mod tests {
 
         fn reported_profiles(&self, _: &str) -> HashMap<String, Option<NodeProfile>> {
             HashMap::new()
+        }
+
+        fn secret_keys(&self, _: &str) -> SubclusterKeys {
+            SubclusterKeys::default()
         }
 
         fn has_administrator(&self, account: &str) -> bool {

@@ -12,6 +12,7 @@ use git2::Oid;
 use parking_lot::Mutex;
 
 use super::known_nodes::MAX_KNOWN_NODES;
+use super::secret_key_files::SiteSecrets;
 use super::site_files::{RevisionTree, SiteFiles};
 use super::{CheckCaches, ClusterFacts};
 
@@ -27,6 +28,8 @@ struct SiteKey {
     /// The root trees of the subcluster and of `global`.
     trees: [Option<Oid>; 2],
     nodes: Vec<NodeProfile>,
+    /// A site that was read while a key was missing does not know all of its secrets.
+    recipients: Vec<String>,
 }
 
 /// The sites, least recently validated first.
@@ -93,8 +96,10 @@ impl CheckCaches {
         edited: Option<&[String]>,
         policy: &ValidationSettings,
     ) -> Result<Option<SiteChange<'a>>, Error> {
-        let compare_for =
-            |nodes: &[NodeProfile]| self.compare_for(subcluster, nodes, trees, edited, policy);
+        let secrets = SiteSecrets::new(subcluster, cluster, &self.secret_key_files);
+        let compare_for = |nodes: &[NodeProfile]| {
+            self.compare_for(subcluster, &secrets, nodes, trees, edited, policy)
+        };
         let Some(cluster) = cluster else { return compare_for(&[]) };
         let names = cluster.registered_nodes(subcluster).into_iter().take(MAX_KNOWN_NODES);
         let nodes: Vec<_> = names.map(|name| NodeProfile::new(&name, None, None)).collect();
@@ -115,6 +120,7 @@ impl CheckCaches {
     fn compare_for<'a>(
         &'a self,
         subcluster: &str,
+        secrets: &SiteSecrets<'_>,
         nodes: &[NodeProfile],
         [old, new]: [SiteTrees<'a>; 2],
         edited: Option<&[String]>,
@@ -124,10 +130,11 @@ impl CheckCaches {
         let key = |trees: SiteTrees<'_>| SiteKey {
             trees: trees.map(|revision| revision?.tree),
             nodes: nodes.to_vec(),
+            recipients: secrets.recipients(),
         };
         let before = match self.sites.get(&key(old)) {
             Some(site) => site,
-            None => Arc::new(Site::read_with_nodes(&list(old)?, nodes)?),
+            None => Arc::new(Site::read_with_nodes(&list(old)?.with_secrets(secrets), nodes)?),
         };
         if edited.is_some_and(|paths| !paths.iter().any(|path| before.is_analyzed(path))) {
             self.sites.insert(subcluster, key(new), before, MAX_SITE_BYTES);
@@ -136,7 +143,7 @@ impl CheckCaches {
         let files = list(new)?;
         let after = match self.sites.get(&key(new)) {
             Some(site) => site,
-            None => Arc::new(Site::read_with_nodes(&files, nodes)?),
+            None => Arc::new(Site::read_with_nodes(&files.with_secrets(secrets), nodes)?),
         };
         let report = validate_change(&before, &after, policy);
         self.sites.insert(subcluster, key(new), Arc::clone(&after), MAX_SITE_BYTES);
@@ -190,6 +197,7 @@ mod tests {
         let key = |number: u8| SiteKey {
             trees: [Some(Oid::from_bytes(&[number; 20]).unwrap()), None],
             nodes: Vec::new(),
+            recipients: Vec::new(),
         };
         let cached = || Vec::from_iter((1..=4).filter(|&it| cache.get(&key(it)).is_some()));
         for (number, name) in [(1, "west"), (2, "east"), (3, "east")] {

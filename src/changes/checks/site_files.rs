@@ -1,5 +1,6 @@
 //! A subcluster's files at one revision, combined with `global` as in a node's working copy.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -7,10 +8,11 @@ use std::sync::Arc;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::{GLOBAL, MAX_DEPTH};
 use ecconfigd_repository::{Error, Store};
-use ecconfigd_validation::{FileAnalysis, Files, Format};
+use ecconfigd_validation::{FileAnalysis, Files, Format, KeyFileSummary};
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::AnalysisCache;
+use super::secret_key_files::SiteSecrets;
 
 /// Maximum number of files in a subcluster and `global` combined.
 const MAX_FILES: usize = 50_000;
@@ -116,6 +118,11 @@ impl<'a> SiteFiles<'a> {
         Self { files, cache: self.cache }
     }
 
+    /// These files for validation, which also needs to know the secrets that are keys or certificates.
+    pub(super) fn with_secrets(&'a self, secrets: &'a SiteSecrets<'a>) -> impl Files {
+        FilesWithSecrets { files: self, secrets, spent: Cell::new(0) }
+    }
+
     pub(super) fn content(&self, path: &str) -> Option<Vec<u8>> {
         let File { repository, blob } = self.files.get(path)?;
         Some(repository.find_blob((*blob)?).ok()?.content().to_owned())
@@ -134,5 +141,29 @@ impl Files for SiteFiles<'_> {
             }
             _ => Ok(Arc::default()),
         }
+    }
+}
+
+struct FilesWithSecrets<'a> {
+    files: &'a SiteFiles<'a>,
+    secrets: &'a SiteSecrets<'a>,
+    /// See [`SiteSecrets::summary`].
+    spent: Cell<usize>,
+}
+
+impl Files for FilesWithSecrets<'_> {
+    fn paths(&self) -> Vec<String> {
+        self.files.paths()
+    }
+
+    fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
+        self.files.analysis(path, format)
+    }
+
+    fn secret_key_file(&self, path: &str) -> io::Result<Option<KeyFileSummary>> {
+        let Some(File { repository, blob: Some(blob) }) = self.files.files.get(path) else {
+            return Ok(None);
+        };
+        self.secrets.summary(path, repository, *blob, &self.spent).map_err(io::Error::other)
     }
 }

@@ -38,6 +38,8 @@ pub struct Comparison<'r> {
     has_global: bool,
     /// See [`Self::for_nodes`].
     nodes: Vec<NodeProfile>,
+    /// It may have the plaintexts of secrets.
+    working_copy: Option<&'r WorkingCopy>,
     /// The files of both sides, once they are parsed.
     parsed: OnceCell<ParsedFiles>,
 }
@@ -68,6 +70,7 @@ impl<'r> Comparison<'r> {
             after,
             has_global,
             nodes: Vec::new(),
+            working_copy: None,
             parsed,
         }
     }
@@ -88,7 +91,7 @@ impl<'r> Comparison<'r> {
             return self.with_private_keys(Report::default(), &self.before, policy);
         }
         let parsed_files = self.parsed_files()?;
-        let site = |files| site(files, parsed_files, &self.nodes);
+        let site = |files| self.site(files, parsed_files);
         let report = validate_change(&site(&self.before)?, &site(&self.after)?, policy);
         self.with_private_keys(report, &self.before, policy)
     }
@@ -108,10 +111,19 @@ impl<'r> Comparison<'r> {
         let changed =
             paths.filter(|&path| version(&self.before, path) != version(&self.after, path));
         let parsed_files = self.parsed_files()?;
-        let [before, after] =
-            [&self.before, &self.after].map(|files| ComparisonSide { files, parsed_files });
+        let [before, after] = [&self.before, &self.after].map(|files| ComparisonSide {
+            files,
+            parsed_files,
+            working_copy: None,
+        });
         inspect_change([&before, &after], &Vec::from_iter(changed.cloned()), known, node)
             .map_err(|error| Error::refused(error.to_string(), []))
+    }
+
+    fn site(&self, files: &FilesByPath<'_>, parsed_files: &ParsedFiles) -> Result<Site, Error> {
+        let files = ComparisonSide { files, parsed_files, working_copy: self.working_copy };
+        Site::read_with_nodes(&files, &self.nodes)
+            .map_err(Error::file("the configuration".as_ref()))
     }
 
     fn parsed_files(&self) -> Result<&ParsedFiles, Error> {
@@ -130,7 +142,7 @@ impl<'r> Comparison<'r> {
         let parsed_files = ParsedFiles::of(&[&self.after])?;
         let changed = self.changed_settings()?.and_then(Result::ok);
         let policy = changed.as_ref().unwrap_or(&self.settings).validation.of(&self.subcluster);
-        let mut report = validate_all(&site(&self.after, &parsed_files, &self.nodes)?, policy);
+        let mut report = validate_all(&self.site(&self.after, &parsed_files)?, policy);
         // A file that a change did not remove or misspell is most likely in `global`.
         for found in report.diagnostics.iter_mut().filter(|it| !self.has_global && is_missing(it)) {
             found.diagnostic.severity = Severity::Note;
@@ -172,7 +184,7 @@ impl<'r> Comparison<'r> {
     /// Calls `work` with the files after the change, which are parsed on demand.
     pub fn inspect<T>(&self, work: impl FnOnce(&dyn ecconfigd_validation::Files) -> T) -> T {
         let parsed_files = &ParsedFiles::default();
-        work(&ComparisonSide { files: &self.after, parsed_files })
+        work(&ComparisonSide { files: &self.after, parsed_files, working_copy: None })
     }
 
     /// The contents of a file after the change.
@@ -229,15 +241,6 @@ impl<'r> Comparison<'r> {
             .and_then(Result::err)
             .map(|errors| self.reported(errors.into())))
     }
-}
-
-fn site(
-    files: &FilesByPath<'_>,
-    parsed_files: &ParsedFiles,
-    nodes: &[NodeProfile],
-) -> Result<Site, Error> {
-    let files = ComparisonSide { files, parsed_files };
-    Site::read_with_nodes(&files, nodes).map_err(Error::file("the configuration".as_ref()))
 }
 
 /// Files by their path in the working copy.
@@ -316,7 +319,7 @@ impl<'w> Comparison<'w> {
         changes: &[LocalChange],
     ) -> Result<Self, Error> {
         let parts = Part::of_changes(working_copy, changes)?;
-        Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
+        Ok(Self::of_parts(working_copy, &parts))
     }
 
     /// Compares two sets of files for some checkouts. The others stay at their checked-out revisions.
@@ -338,7 +341,12 @@ impl<'w> Comparison<'w> {
             let (repository, prefix) = (&checkout.repository, prefix(checkout));
             parts.push(Part { repository, prefix, base, before, after });
         }
-        Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
+        Ok(Self::of_parts(working_copy, &parts))
+    }
+
+    fn of_parts(working_copy: &'w WorkingCopy, parts: &[Part<'w>]) -> Self {
+        let comparison = Self::new(&working_copy.checkouts[0].subcluster, parts);
+        Self { working_copy: Some(working_copy), ..comparison }
     }
 }
 

@@ -7,7 +7,8 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::{io, thread};
 
-use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze};
+use ecconfigd_validation::{self as validation, FileAnalysis, Format, KeyFileSummary, analyze};
+use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
 
 use super::comparison::FilesByPath;
@@ -67,11 +68,22 @@ fn analyze_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> 
 pub struct ComparisonSide<'f> {
     pub files: &'f FilesByPath<'f>,
     pub parsed_files: &'f ParsedFiles,
+    /// The source of the secrets' plaintexts, if there is one.
+    pub working_copy: Option<&'f WorkingCopy>,
 }
 
 impl validation::Files for ComparisonSide<'_> {
     fn paths(&self) -> Vec<String> {
         self.files.keys().cloned().collect()
+    }
+
+    fn secret_key_file(&self, path: &str) -> io::Result<Option<KeyFileSummary>> {
+        let Some((working_copy, file)) = self.working_copy.zip(self.files.get(path)) else {
+            return Ok(None);
+        };
+        // A user who may not read the plaintext can still commit, and the server checks the secret.
+        let plaintext = working_copy.secrets().cached(file.id).ok().flatten();
+        Ok(plaintext.map(|plaintext| KeyFileSummary::of_secret(&plaintext)))
     }
 
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {

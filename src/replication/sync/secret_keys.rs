@@ -47,25 +47,27 @@ impl<'a> Keyring<'a> {
         Self(&log.member)
     }
 
+    /// The private keys of a subcluster, without asking the other members for those that this one lacks.
+    pub fn local_keys(self, subcluster: &str) -> SubclusterKeys {
+        let mut keys = SubclusterKeys::default();
+        for (recipient, _) in self.0.machine.state.current().secret_keys.of(subcluster) {
+            match self.0.key_file.get(&recipient) {
+                Some(key) => keys.available.push((recipient, key)),
+                None => keys.missing.push(recipient),
+            }
+        }
+        keys
+    }
+
     /// The private keys of a subcluster. Those that this member lacks are requested from the others.
     pub fn private_keys(self, subcluster: &str) -> SubclusterKeys {
-        let read = || {
-            let mut keys = SubclusterKeys::default();
-            for (recipient, _) in self.0.machine.state.current().secret_keys.of(subcluster) {
-                match self.0.key_file.get(&recipient) {
-                    Some(key) => keys.available.push((recipient, key)),
-                    None => keys.missing.push(recipient),
-                }
-            }
-            keys
-        };
-        let keys = read();
+        let keys = self.local_keys(subcluster);
         if keys.missing.is_empty() {
             return keys;
         }
         // Fetched keys are usable even if they cannot be written, and `sync_loop` reports that.
         let _ = self.run(async { Ok(fetch(self.0, keys.missing).await?) });
-        read()
+        self.local_keys(subcluster)
     }
 
     /// Generates a key and makes it the current one, provided that it replaces `replaces`. Returns its recipient.
