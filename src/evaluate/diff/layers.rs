@@ -160,6 +160,18 @@ impl<'c> Layers<'c> {
         {
             return PlaceLayers::Shared(self.add(candidates, node, sides.node(side, node)));
         }
+        // Each node has one value for all targets, so thousands of nodes with values of their own need no comparison.
+        if candidates.iter().all(|candidate| candidate.argument == PLAIN) {
+            let mut by_node = HashMap::new();
+            for candidate in candidates {
+                let Some(first) = candidate.nodes.first() else { continue };
+                sides.spend(10 + candidate.nodes.len());
+                let layer =
+                    self.add(std::slice::from_ref(candidate), first, sides.node(side, first));
+                by_node.extend(candidate.nodes.iter().map(|node| (node, layer)));
+            }
+            return PlaceLayers::ByNode(by_node);
+        }
         // Nodes that are in the same sets, and read the regular expressions in the same order, share a layer.
         let sets = Vec::from_iter(candidates.iter().map(|it| &it.nodes).collect::<HashSet<_>>());
         let any = sets.iter().fold(NodeSet::default(), |any, set| &any | set);
