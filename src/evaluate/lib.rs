@@ -42,7 +42,9 @@ mod value;
 pub use configuration::{
     Configuration, Configurations, FileRead, Gap, GapCause, HiddenFile, Location,
 };
-pub use diff::{ChangedFile, ChangedFileKind, effective_diff};
+pub use diff::{
+    ChangedFile, ChangedFileKind, ChangedValue, ChangedValues, changed_values, effective_diff,
+};
 pub use nodes::{MAIN_FILE, MANAGER_MAIN_FILE, NodeId, NodeProfile, NodeSet, Nodes};
 pub use resolve::network;
 pub use resolve::{

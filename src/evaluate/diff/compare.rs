@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 
-use ecconfigd_api::EffectiveDiff;
+use ecconfigd_api::DiffNote;
 
 use super::describe::{Subject, shown};
 use super::layers::{Hit, Layers, PlaceLayers};
@@ -11,7 +11,7 @@ use super::sides::{Sides, ValueId};
 use super::suspects::Suspect;
 use super::targets::Targets;
 use super::units::{Ancestry, DEFAULT, Family, LISTENERS, Place, Unit, Units, is_selector};
-use super::{IndexSet, MAX_LISTED, notes};
+use super::{IndexSet, notes};
 use crate::options::OptionScope::{
     self, Binding, BindingGroup, Domain, Global, Host, Listen, Pathway, PathwayGroup, Peer,
 };
@@ -55,15 +55,19 @@ struct Rows<'c, K> {
     indexes: HashMap<K, usize>,
 }
 
-/// Adds the changes of one option to the result.
+/// Receives the rows of one option in one family of scopes. Each row has one cause.
+pub(super) type RowVisitor<'v, 'c> = &'v mut dyn FnMut(&Subject<'_>, &Targets, Vec<Row<'c>>);
+
+/// Passes the changes of one option to `visit`, and returns what is uncertain about them.
 pub(super) fn option<'c>(
     sides: &Sides<'c>,
     units: &Units,
     name: &str,
     suspect: &Suspect<'c>,
     options: &[Vec<MergedOption<'c>>; 2],
-    diff: &mut EffectiveDiff,
-) {
+    visit: RowVisitor<'_, 'c>,
+) -> Vec<DiffNote> {
+    let mut doubts = Vec::new();
     let is_valid = |scopes: &[OptionScope]| {
         specs(name).iter().any(|spec| spec.scopes.iter().any(|it| scopes.contains(it)))
     };
@@ -131,13 +135,10 @@ pub(super) fn option<'c>(
         };
         let has_targets = family.selector().is_some_and(|scope| is_valid(&[scope]));
         let subject = Subject { name, family, units, default, has_targets };
-        compare(sides, &subject, suspect, &options, diff);
+        doubts.extend(compare(sides, &subject, suspect, &options, visit));
     }
     if units.has_peer_pathways && !endpoints.is_empty() && is_valid(&[Pathway]) {
-        diff.notes.push(notes::uncertain(
-            name,
-            "pathways that Peer stanzas select are compared separately",
-        ));
+        doubts.push("pathways that Peer stanzas select are compared separately");
     }
     // Each remaining stanza is compared with itself. Its scope determines the default.
     let rest = select(&|option| !families.iter().any(|(family, ..)| belongs(*family, option)));
@@ -159,8 +160,9 @@ pub(super) fn option<'c>(
         let units: Vec<_> = options[1].iter().chain(removed).map(|it| unit(it.stanza())).collect();
         let subject =
             Subject { name, family: Family::Other, units: &units, default, has_targets: false };
-        compare(sides, &subject, suspect, &options, diff);
+        doubts.extend(compare(sides, &subject, suspect, &options, visit));
     }
+    doubts.iter().map(|doubt| notes::uncertain(name, doubt)).collect()
 }
 
 fn compare<'c>(
@@ -168,11 +170,11 @@ fn compare<'c>(
     subject: &Subject<'_>,
     suspect: &Suspect<'c>,
     options: &[Vec<MergedOption<'c>>; 2],
-    diff: &mut EffectiveDiff,
-) {
+    visit: RowVisitor<'_, 'c>,
+) -> Vec<&'static str> {
     let Subject { name, family, default, .. } = *subject;
     if options.iter().all(Vec::is_empty) || !sides.spend(20 * subject.units.len()) {
-        return;
+        return Vec::new();
     }
     let stanzas = options.iter().flatten().map(|option| option.stanza());
     let stanzas =
@@ -199,14 +201,9 @@ fn compare<'c>(
     let (rows, is_order_uncertain) = comparison.rows(subject, &suspect.nodes);
     // A partial row would misstate where the change applies.
     if sides.is_exhausted() {
-        return;
+        return Vec::new();
     }
-    for row in &rows {
-        match diff.changes.len() < MAX_LISTED {
-            true => diff.changes.push(subject.describe(sides, &targets, row)),
-            false => diff.omitted += 1,
-        }
-    }
+    visit(subject, &targets, rows);
     let default_group =
         sides.configurations.iter().find_map(|it| it.root().child("binding_group", Some(DEFAULT)));
     let has_default_group = default_group.is_some_and(|group| {
@@ -220,7 +217,7 @@ fn compare<'c>(
     if targets.has_unusable_pattern {
         doubts.push("a regular expression could not be applied to the named domains or hosts");
     }
-    diff.notes.extend(doubts.iter().map(|doubt| notes::uncertain(name, doubt)));
+    doubts
 }
 
 struct OptionComparison<'a, 'c> {
@@ -231,7 +228,7 @@ struct OptionComparison<'a, 'c> {
 }
 
 impl<'c> OptionComparison<'_, 'c> {
-    /// The merged rows, and whether they depend on an order of scopes that the manuals leave open.
+    /// The rows, and whether they depend on an order of scopes that the manuals leave open.
     fn rows(&self, subject: &Subject<'_>, suspects: &NodeSet) -> (Vec<Row<'c>>, bool) {
         let mut rows = Rows::new();
         // The rows of all targets for chains without their first layer, which many units share.
@@ -263,9 +260,7 @@ impl<'c> OptionComparison<'_, 'c> {
                 }
             }
         }
-        let rows = merged(rows.rows, |it| (it.targets.clone(), it.nodes.clone()));
-        let rows = merged(rows, |it| (it.units.clone(), it.nodes.clone()));
-        (merged(rows, |it| (it.units.clone(), it.targets.clone())), is_uncertain)
+        (rows.rows, is_uncertain)
     }
 
     /// Groups the units that look for the option in the same places, on the same nodes.
@@ -414,6 +409,13 @@ impl<'c, K: Hash + Eq> Rows<'c, K> {
         known.cells += row.cells;
         false
     }
+}
+
+/// Merges rows with different causes, so that the list for users is short.
+pub(super) fn condensed(rows: Vec<Row<'_>>) -> Vec<Row<'_>> {
+    let rows = merged(rows, |row| (row.targets.clone(), row.nodes.clone()));
+    let rows = merged(rows, |row| (row.units.clone(), row.nodes.clone()));
+    merged(rows, |row| (row.units.clone(), row.targets.clone()))
 }
 
 /// Merges the rows that have the same transition and the same two of their three sets.

@@ -25,7 +25,7 @@ pub(super) struct Subject<'a> {
     pub family: Family,
     pub units: &'a [Unit],
     /// Empty if it is unknown.
-    pub default: &'a str,
+    pub default: &'static str,
     /// Whether the option is valid for a domain, host or peer.
     pub has_targets: bool,
 }

@@ -8,6 +8,7 @@
 //! | `targets`, `overlap` | the domains, hosts and peers that one option can tell apart |
 //! | `layers`, `compare` | the values of one option in each stanza, and the differences that result |
 //! | `describe`, `stanzas`, `notes` | the parts of the result |
+//! | `values` | the same differences as data, for checks |
 //!
 //! The cost does not grow with the product of bindings, domains and nodes. Only suspect options are compared, and
 //! bindings and nodes that get an option from the same stanzas are compared once. The tests check the result against
@@ -25,13 +26,17 @@ mod targets;
 #[cfg(test)]
 mod tests;
 mod units;
+mod values;
 
 use std::collections::HashMap;
 
-use ecconfigd_api::{AffectedNames, EffectiveDiff, StanzaChange, ValueChange};
+use ecconfigd_api::{AffectedNames, DiffNote, EffectiveDiff, StanzaChange, ValueChange};
 
+use self::compare::RowVisitor;
 use self::sides::Sides;
+use self::suspects::Suspects;
 use self::units::Units;
+pub use self::values::{ChangedValue, ChangedValues, changed_values};
 use super::{Configurations, MergedOption, NodeSet};
 
 /// Maximum number of changed values, and of stanzas, that are listed.
@@ -83,23 +88,46 @@ pub fn effective_diff(
 
 fn compare_all(sides: &Sides<'_>) -> EffectiveDiff {
     let mut diff = EffectiveDiff::default();
-    let (suspects, units) = (suspects::find(sides), Units::new(sides));
+    let suspects = suspects::find(sides);
+    diff.notes = compare_suspects(sides, &suspects, &mut |subject, targets, rows| {
+        for row in compare::condensed(rows) {
+            if diff.changes.len() < MAX_LISTED {
+                diff.changes.push(subject.describe(sides, targets, &row));
+            } else {
+                diff.omitted += 1;
+            }
+        }
+    });
+    stanzas::add(sides, &mut diff);
+    notes::add_reordered_scripts(sides, &mut diff.notes);
+    notes::add_unknown(sides, &mut diff.notes);
+    diff
+}
+
+/// Passes the changes of these options to `visit`, and returns what is uncertain about them.
+fn compare_suspects<'c>(
+    sides: &Sides<'c>,
+    suspects: &Suspects<'c>,
+    visit: RowVisitor<'_, 'c>,
+) -> Vec<DiffNote> {
+    if suspects.is_empty() {
+        return Vec::new();
+    }
+    let units = Units::new(sides);
     let mut options: HashMap<&str, [Vec<MergedOption<'_>>; 2]> =
         suspects.keys().map(|name| (name.as_str(), Default::default())).collect();
     for (side, configuration) in sides.configurations.iter().enumerate() {
-        for option in configuration.options().take_while(|_| !suspects.is_empty()) {
+        for option in configuration.options() {
             if let Some(found) = options.get_mut(option.name().to_ascii_lowercase().as_str()) {
                 found[side].push(option);
             }
         }
     }
+    let mut notes = Vec::new();
     for (name, suspect) in suspects.iter().take_while(|_| sides.spend(1)) {
-        compare::option(sides, &units, name, suspect, &options[name.as_str()], &mut diff);
+        notes.extend(compare::option(sides, &units, name, suspect, &options[name.as_str()], visit));
     }
-    stanzas::add(sides, &mut diff);
-    notes::add_reordered_scripts(sides, &mut diff.notes);
-    notes::add_unknown(sides, &mut diff.notes);
-    diff
+    notes
 }
 
 /// Adds what changes only for the cluster manager, which shares many files with the mail server.

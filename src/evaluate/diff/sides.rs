@@ -48,15 +48,22 @@ impl<'c> Sides<'c> {
                 [before, _] => unpaired.push((label, usize::from(before.is_none()))),
             }
         }
+        Self { unpaired, is_filtered: only.is_some(), ..Self::of_pairs(configurations, pairs) }
+    }
+
+    pub(super) fn of_pairs(
+        configurations: [&'c Configuration; 2],
+        pairs: Vec<(&'c str, [NodeId; 2])>,
+    ) -> Self {
+        let nodes = configurations.map(Configuration::nodes);
         let is_aligned = nodes.iter().all(|nodes| nodes.all().len() == pairs.len())
             && pairs.iter().enumerate().all(|(index, (_, pair))| *pair == [NodeId(index); 2]);
         let (converted, by_place, by_text, work) = Default::default();
-        let is_filtered = only.is_some();
         Self {
             configurations,
             pairs,
-            unpaired,
-            is_filtered,
+            unpaired: Vec::new(),
+            is_filtered: false,
             is_aligned,
             converted,
             by_place,

@@ -15,7 +15,7 @@ pub(super) struct Suspect<'c> {
 }
 
 /// The suspects by their names in lower case.
-type Suspects<'c> = BTreeMap<String, Suspect<'c>>;
+pub(super) type Suspects<'c> = BTreeMap<String, Suspect<'c>>;
 
 pub(super) fn find<'c>(sides: &Sides<'c>) -> Suspects<'c> {
     let [before, after] = sides.configurations;

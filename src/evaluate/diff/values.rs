@@ -1,0 +1,74 @@
+//! The changed values as data, for the checks of a change.
+
+use std::collections::BTreeSet;
+
+use super::describe::shown;
+use super::sides::Sides;
+use super::{compare_suspects, suspects};
+use crate::{Configuration, NodeId, NodeSet, Resolved};
+
+/// An effective value that changes for some of the bindings, endpoints or pathways that both revisions have.
+#[derive(Clone, Debug)]
+pub struct ChangedValue<'c> {
+    /// The name in lower case.
+    pub option: String,
+    /// Where the value came from. If that differs between the affected scopes, it is one of the places.
+    pub before: Resolved<'c>,
+    /// Where the value comes from now.
+    pub after: Resolved<'c>,
+    /// The name of one affected binding, endpoint, pathway or other stanza. It is empty for the top level.
+    pub example: String,
+    /// The affected nodes, as the later revision numbers them.
+    pub nodes: NodeSet,
+}
+
+/// The result of [`changed_values`].
+#[derive(Debug)]
+pub struct ChangedValues<'c> {
+    /// One entry for each change of value and each stanza that causes it.
+    pub values: Vec<ChangedValue<'c>>,
+    /// The names in lower case of all options whose effective values may differ, whether or not they were compared.
+    pub edited: BTreeSet<String>,
+    /// False if the comparison exceeded its budget, so that changes are missing.
+    pub is_complete: bool,
+}
+
+/// Compares the options whose names in lower case `is_wanted` accepts. Each pair is a node of `before`, and the same
+/// node in `after`.
+pub fn changed_values<'c>(
+    before: &'c Configuration,
+    after: &'c Configuration,
+    pairs: impl Iterator<Item = [NodeId; 2]>,
+    is_wanted: &dyn Fn(&str) -> bool,
+) -> ChangedValues<'c> {
+    let labeled = pairs.map(|pair| (after.nodes()[pair[1]].label(), pair));
+    let sides = Sides::of_pairs([before, after], labeled.collect());
+    let mut suspects = suspects::find(&sides);
+    let edited = suspects.keys().cloned().collect();
+    suspects.retain(|name, _| is_wanted(name));
+    let mut values = Vec::new();
+    compare_suspects(&sides, &suspects, &mut |subject, _, rows| {
+        let unset = if subject.default.is_empty() {
+            Resolved::Unset
+        } else {
+            Resolved::Default(subject.default)
+        };
+        // No name may exist that matches two regular expressions, and a throttle that is shared differently keeps its
+        // value.
+        let certain = rows
+            .iter()
+            .filter(|row| !row.transition.is_overlap && row.transition.buckets.is_none());
+        for row in certain.take_while(|row| sides.spend(row.nodes.len() / 16)) {
+            let [before, after] = row.hits.map(|hit| hit.setting.map_or(unset, Resolved::Set));
+            let example = row.units.first().map(|NodeId(unit)| shown(&subject.units[unit].name));
+            values.push(ChangedValue {
+                option: subject.name.to_owned(),
+                before,
+                after,
+                example: example.unwrap_or_default(),
+                nodes: row.nodes.iter().map(|node| sides.node(1, node)).collect(),
+            });
+        }
+    });
+    ChangedValues { values, edited, is_complete: !sides.is_exhausted() }
+}
