@@ -11,12 +11,8 @@ use super::site::{RestartNeeded, changed_routes, limits, restarts};
 use super::{FileDiagnostic, Report, Site};
 
 /// The risks that follow from what is not set. They cannot be determined for `global` without a subcluster.
-const RISKS_OF_ABSENCE: [Code; 4] = [
-    Code::UnauthenticatedListener,
-    Code::NoListener,
-    Code::BindingWithoutAddress,
-    Code::RemovedFeature,
-];
+const RISKS_OF_ABSENCE: [Code; 3] =
+    [Code::UnauthenticatedListener, Code::BindingWithoutAddress, Code::BrokenDuravip];
 
 /// Reports the problems that are new in `after`. Existing errors in a changed file become warnings, so that a site
 /// that already has errors can still commit. Other existing problems are not repeated.

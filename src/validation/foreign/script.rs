@@ -16,6 +16,8 @@ pub(crate) struct ScriptNames {
     pub mentions: Vec<Mention>,
     /// Whether the script changes where `require` looks for modules.
     pub changes_module_path: bool,
+    /// Whether the script can select a binding or group that `mentions` does not have.
+    pub computes_bindings: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -40,6 +42,12 @@ pub(crate) enum Mentioned {
     Path,
 }
 
+impl Mentioned {
+    pub(crate) fn is_binding_or_group(self) -> bool {
+        matches!(self, Self::Binding | Self::BindingGroup)
+    }
+}
+
 #[derive(Clone, Copy, PartialEq)]
 enum Token<'t> {
     Word(&'t str),
@@ -55,7 +63,14 @@ impl ScriptNames {
             matches!(it, [Word("package"), Mark(b'.'), Word("path" | "preload" | "loaders")])
         };
         let changes_module_path = tokens.windows(3).any(is_path);
-        Self { mentions: mentions(&tokens, lua_argument), changes_module_path }
+        let is_computed = |call: &[Token<'_>]| match call {
+            [Mark(b':'), Word("binding" | "binding_group"), Mark(b'('), arguments @ ..] => {
+                !matches!(arguments, [Mark(b')'), _] | [Token::Text(..), Mark(b')')])
+            }
+            _ => false,
+        };
+        let computes_bindings = tokens.windows(5).any(is_computed);
+        Self { mentions: mentions(&tokens, lua_argument), changes_module_path, computes_bindings }
     }
 
     pub(crate) fn of_sieve(text: &str) -> Self {
@@ -66,7 +81,10 @@ impl ScriptNames {
         {
             mentions.retain(|it| !matches!(it.kind, Mentioned::Binding | Mentioned::BindingGroup));
         }
-        Self { mentions, changes_module_path: false }
+        let is_selection = |token: &&Token<'_>| matches!(token, Token::Word(word) if word.starts_with("ec_set_binding"));
+        let literals = mentions.iter().filter(|mention| mention.kind.is_binding_or_group());
+        let computes_bindings = tokens.iter().filter(is_selection).count() > literals.count();
+        Self { mentions, changes_module_path: false, computes_bindings }
     }
 
     /// The heap memory in use, in bytes.

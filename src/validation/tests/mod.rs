@@ -1,5 +1,6 @@
 //! Fixtures for this crate's tests.
 
+mod effects;
 mod hostile;
 pub mod keys;
 mod patterns;

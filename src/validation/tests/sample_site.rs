@@ -158,7 +158,6 @@ const HARMLESS: Mutations = &[
     &[Append(NODE, "Retry_Interval = 600")],
     &[Append(BINDINGS, r#"Binding "six" { Bind_Address = "2001:db8::25" EHLO_Hostname = "six.example.com" }"#)],
     &[Append(BINDINGS, r#"Binding_Group "pool" { Bind_Address = "203.0.113.80" Binding "p1" { } }"#)],
-    &[Replace(BINDINGS, "\"50/3600\"", "\"50/3600\"\n  Suspend_Delivery = true")],
     &[Replace(LISTENERS, "\"10.20.0.0/16\"", "\"10.20.0.0/16\" \"192.168.7.0/24\" \"198.51.100.7\" \"::1\"")],
     &[Append(LISTENERS, r#"ESMTP_Listener { Listen "127.0.0.1:2526" { Open_Relay = true } }"#)],
     &[Append(LISTENERS, r#"ESMTP_Listener { Listen ":26" { Enable = false Open_Relay = true } }"#)],
@@ -168,12 +167,10 @@ const HARMLESS: Mutations = &[
     &[Append(LISTENERS, r#"ESMTP_Listener { Listen ":25" { Max_Message_Size = 1048576 } }"#)],
     &[Append(LISTENERS, r#"HTTP_Listener { Listen "[::1]:2081" { } }"#)],
     &[Append(LISTENERS, r#"HTTP_Listener { Listen ":2082" { Enable_Authentication = true } }"#)],
-    &[Replace(LISTENERS, "Listen \":587\" {", "Listen \":587\" {\n    Enable = false")],
     &[Duplicate(NODE, "mta4/node.conf"), Replace("mta4/node.conf", "mta2", "mta4"),
       Replace("mta4/node.conf", ".21", ".41"), Replace("mta4/node.conf", ".22", ".42"),
       Replace("mta4/node.conf", ".23", ".43")],
     &[Delete("mta3/node.conf")],
-    &[Delete(PARTNERS)],
     &[Append("default/README", "Ask the postmaster before you change a throttle.")],
     &[Append("default/domains.d/.gitkeep", "")],
     &[Append(ROUTING, "-- msg:binding(\"retired\")\nlocal function pick(msg, n) msg:binding(\"pool\" .. n) end")],
@@ -369,12 +366,15 @@ const DANGEROUS: Mutations = &[
     &[Append(PARTNERS, r#"Domain "/./" { Suspend_Delivery = true }"#)],
     &[Replace(DELIVERY, "ifavailable", "required")],
     &[Replace(PARTNERS, "\"bank.example\"", "\"/.+/\"")],
+    &[Replace(BINDINGS, "\"50/3600\"", "\"50/3600\"\n  Suspend_Delivery = true")],
+    &[Delete(PARTNERS)],
     // Two listeners on one port.
     &[Replace(LISTENERS, "127.0.0.1:2081", "127.0.0.1:2025")],
     &[Replace(LISTENERS, "127.0.0.1:2081", "127.0.0.1:587")],
     &[Replace(LISTENERS, "\":2525\"", "\"0.0.0.0:25\"")],
     &[Append(NODE, r#"ESMTP_Listener { Listen "127.0.0.1:2081" { } }"#)],
-    // No listener is left.
+    // A listener is gone.
+    &[Replace(LISTENERS, "Listen \":587\" {", "Listen \":587\" {\n    Enable = false")],
     &[Replace(MAIN, "include \"listeners.conf\"", "# include \"listeners.conf\"")],
     &[Replace(LISTENERS, "ESMTP_Listener {", "ESMTP_Listener {\n  Enable = false")],
     &[Append(NODE, r#"ESMTP_Listener {

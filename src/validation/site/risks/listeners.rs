@@ -14,18 +14,18 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use super::{Risk, label, openings, turned_off};
 
 /// Maximum number of stanzas and list items to visit. Endpoints, peers and nodes multiply.
-const MAX_STEPS: usize = 2_000_000;
+pub(super) const MAX_STEPS: usize = 2_000_000;
 /// What one lookup of an endpoint's options costs, in steps.
-const LOOKUP_STEPS: usize = 20;
+pub(super) const LOOKUP_STEPS: usize = 20;
 /// The longest IPv4 and IPv6 prefixes of a network that is too large to belong to one trusted party.
 const HUGE_PREFIXES: (u8, u8) = (12, 20);
 const OPEN_RELAY: &str = "an open relay, so anyone can send spam through it";
 
-const fn v4(first: u8, second: u8, prefix: u8) -> IpNet {
+pub(super) const fn v4(first: u8, second: u8, prefix: u8) -> IpNet {
     IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(first, second, 0, 0), prefix))
 }
 
-const fn v6(first: u16, prefix: u8) -> IpNet {
+pub(super) const fn v6(first: u16, prefix: u8) -> IpNet {
     IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(first, 0, 0, 0, 0, 0, 0, 0), prefix))
 }
 
@@ -44,7 +44,7 @@ const PRIVATE: [IpNet; 10] = [
 ];
 
 /// The options that name a store of passwords.
-const PASSWORD_STORES: [&str; 4] = [
+pub(super) const PASSWORD_STORES: [&str; 4] = [
     "authdigestmd5parameters",
     "authcrammd5parameters",
     "authloginparameters",
@@ -61,15 +61,15 @@ const RELAY_OPTIONS: [(&str, ItemTest); 3] = [
 type ItemTest = fn(&str) -> bool;
 
 /// A `Listen` stanza.
-struct Endpoint<'c> {
-    listener: MergedStanza<'c>,
-    listen: MergedStanza<'c>,
+pub(super) struct Endpoint<'c> {
+    pub listener: MergedStanza<'c>,
+    pub listen: MergedStanza<'c>,
     /// The port, or the path of a socket.
-    port: &'c str,
+    pub port: &'c str,
     /// `None` for a socket or a host name.
-    address: Option<IpAddr>,
+    pub address: Option<IpAddr>,
     /// The nodes on which it is enabled.
-    nodes: NodeSet,
+    pub nodes: NodeSet,
 }
 
 impl<'c> Endpoint<'c> {
@@ -88,15 +88,15 @@ impl<'c> Endpoint<'c> {
         Some(Self { listener, listen, port, address, nodes: enabled(listener, listen) })
     }
 
-    fn label(&self) -> String {
+    pub(super) fn label(&self) -> String {
         format!("{} > {}", label(self.listener), label(self.listen))
     }
 
-    fn is_public(&self) -> bool {
+    pub(super) fn is_public(&self) -> bool {
         self.address.is_some_and(|it| it.is_unspecified() || !is_private(it.into()))
     }
 
-    fn is_local(&self) -> bool {
+    pub(super) fn is_local(&self) -> bool {
         self.port.starts_with('/') || self.address.is_some_and(|it| it.is_loopback())
     }
 
@@ -117,13 +117,6 @@ pub(super) fn enabled(listener: MergedStanza<'_>, listen: MergedStanza<'_>) -> N
     &(listen.nodes() - &turned_off(listen, "enable")) - &inherited
 }
 
-/// The nodes on which other hosts can reach this listener on port 25.
-pub(super) fn on_port_25(listener: MergedStanza<'_>) -> NodeSet {
-    let endpoints = listener.children_in(Listen).filter_map(|it| Endpoint::new(listener, it));
-    let reachable = endpoints.filter(|it| it.port == "25" && !it.is_local());
-    reachable.fold(NodeSet::default(), |all, it| &all | &it.nodes)
-}
-
 /// The enabled ESMTP listeners of the known nodes, except for sockets and host names.
 pub fn smtp_listeners(configuration: &Configuration) -> Vec<SocketAddr> {
     let endpoints = configuration.root().children_in(EsmtpListener).flat_map(|listener| {
@@ -133,7 +126,7 @@ pub fn smtp_listeners(configuration: &Configuration) -> Vec<SocketAddr> {
     enabled.filter_map(|it| Some(SocketAddr::new(it.address?, it.port.parse().ok()?))).collect()
 }
 
-fn is_private(network: IpNet) -> bool {
+pub(super) fn is_private(network: IpNet) -> bool {
     PRIVATE.iter().any(|private| private.contains(&network))
 }
 
@@ -146,15 +139,15 @@ pub(super) fn huge_network(text: &str) -> Option<IpNet> {
 }
 
 /// Whether a pattern matches all domains, or all of a public top-level domain.
-fn is_any_domain(pattern: &str) -> bool {
+pub(super) fn is_any_domain(pattern: &str) -> bool {
     let rest = pattern.trim_start_matches(['*', '.']);
     let is_country = rest.len() == 2 && rest.bytes().all(|byte| byte.is_ascii_alphabetic());
     let is_generic = ["", "com", "net", "org"].iter().any(|it| it.eq_ignore_ascii_case(rest));
     pattern.starts_with('*') && (is_country || is_generic)
 }
 
-/// Finds the risks of all listeners.
-pub(super) fn find(configuration: &Configuration) -> Vec<Risk<'_>> {
+/// The endpoints that are enabled on any node.
+pub(super) fn endpoints(configuration: &Configuration) -> Vec<Endpoint<'_>> {
     let root = configuration.root();
     let listeners = root.children().filter(|stanza| {
         const KINDS: [OptionScope; 6] = [
@@ -170,7 +163,12 @@ pub(super) fn find(configuration: &Configuration) -> Vec<Risk<'_>> {
     let endpoints = listeners.flat_map(|listener| {
         listener.children_in(Listen).filter_map(move |listen| Endpoint::new(listener, listen))
     });
-    let endpoints: Vec<_> = endpoints.filter(|it| !it.nodes.is_empty()).collect();
+    endpoints.filter(|endpoint| !endpoint.nodes.is_empty()).collect()
+}
+
+/// Finds the risks of all listeners.
+pub(super) fn find(configuration: &Configuration) -> Vec<Risk<'_>> {
+    let endpoints = endpoints(configuration);
     let mut search = Search { configuration, steps: MAX_STEPS, risks: Vec::new() };
     if search.port_conflicts(&endpoints).and_then(|()| search.access(&endpoints)).is_none()
         && let Some(last) = endpoints.last()
@@ -243,7 +241,8 @@ impl<'c> Search<'c> {
     /// Checks what a client on the internet may do at each endpoint.
     fn access(&mut self, endpoints: &[Endpoint<'c>]) -> Option<()> {
         let resolver = Resolver::new(self.configuration);
-        let classes = self.classes()?;
+        let top_level = RELAY_OPTIONS.map(|(option, _)| option);
+        let classes = classes(self.configuration, &top_level, &mut self.steps)?;
         for endpoint in endpoints.iter().filter(|it| !it.is_local()) {
             let peers =
                 || [endpoint.listen, endpoint.listener].into_iter().flat_map(|it| it.children());
@@ -360,34 +359,40 @@ impl<'c> Search<'c> {
             }
         }
     }
+}
 
-    /// Partitions the nodes so that those of a class have the same inbound configuration. Most sites have one class.
-    fn classes(&mut self) -> Option<Vec<NodeSet>> {
-        let root = self.configuration.root();
-        let inbound =
-            [ControlListener, EcstreamListener, EsmtpListener, HttpListener, Pathway, PathwayGroup];
-        let mut stanzas: Vec<_> = root
-            .children()
-            .filter(|it| it.scope().is_some_and(|it| inbound.contains(&it)))
-            .collect();
-        let mut options: Vec<_> = RELAY_OPTIONS.iter().filter_map(|it| root.option(it.0)).collect();
-        let mut sets = BTreeSet::new();
-        while let Some(stanza) = stanzas.pop() {
-            sets.insert(stanza.nodes().clone());
-            stanzas.extend(stanza.children());
-            options.extend(stanza.options());
-        }
-        sets.extend(options.into_iter().flat_map(|it| it.winners()).map(|(_, nodes)| nodes));
-        let mut classes = vec![self.configuration.nodes().all().clone()];
-        for set in &sets {
-            self.spend(1 + classes.len() / 16)?;
-            let split = classes.iter_mut().filter(|it| it.intersects(set) && !it.is_subset(set));
-            let outside: Vec<_> =
-                split.map(|class| &std::mem::replace(class, &*class & set) - set).collect();
-            classes.extend(outside);
-        }
-        Some(classes)
+/// Partitions the nodes so that those of a class have the same listeners and pathways, and the same values of these
+/// top-level options. Most sites have one class. Returns `None` when the steps are used up.
+pub(super) fn classes(
+    configuration: &Configuration,
+    top_level: &[&str],
+    steps: &mut usize,
+) -> Option<Vec<NodeSet>> {
+    let root = configuration.root();
+    let inbound =
+        [ControlListener, EcstreamListener, EsmtpListener, HttpListener, Pathway, PathwayGroup];
+    let mut stanzas: Vec<_> = root
+        .children()
+        .filter(|stanza| stanza.scope().is_some_and(|scope| inbound.contains(&scope)))
+        .collect();
+    let mut options: Vec<_> = top_level.iter().filter_map(|name| root.option(name)).collect();
+    let mut sets = BTreeSet::new();
+    while let Some(stanza) = stanzas.pop() {
+        sets.insert(stanza.nodes().clone());
+        stanzas.extend(stanza.children());
+        options.extend(stanza.options());
     }
+    sets.extend(options.into_iter().flat_map(|option| option.winners()).map(|(_, nodes)| nodes));
+    let mut classes = vec![configuration.nodes().all().clone()];
+    for set in &sets {
+        *steps = steps.checked_sub(1 + classes.len() / 16)?;
+        let split =
+            classes.iter_mut().filter(|class| class.intersects(set) && !class.is_subset(set));
+        let outside: Vec<_> =
+            split.map(|class| &std::mem::replace(class, &*class & set) - set).collect();
+        classes.extend(outside);
+    }
+    Some(classes)
 }
 
 /// The lines that turn authentication off, or `None` if the chain's client must authenticate or is denied.

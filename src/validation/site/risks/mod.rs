@@ -3,17 +3,27 @@
 //! | file | content |
 //! |---|---|
 //! | `listeners` | open relays, listeners without authentication, and port conflicts |
-//! | `values` | the table of dangerous values |
-//! | `removals` | what a node had and no longer has: listeners, modules, and the addresses of bindings |
+//! | `values` | the table of values that are dangerous by themselves |
+//! | `addresses` | bindings without an address or with the same one, and DuraVIP |
+//! | `effects`, `limits` | effective values that change for the worse, or by a large factor |
+//! | `access`, `grants` | endpoints that close, and what their clients can no longer do |
+//! | `removals` | modules, scripts, signing domains and bindings that a node no longer has |
 //! | `keys` | keys and certificates that are unusable or do not match |
+//! | `losses` | combines the losses with the same effect into one warning |
 //! | `acknowledgments` | the comments that suppress a warning |
 //!
 //! Revisions are compared node by node, so a risk that spreads to another node is new, and one that moves to another
 //! file is not.
 
+mod access;
 mod acknowledgments;
+mod addresses;
+mod effects;
+mod grants;
 mod keys;
+mod limits;
 mod listeners;
+mod losses;
 mod removals;
 #[cfg(test)]
 mod tests;
@@ -26,7 +36,12 @@ use ecconfigd_momentum::config::{Code, Diagnostic};
 
 pub(crate) use self::acknowledgments::Acknowledgments;
 pub use self::listeners::smtp_listeners;
-use ecconfigd_evaluate::{Configuration, Location, MergedStanza, NodeId, NodeSet, TreeKey};
+use self::losses::Losses;
+use self::removals::PolicyScripts;
+use ecconfigd_evaluate::{
+    Configuration, GapCause, Location, MergedStanza, NodeId, NodeSet, Setting, TreeKey,
+    changed_values,
+};
 
 use super::Site;
 use crate::FileDiagnostic;
@@ -42,7 +57,7 @@ struct Risk<'c> {
     message: String,
     /// The lines that cause the risk, most specific first. A comment at any of them acknowledges it.
     places: Vec<Location<'c>>,
-    /// Whether the cause is text that no longer exists, so that the only place is the start of a file.
+    /// Whether the cause is text that no longer exists, so that it has no line for a comment.
     is_removal: bool,
     nodes: NodeSet,
 }
@@ -56,6 +71,11 @@ struct Change<'c> {
     nodes: Vec<(NodeId, Option<NodeId>)>,
     /// Whether both number their nodes alike, so that sets need no conversion.
     has_same_nodes: bool,
+    /// The nodes that could not read some text before the change, which may have had what seems to be new.
+    unknown_before: NodeSet,
+    /// The nodes that can no longer read some text, which may have what seems to be gone. Other checks report a broken
+    /// or missing file.
+    unknown_after: NodeSet,
 }
 
 impl<'c> Change<'c> {
@@ -73,7 +93,59 @@ impl<'c> Change<'c> {
             (node, old.get(name).or(old.get("")).copied().or(replaced))
         };
         let has_same_nodes = before.is_some_and(|before| named(before).eq(named(after)));
-        Self { before, after, nodes: named(after).map(pair).collect(), has_same_nodes }
+        let mut change = Self {
+            before,
+            after,
+            nodes: named(after).map(pair).collect(),
+            has_same_nodes,
+            unknown_before: NodeSet::default(),
+            unknown_after: NodeSet::default(),
+        };
+        change.compare_gaps();
+        change
+    }
+
+    fn compare_gaps(&mut self) {
+        let mut gaps = HashMap::<_, [NodeSet; 2]>::new();
+        for (side, configuration) in [self.before, Some(self.after)].into_iter().enumerate() {
+            for gap in configuration.into_iter().flat_map(Configuration::gaps) {
+                gaps.entry((gap.cause, gap.path)).or_default()[side] |= gap.nodes;
+            }
+        }
+        let nodes = self.after.nodes();
+        for ((cause, _), [old, new]) in gaps {
+            let old = self.same_nodes(&old);
+            self.unknown_before |= &(&old - &new);
+            self.unknown_after |= &(&new - &old);
+            // If each node has a file of its own, the one without a directory does not exist.
+            let is_imaginary = new.iter().all(|node| nodes[node].name.is_empty());
+            if cause == GapCause::Missing && is_imaginary && new != *nodes.all() {
+                self.unknown_after |= &new;
+            }
+        }
+    }
+
+    /// The same node before the change.
+    fn old_node(&self, node: NodeId) -> Option<NodeId> {
+        let index = self.nodes.binary_search_by_key(&node, |(new, _)| *new).ok()?;
+        self.nodes[index].1
+    }
+
+    /// What worked before the change and no longer does.
+    fn effects(&self, policy: &PolicyScripts<'_>) -> Vec<Risk<'c>> {
+        let Some(before) = self.before else { return Vec::new() };
+        let pairs = self.nodes.iter().filter_map(|&(new, old)| Some([old?, new]));
+        let changed = changed_values(before, self.after, pairs, &effects::is_examined);
+        let mut losses = Losses::new(self);
+        let mut risks = effects::find(self, before, &changed.values, &mut losses);
+        let has_compared_access =
+            access::find(self, before, &changed.edited, &mut losses).is_some();
+        removals::find(self, before, policy, &mut losses);
+        if !changed.is_complete || !has_compared_access {
+            losses.add_incomplete();
+        }
+        risks.extend(losses.into_risks());
+        risks
     }
 
     /// Converts nodes of `before` to nodes of `after`.
@@ -153,12 +225,26 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
     let server = Change::new(old.map(Site::configuration), after.configuration());
     let manager = Change::new(old.map(Site::manager_configuration), after.manager_configuration());
     let mut risks = server.introduced(before, listeners::find);
-    // A line that leaves a public listener without authentication gets only the more specific warning.
+    for find in
+        [values::find, addresses::shared, addresses::without_topology, addresses::unknown_owners]
+    {
+        risks.extend(server.introduced(before, find));
+    }
+    risks.extend(addresses::missing(&server));
+    risks.retain(|risk| !risk.nodes.is_empty());
+    // A line that is dangerous by itself gets only that warning, which is the more specific one.
     let reported: HashSet<_> = risks.iter().flat_map(|risk| &risk.places).copied().collect();
-    let downgrades = values::downgrades(&server).into_iter();
-    risks.extend(downgrades.filter(|risk| !risk.places.iter().any(|it| reported.contains(it))));
-    risks.extend(server.introduced(before, values::find));
-    risks.extend(removals::find(&server));
+    let is_repeated = |risk: &Risk<'_>| {
+        let is_comparable = !risk.is_removal || risk.code == Code::WeakSecurity;
+        is_comparable && risk.places.iter().any(|place| reported.contains(place))
+    };
+    // What `global` loses by itself, each subcluster may have.
+    let is_partial = before.has_only_global() && after.has_only_global();
+    for risk in server.effects(&PolicyScripts::new(before, after)) {
+        if !(is_repeated(&risk) || is_partial && risk.is_removal) {
+            risks.push(risk);
+        }
+    }
     risks.extend(server.without_known(before, keys::find(after), |_| keys::find(before)));
     let risks = risks.into_iter().map(|risk| (risk, false));
     let of_manager = manager.introduced(before, listeners::find).into_iter().map(|it| (it, true));
@@ -212,6 +298,20 @@ fn adds_acknowledgment(before: &Site, after: &Site, code: Code) -> bool {
     })
 }
 
+/// A setting and its stanza for a message, with a bounded length.
+fn statement(setting: Setting<'_>) -> String {
+    format!("{} = {:.60} {}", setting.name(), setting.masked(), position(setting.stanza()))
+}
+
+/// Such as `at the top level` or `in Binding "a" > Domain "example.com"`.
+fn position(stanza: MergedStanza<'_>) -> String {
+    match stanza.parent() {
+        None => "at the top level".to_owned(),
+        Some(parent) if parent.parent().is_none() => format!("in {}", label(stanza)),
+        Some(parent) => format!("in {} > {}", label(parent), label(stanza)),
+    }
+}
+
 /// A stanza's name and argument for a message, with a bounded length.
 fn label(stanza: MergedStanza<'_>) -> String {
     let argument = stanza.argument().map(|it| format!(" \"{it:.60}\"")).unwrap_or_default();
@@ -225,13 +325,22 @@ fn openings<'c>(stanza: MergedStanza<'c>, nodes: &NodeSet) -> Vec<Location<'c>> 
     read.map(|opening| opening.location).take(MAX_PLACES).collect()
 }
 
+fn union(sets: impl Iterator<Item = NodeSet>) -> NodeSet {
+    sets.fold(NodeSet::default(), |all, nodes| &all | &nodes)
+}
+
 /// The nodes on which the stanza itself sets this option to false.
 fn turned_off(stanza: MergedStanza<'_>, option: &str) -> NodeSet {
-    let mut off = NodeSet::default();
-    for (setting, nodes) in stanza.option(option).into_iter().flat_map(|it| it.winners()) {
-        if setting.value().as_bool() == Some(false) {
-            off |= &nodes;
-        }
-    }
-    off
+    set_to(stanza, option, false)
+}
+
+/// The nodes on which the stanza itself sets this option to true.
+fn turned_on(stanza: MergedStanza<'_>, option: &str) -> NodeSet {
+    set_to(stanza, option, true)
+}
+
+fn set_to(stanza: MergedStanza<'_>, option: &str, value: bool) -> NodeSet {
+    let winners = stanza.option(option).into_iter().flat_map(|option| option.winners());
+    let matching = winners.filter(|(setting, _)| setting.value().as_bool() == Some(value));
+    union(matching.map(|(_, nodes)| nodes))
 }

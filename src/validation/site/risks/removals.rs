@@ -1,233 +1,229 @@
-//! What a node had before a change and no longer has.
+//! The modules, scripts, signing domains and bindings that a node had before a change and no longer has.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
-use ecconfigd_evaluate::options::OptionScope::{Binding, BindingGroup, Listen};
-use ecconfigd_evaluate::{Configuration, Location, MergedStanza, NodeSet};
-use ecconfigd_momentum::config::Code::{self, NoListener, RemovedFeature};
-use ecconfigd_momentum::config::Span;
+use ecconfigd_evaluate::options::OptionScope::{BindingGroup, ControlListener, Listen};
+use ecconfigd_evaluate::{Configuration, MergedStanza, NodeSet};
+use ecconfigd_momentum::config::Code::{NoListener, RemovedFeature};
 
-use super::{Change, Risk, label, listeners, openings, turned_off};
+use super::losses::{LossMessage, LossOrigin, Losses};
+use super::{Change, addresses, label, listeners, turned_off, turned_on, union};
 
-/// Maximum number of unreadable includes that are considered for one binding.
-const MAX_GAPS: usize = 16;
+use crate::Site;
 
-/// Something that a node should not lose by accident.
-struct Feature {
-    /// The top-level stanzas that provide it.
-    stanzas: &'static [&'static str],
-    /// The nodes on which one of these stanzas provides it.
-    nodes: fn(MergedStanza<'_>) -> NodeSet,
-    code: Code,
-    message: &'static str,
+const SIGNERS: [&str; 3] = ["opendkim", "dkim_sign", "dkim2"];
+
+/// The modules that only tune or observe the server, or whose users have a check of their own.
+const NOT_FEATURES: [&str; 7] =
+    ["chunk_logger", "custom_logger", "datasource", "ds_core", "eventloop", "scriptlet", "statp"];
+
+/// What a stanza can provide.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Console,
+    Signer,
+    LocalLogger,
+    Module,
+    Script,
+    SigningDomain,
+    Group,
+    Binding,
 }
 
-const FEATURES: &[Feature] = &[
-    Feature {
-        stanzas: &["esmtp_listener"],
-        nodes: listening,
-        code: NoListener,
-        message: "no SMTP listener is left, so the server cannot receive mail or bounces by SMTP",
-    },
-    Feature {
-        stanzas: &["esmtp_listener", "ecstream_listener", "http_listener"],
-        nodes: listening,
-        code: NoListener,
-        message: "no listener for mail is left, so the server cannot receive any",
-    },
-    Feature {
-        stanzas: &["esmtp_listener"],
-        nodes: listeners::on_port_25,
-        code: NoListener,
-        message: "no listener on port 25 is left for other hosts, so they cannot deliver mail or bounces",
-    },
-    Feature {
-        stanzas: &["control_listener"],
-        nodes: listening,
-        code: NoListener,
-        message: "no control listener is left, so ec_console and eccfg cannot reach the server to reload it",
-    },
-    Feature {
-        stanzas: &["opendkim", "dkim_sign"],
-        nodes: module,
-        code: RemovedFeature,
-        message: "no DKIM module is left, so mail is sent without a signature and can fail DMARC",
-    },
-    Feature {
-        stanzas: &["scriptlet", "sieve"],
-        nodes: |stanza| &module(stanza) & &union(stanza.children().map(|it| it.nodes().clone())),
-        code: RemovedFeature,
-        message: "no policy script is left, so mail is accepted and routed without the site's policy",
-    },
-    Feature {
-        stanzas: &["ec_logger"],
-        nodes: local_logger,
-        code: RemovedFeature,
-        message: "no local ec_logger is left, so the node does not log deliveries and errors",
-    },
-    Feature {
-        stanzas: &["binding", "binding_group"],
-        nodes: |stanza| stanza.nodes().clone(),
-        code: RemovedFeature,
-        message: "no binding is left, so all mail is sent from the node's default address",
-    },
-    Feature {
-        stanzas: &["cluster"],
-        nodes: module,
-        code: RemovedFeature,
-        message: "the cluster module is gone, so the node stops sharing addresses, limits and logs",
-    },
-];
-
-fn union(sets: impl Iterator<Item = NodeSet>) -> NodeSet {
-    sets.fold(NodeSet::default(), |all, nodes| &all | &nodes)
-}
-
-fn listening(listener: MergedStanza<'_>) -> NodeSet {
-    union(listener.children_in(Listen).map(|listen| listeners::enabled(listener, listen)))
-}
-
-fn module(stanza: MergedStanza<'_>) -> NodeSet {
-    stanza.nodes() - &turned_off(stanza, "enabled")
-}
-
-fn local_logger(stanza: MergedStanza<'_>) -> NodeSet {
-    let logs = stanza.option("mainlog").into_iter().flat_map(|it| it.winners());
-    let is_elsewhere = |path: &str| path.starts_with("cluster:") || path == "/dev/null";
-    let elsewhere = logs.filter(|(it, _)| it.value().text().is_some_and(is_elsewhere));
-    &module(stanza) - &union(elsewhere.map(|(_, nodes)| nodes))
-}
-
-impl Feature {
-    fn nodes(&self, configuration: &Configuration) -> NodeSet {
-        let stanzas = configuration.root().children();
-        union(stanzas.filter(|it| self.stanzas.iter().any(|name| it.is(name))).map(self.nodes))
-    }
-}
-
-/// Finds lost features and bindings without an address.
-pub(super) fn find<'c>(change: &Change<'c>) -> Vec<Risk<'c>> {
-    let unknown = newly_incomplete(change);
-    let mut found = bindings(change, &unknown);
-    let Some(before) = change.before else { return found };
-    let mut reported = HashMap::new();
-    for feature in FEATURES {
-        let had = &change.same_nodes(&feature.nodes(before)) - &unknown;
-        // Features that start with the same stanza overlap, and one warning is enough.
-        let reported: &mut NodeSet = reported.entry(feature.stanzas.first()).or_default();
-        let nodes = &(&had - &feature.nodes(change.after)) - reported;
-        *reported |= &nodes;
-        let Some(file) = nodes.iter().find_map(|node| change.after.main_file(node)) else {
-            continue;
+impl Kind {
+    fn effect(self) -> LossMessage {
+        let consequence = match self {
+            Self::Console => {
+                "leaves no control listener, so ec_console and eccfg cannot reload the server"
+            }
+            Self::Signer => "sends mail without a DKIM signature, so it can fail DMARC",
+            Self::LocalLogger => "leaves no local log of deliveries and errors",
+            Self::Module => "stops that processing for all mail",
+            Self::Script => "lets mail be accepted and routed without that policy",
+            Self::SigningDomain => {
+                "signs that mail with another key or not at all, so it can fail DMARC"
+            }
+            Self::Group | Self::Binding => {
+                "leaves the mail that policy assigns there without its own address"
+            }
         };
-        let gap = change.after.root().gaps().find(|gap| gap.nodes.intersects(&nodes));
-        let doubt =
-            gap.map(|gap| format!(" (unless {:.100} has it)", gap.path)).unwrap_or_default();
-        let switch = switch(feature, change.after, &nodes);
-        found.push(Risk {
-            code: feature.code,
-            identity: (change.after.root().key(), String::new()),
-            message: format!("{}{doubt}", feature.message),
-            places: vec![switch.unwrap_or(Location { file, line: 1, span: Span::default() })],
-            is_removal: true,
-            nodes,
-        });
+        let code = if self == Self::Console { NoListener } else { RemovedFeature };
+        LossMessage::new(code, "losing ", format!(" {consequence}"))
     }
-    found
 }
 
-/// The line that turns the feature off on these nodes, if there is one.
-fn switch<'c>(
-    feature: &Feature,
-    after: &'c Configuration,
-    nodes: &NodeSet,
-) -> Option<Location<'c>> {
-    let node = nodes.first()?;
-    let own = after.root().children().filter(|it| feature.stanzas.iter().any(|name| it.is(name)));
-    let stanzas = own.flat_map(|it| it.children_in(Listen).chain([it]));
-    let mut settings = stanzas.filter_map(|it| it.get("enable", node).or(it.get("enabled", node)));
-    settings.find(|it| it.value().as_bool() == Some(false)).map(|it| it.location())
-}
-
-/// The nodes that have a new gap. The text may have moved there, and other checks report a broken or missing file.
-fn newly_incomplete(change: &Change<'_>) -> NodeSet {
-    let mut old = HashMap::<_, NodeSet>::new();
-    for gap in change.before.into_iter().flat_map(Configuration::gaps) {
-        *old.entry((gap.cause, gap.path)).or_default() |= gap.nodes;
-    }
-    let old: HashMap<_, _> =
-        old.iter().map(|(gap, nodes)| (*gap, change.same_nodes(nodes))).collect();
-    let gaps = change.after.gaps();
-    union(gaps.map(|gap| gap.nodes - old.get(&(gap.cause, gap.path)).unwrap_or(NodeSet::EMPTY)))
-}
-
-/// A binding that needs an address.
-struct Addresses<'c> {
+struct Feature<'c> {
+    /// The first stanza that provides it.
     stanza: MergedStanza<'c>,
-    /// The nodes on which the binding or its group has one.
-    with: NodeSet,
-    without: NodeSet,
+    nodes: NodeSet,
 }
 
-/// The bindings by name, except those whose mail does not leave for the internet.
-fn addresses(configuration: &Configuration) -> BTreeMap<&str, Addresses<'_>> {
-    let (root, nodes) = (configuration.root(), configuration.nodes());
-    let no_directory: NodeSet =
-        nodes.all().iter().filter(|it| nodes[*it].name.is_empty()).collect();
-    let parents = root.children_in(BindingGroup).chain([root]);
-    let mut found = BTreeMap::new();
-    for stanza in parents.flat_map(|parent| parent.children_in(Binding)) {
-        let scopes = || stanza.ancestors().filter(|it| it.parent().is_some());
-        let setting = |name| union(scopes().filter_map(|it| it.option(name)).map(|it| it.nodes()));
-        let with = &setting("bind_address") & stanza.nodes();
-        let mut without = stanza.nodes() - &with;
-        if !without.is_empty() {
-            let exempt = ["gateway", "blackhole", "delivery_method"].into_iter().map(setting);
-            let gaps = stanza.gaps().take_while(|gap| gap.stanza != root).take(MAX_GAPS);
-            let gaps = gaps.map(|gap| gap.nodes.clone());
-            // If addresses are set per node, a node without a directory does not exist.
-            let assumed = (!with.is_empty()).then(|| no_directory.clone());
-            without = &without - &union(exempt.chain(gaps).chain(assumed));
+/// What a configuration provides, by kind and name. The name does not depend on where the stanza is.
+#[derive(Default)]
+struct Features<'c>(BTreeMap<(Kind, String), Feature<'c>>);
+
+impl<'c> Features<'c> {
+    fn of(configuration: &'c Configuration) -> Self {
+        let mut features = Self::default();
+        for stanza in configuration.root().children() {
+            if stanza.scope() == Some(ControlListener) {
+                let endpoints = stanza.children_in(Listen);
+                let nodes = union(endpoints.map(|listen| listeners::enabled(stanza, listen)));
+                features.add(Kind::Console, "", stanza, &nodes);
+            } else if stanza.scope().is_some_and(|scope| !scope.is_core()) {
+                features.add_module(stanza);
+            }
         }
-        if let Some(name) = stanza.argument().filter(|name| *name != "default") {
-            found.insert(name, Addresses { stanza, with, without });
+        for binding in addresses::bindings(configuration) {
+            let Some(name) = binding.argument().filter(|name| *name != "default") else { continue };
+            features.add(Kind::Binding, name, binding, binding.nodes());
+            // A group without members cannot send.
+            if let Some(group) = group_of(binding) {
+                features.add(
+                    Kind::Group,
+                    group.argument().unwrap_or_default(),
+                    group,
+                    binding.nodes(),
+                );
+            }
+        }
+        features
+    }
+
+    fn add_module(&mut self, module: MergedStanza<'c>) {
+        let name = module.name().to_ascii_lowercase();
+        let enabled = module.nodes() - &turned_off(module, "enabled");
+        if SIGNERS.contains(&name.as_str()) {
+            self.add(Kind::Signer, "", module, &enabled);
+        } else if name == "ec_logger" {
+            self.add(Kind::LocalLogger, "", module, &(&enabled - &logs_elsewhere(module)));
+        } else if !NOT_FEATURES.contains(&name.as_str()) {
+            self.add(Kind::Module, &name, module, &enabled);
+        }
+        for child in module.children() {
+            let kind = if child.is("script") {
+                Kind::Script
+            } else if child.is("dkim_domain") {
+                Kind::SigningDomain
+            } else {
+                continue;
+            };
+            let name = child.normalized_argument().unwrap_or_default();
+            self.add(kind, &name, child, &(&enabled & child.nodes()));
         }
     }
-    found
+
+    fn add(&mut self, kind: Kind, name: &str, stanza: MergedStanza<'c>, nodes: &NodeSet) {
+        let empty = || Feature { stanza, nodes: NodeSet::default() };
+        self.0.entry((kind, name.to_owned())).or_insert_with(empty).nodes |= nodes;
+    }
+
+    fn nodes(&self, kind: Kind, name: &str) -> &NodeSet {
+        self.0.get(&(kind, name.to_owned())).map_or(NodeSet::EMPTY, |feature| &feature.nodes)
+    }
 }
 
-/// Finds the bindings that lose their address, and new ones without an address unless that is usual at the site.
-fn bindings<'c>(change: &Change<'c>, unknown: &NodeSet) -> Vec<Risk<'c>> {
-    let new = addresses(change.after);
-    if new.values().all(|it| it.without.is_empty()) {
-        return Vec::new();
-    }
-    let old = change.before.map(addresses).unwrap_or_default();
-    let usual = if old.is_empty() { &new } else { &old };
-    let most_have_one = usual.values().filter(|it| !it.with.is_empty()).count() * 2 > usual.len();
-    let global =
-        change.after.root().option("bind_address").map(|it| it.nodes()).unwrap_or_default();
-    let mut found = Vec::new();
-    for (name, binding) in new.iter().filter(|(_, it)| !it.without.is_empty()) {
-        let (had, lacked) =
-            old.get(name).map_or((NodeSet::EMPTY, NodeSet::EMPTY), |it| (&it.with, &it.without));
-        let mut nodes = &binding.without & &change.same_nodes(had);
-        // A site's first binding shows by its own host name that it is meant to have its own address.
-        let is_first = change.before.is_some() && old.is_empty();
-        if most_have_one || (is_first && binding.stanza.option("ehlo_hostname").is_some()) {
-            nodes |= &(&change.newly_affected(&binding.without, lacked) - &global);
-        }
-        found.push(Risk {
-            code: Code::BindingWithoutAddress,
-            identity: (binding.stanza.key(), String::new()),
-            message: format!(
-                "{} has no Bind_Address, so its mail is sent from the node's default address and can fail SPF",
-                label(binding.stanza)
-            ),
-            places: openings(binding.stanza, &nodes),
-            is_removal: false,
-            nodes: &nodes - unknown,
+fn group_of(binding: MergedStanza<'_>) -> Option<MergedStanza<'_>> {
+    binding.parent().filter(|parent| parent.scope() == Some(BindingGroup))
+}
+
+fn logs_elsewhere(logger: MergedStanza<'_>) -> NodeSet {
+    let logs = logger.option("mainlog").into_iter().flat_map(|option| option.winners());
+    let is_elsewhere = |path: &str| path.starts_with("cluster:") || path == "/dev/null";
+    let elsewhere = logs.filter(|(log, _)| log.value().text().is_some_and(is_elsewhere));
+    union(elsewhere.map(|(_, nodes)| nodes))
+}
+
+/// What the scripts show about the bindings and groups that mail is assigned to.
+pub(super) struct PolicyScripts<'s> {
+    /// The bindings and groups that they name after the change.
+    names: HashSet<&'s str>,
+    /// Whether they can select others, for example from a header or a database.
+    selects_others: bool,
+    /// Whether the change edits one, and so has most likely adapted it.
+    is_edited: bool,
+}
+
+impl<'s> PolicyScripts<'s> {
+    pub(super) fn new(before: &Site, after: &'s Site) -> Self {
+        let scripts = || after.files.values().map(|file| &file.script);
+        let mentions = scripts().flat_map(|script| &script.mentions);
+        let selections = mentions.filter(|mention| mention.kind.is_binding_or_group());
+        let names: HashSet<_> = selections.map(|mention| &*mention.name).collect();
+        // If no script names any, the policy is somewhere else.
+        let selects_others = names.is_empty() || scripts().any(|script| script.computes_bindings);
+        let is_edited = after.files.iter().any(|(path, new)| {
+            let is_script = path.ends_with(".lua") || path.ends_with(".siv");
+            is_script && before.files.get(path).is_some_and(|old| !Arc::ptr_eq(old, new))
         });
+        Self { names, selects_others, is_edited }
     }
-    found
+
+    /// Whether mail can still be assigned to a binding or group that no node has any longer.
+    fn may_select(&self, stanza: MergedStanza<'_>) -> bool {
+        // Retiring one address of a group is routine, and the others take its mail.
+        let is_candidate = self.selects_others && !self.is_edited && group_of(stanza).is_none();
+        is_candidate || stanza.argument().is_some_and(|name| self.names.contains(name))
+    }
+}
+
+/// Adds the lost features to `losses`.
+pub(super) fn find<'c>(
+    change: &Change<'c>,
+    before: &'c Configuration,
+    policy: &PolicyScripts<'_>,
+    losses: &mut Losses<'_, 'c>,
+) {
+    let old = Features::of(before);
+    let new = Features::of(change.after);
+    let gained =
+        |kind, name: &str| new.nodes(kind, name) - &change.same_nodes(old.nodes(kind, name));
+    let scripts = new.0.keys().filter(|(kind, _)| *kind == Kind::Script);
+    let with_new_script = union(scripts.map(|(kind, name)| gained(*kind, name)));
+    for (&(kind, ref name), feature) in &old.0 {
+        let remaining = new.nodes(kind, name);
+        let lost = &change.same_nodes(&feature.nodes) - remaining;
+        if lost.is_empty() {
+            continue;
+        }
+        let nodes = match kind {
+            // The script was most likely renamed.
+            Kind::Script => &lost - &with_new_script,
+            Kind::SigningDomain if is_signed_alike(feature.stanza, change.after) => continue,
+            Kind::SigningDomain => &lost & new.nodes(Kind::Signer, ""),
+            // It has moved to another node.
+            Kind::Group | Kind::Binding if !gained(kind, name).is_empty() => continue,
+            Kind::Group | Kind::Binding
+                if remaining.is_empty() && !policy.may_select(feature.stanza) =>
+            {
+                continue;
+            }
+            Kind::Binding => {
+                &lost - &change.same_nodes(&turned_on(feature.stanza, "suspend_delivery"))
+            }
+            _ => lost,
+        };
+        let name = match kind {
+            Kind::Module => format!("the module {name:.60}"),
+            _ => label(feature.stanza),
+        };
+        losses.add(kind.effect(), name, LossOrigin::stanza(feature.stanza), &nodes);
+    }
+}
+
+/// Whether the module's own settings now lead to the key and selector of this removed `dkim_domain`.
+fn is_signed_alike(domain: MergedStanza<'_>, after: &Configuration) -> bool {
+    let Some(old_module) = domain.parent() else { return false };
+    let Some(new_module) = after.stanza(old_module.key()) else { return false };
+    let text = |stanzas: &[MergedStanza<'_>], name: &str| {
+        let option = stanzas.iter().find_map(|stanza| stanza.option(name))?;
+        Some(option.settings().last()?.value().text()?.to_owned())
+    };
+    let signature = |stanzas: &[MergedStanza<'_>]| {
+        let selector = text(stanzas, "selector")?;
+        let key = text(stanzas, "key")?.replacen("%{d}", domain.argument()?, 1);
+        Some([key.replacen("%{s}", &selector, 1), selector])
+    };
+    signature(&[new_module]).is_some_and(|new| Some(new) == signature(&[domain, old_module]))
 }

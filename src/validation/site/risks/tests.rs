@@ -164,6 +164,7 @@ fn values_that_replace_a_safer_one() {
     assert_codes(
         "blocked-mail",
         r#"Binding "a" { Bind_Address = "192.0.2.1" } => Binding "a" { Bind_Address = "127.0.0.1" }
+        Binding a { } Binding_Group g { TLS = required } => Binding_Group g { TLS = required Binding a { } }
         Gateway = "192.0.2.1"
         Remote_SMTP_Port = 26
         Delivery_Method = "LMTP""#,
@@ -181,7 +182,7 @@ fn values_that_replace_a_safer_one() {
 fn losing_port_25() {
     let listen = |at| main(&format!("ESMTP_Listener {{ Listen \"{at}\" {{ }} }}"));
     for (at, expected) in
-        [(":52", "no-listener"), ("127.0.0.1:25", "no-listener"), ("10.0.0.1:25", "")]
+        [(":52", "no-listener"), ("127.0.0.1:25", "no-listener"), ("0.0.0.0:25", "")]
     {
         assert_eq!(codes(&listen(":25"), &listen(at)), expected, "{at}");
     }
@@ -222,6 +223,63 @@ fn removals() {
     assert_eq!(codes(&before, &after("# eccfg: allow no-listener")), "");
     let stale = after("# eccfg: allow no-listener\ninclude \"in.conf\"");
     assert_eq!(codes(&stale, &after("# eccfg: allow no-listener")), "no-listener");
+}
+
+#[test]
+fn a_binding_is_missed_if_policy_can_select_it() {
+    for (script, expected) in [
+        (r#"msg:binding("b")"#, "removed-feature"),
+        (r#"msg:binding("a") msg:binding(header)"#, "removed-feature"),
+        (r#"msg:binding("a") msg:binding("pool-" .. number)"#, "removed-feature"),
+        (r#"msg:binding("a") print(msg:binding())"#, ""),
+    ] {
+        let before =
+            main(r#"Binding "a" { } Binding "b" { }"#).with(&[("default/policy.lua", script)]);
+        let after = before.clone().with(&[(MAIN, r#"Binding "a" { }"#)]);
+        assert_eq!(codes(&before, &after), expected, "{script}");
+    }
+}
+
+#[test]
+fn limits_that_are_lost_with_a_file() {
+    let limit = "Domain \"a.test\" { Outbound_Throttle_Messages = 5 }";
+    let before = main("include \"a.conf\"").with(&[("default/a.conf", limit)]);
+    assert_eq!(codes(&before, &before.clone().with(&[(MAIN, "#")])), "extreme-value");
+    assert_eq!(codes(&before, &before.clone().with(&[("default/a.conf", "#")])), "");
+}
+
+#[test]
+fn unreadable_text_may_have_any_value() {
+    let text = "Message_Expiration = 3600 Domain \"a.test\" { Gateway = \"b.test\" }";
+    let readable = main("include \"a.conf\"").with(&[("default/a.conf", text)]);
+    let broken = readable.clone().with(&[("default/a.conf", &format!("{text} }}"))]);
+    assert_eq!(codes(&readable, &broken), "");
+    assert_eq!(codes(&broken, &readable), "");
+}
+
+#[test]
+fn an_address_that_was_shared_on_purpose_stays_so() {
+    let inherited =
+        main(r#"Binding_Group "g" { Bind_Address = "::2" Binding "a" { } Binding "b" { } }"#);
+    let copied =
+        main(r#"Binding "a" { Bind_Address = "::2" } Binding "b" { Bind_Address = "::2" }"#);
+    assert_eq!(codes(&main(""), &inherited), "");
+    assert_eq!(codes(&main(""), &copied), "shared-address");
+    assert!(!codes(&inherited, &copied).contains("shared-address"));
+}
+
+#[test]
+fn many_nodes_with_their_own_addresses_are_compared_completely() {
+    let binding = |name: &str, host: usize| {
+        format!("Binding \"{name}\" {{ Bind_Address = \"2001:db8::{host}\" }}\n")
+    };
+    let mut before = main(&format!("include \"node.conf\" {}", binding("all", 9998)));
+    for node in 1..1500 {
+        before = before.with(&[(&format!("mta{node}/node.conf"), &binding("own", node))]);
+    }
+    let after =
+        before.clone().with(&[(MAIN, &format!("include \"node.conf\" {}", binding("all", 9999)))]);
+    assert_eq!(codes(&before, &after), "");
 }
 
 #[test]
