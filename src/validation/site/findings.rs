@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use ecconfigd_base::time::{format_utc, unix_now};
 use ecconfigd_evaluate::options::OptionScope;
 use ecconfigd_evaluate::{MAIN_FILE, MANAGER_MAIN_FILE, StatementScope};
-use ecconfigd_momentum::config::Diagnostic;
+use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use ecconfigd_settings::ValidationSettings;
 
 use super::Site;
 use crate::configuration::{TopLevel, wrong_scope};
+use crate::foreign::Flaw;
 
 /// The files that belong at the top level, even if no node reads them.
 const TOP_LEVEL_FILES: [&str; 3] = [MAIN_FILE, MANAGER_MAIN_FILE, "ecelerity-cluster.conf"];
@@ -58,8 +60,49 @@ impl Site {
                 }
             }
         }
+        for (file, diagnostic) in other_certificates(self) {
+            findings.add(file, None, diagnostic);
+        }
         findings.found
     }
+}
+
+/// Checks the certificates that no option of the mail server names, such as those for Postfix. Only its name says which
+/// key belongs to one: that in the same file, or else that in the file with the extension `.key`.
+fn other_certificates(site: &Site) -> Vec<(&str, Diagnostic)> {
+    let mut found = Vec::new();
+    let summary = |path: &str| {
+        let analysis = site.files.get(path).filter(|_| !site.key_files.contains_key(path))?;
+        analysis.key_file.as_deref()
+    };
+    for path in site.files.keys() {
+        let Some(content) = summary(path) else { continue };
+        let mut warn = |code, message: String, help: &str| {
+            found.push((
+                path.as_str(),
+                Diagnostic::warning(Span::default(), code, message).with_help(help),
+            ));
+        };
+        if content.certificate == Err(Flaw::Damaged) {
+            let help = "copy the complete certificate again, including its BEGIN and END lines";
+            warn(Code::WrongKey, "certificate is truncated or damaged".to_owned(), help);
+        }
+        let Ok(certificate) = content.certificate else { continue };
+        if certificate.expiry < unix_now() {
+            let message =
+                format!("certificate expired on {}", format_utc("%F", certificate.expiry));
+            warn(Code::ExpiredCertificate, message, "renew the certificate");
+        }
+        let stem = path.rsplit_once('.').map_or(path.as_str(), |(stem, _)| stem);
+        let key_path =
+            if content.private_key.is_ok() { path.clone() } else { format!("{stem}.key") };
+        let key = summary(&key_path).and_then(|file| file.private_key.ok());
+        if key.is_some_and(|key| certificate.key.differs_from(key)) {
+            let message = format!("certificate does not match the private key in {key_path}");
+            warn(Code::WrongKey, message, "commit the key together with its matching certificate");
+        }
+    }
+    found
 }
 
 /// Checks a top-level statement of a file that is included in the given scopes. It is only reported if it is invalid

@@ -155,6 +155,29 @@ fn secret_is_checked_without_describing_it() {
 }
 
 #[test]
+fn certificate_that_no_option_names_is_checked_with_the_key_beside_it() {
+    let messages = |certificate: &str, key: &str| {
+        let files = TestFiles::new(&[
+            ("default/postfix/mx.crt", certificate),
+            ("default/postfix/mx.key", key),
+        ]);
+        let report = crate::validate_all(&files.site(), &Default::default());
+        let warnings = report
+            .diagnostics
+            .into_iter()
+            .filter(|found| found.diagnostic.code.name() != "unread-file");
+        Vec::from_iter(warnings.map(|found| found.diagnostic.message)).join("; ")
+    };
+    let own = Identity::new();
+    assert_eq!(messages(&own.certificate, &own.key), "");
+    assert!(
+        messages(&own.certificate, &Identity::new().key).contains("does not match the private key")
+    );
+    assert!(messages(&certificate_until(&own.key, 2001), &own.key).contains("expired on 2001"));
+    assert!(messages(&own.certificate[..100], &own.key).contains("truncated"));
+}
+
+#[test]
 fn signing_keys_must_be_rsa_keys() {
     let text = r#"opendkim "signer" {
         selector = "s1"
