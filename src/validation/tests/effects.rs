@@ -189,6 +189,7 @@ fn delivery_stops() {
         "lost-mail",
         r#""news" { => "news" { Blackhole = true
         => Domain "outlook.com" { Blackhole = true }
+        => Domain "/sink|shop/" { Blackhole = true }
         86400 => 86400 Never_Retry = true
         86400 => 24
         259200 => 4320
@@ -317,6 +318,7 @@ fn everyday_work_is_silent() {
         "news-2" { => "news-2" { Outbound_Throttle_Messages = "50/86400"
         86400 => 86400 Outbound_Throttle_Messages = "500/60"
         => Domain "gmial.com" { Blackhole = true }
+        => Domain "/^sink[.]/" { Blackhole = true }
         => Domain "lab.example" { Gateway = "10.20.0.26" Message_Expiration = 600 }
         => Host "mx.shop.example" { Max_Outbound_Connections = 1 }
         Domain "shop.example" { Outbound_Throttle_Connections = "5/1" } =>

@@ -21,7 +21,7 @@ use super::{Change, Risk, position, statement};
 
 /// Maximum number of harmful changes that are put into words.
 const MAX_DESCRIBED: usize = 1000;
-/// Maximum number of regular expressions that are tested against [`PROVIDERS`].
+/// Maximum number of regular expressions that are tested against [`PROVIDERS`], and against a site's own domains.
 const MAX_PATTERNS: usize = 100;
 
 /// Every site sends mail to these domains, whether or not it has stanzas for them.
@@ -370,20 +370,29 @@ fn is_private_address(text: &str) -> bool {
 struct Side<'c> {
     configuration: &'c Configuration,
     arguments: OnceCell<HashSet<Cow<'c, str>>>,
+    tested_patterns: Cell<usize>,
 }
 
 impl<'c> Side<'c> {
     fn new(configuration: &'c Configuration) -> Self {
-        Self { configuration, arguments: OnceCell::new() }
+        Self { configuration, arguments: OnceCell::new(), tested_patterns: Cell::new(0) }
     }
 
-    /// Whether there is a stanza for the same domain, host or peer anywhere.
+    /// Whether there is a stanza for the same domain, host or peer anywhere, or for one that this pattern matches.
     fn names(&self, stanza: MergedStanza<'c>) -> bool {
         let arguments = self.arguments.get_or_init(|| {
             let particular = self.configuration.stanzas().filter(|stanza| is_particular(*stanza));
             particular.filter_map(MergedStanza::normalized_argument).collect()
         });
-        stanza.normalized_argument().is_some_and(|argument| arguments.contains(&argument))
+        if stanza.normalized_argument().is_some_and(|argument| arguments.contains(&argument)) {
+            return true;
+        }
+        let Some(pattern) = stanza.pattern() else { return false };
+        self.tested_patterns.update(|count| count + 1);
+        let mut names = arguments.iter().filter(|name| !name.starts_with('/'));
+        self.tested_patterns.get() <= MAX_PATTERNS
+            && DomainPattern::new(pattern)
+                .is_ok_and(|pattern| names.any(|name| pattern.is_match(name)))
     }
 }
 
