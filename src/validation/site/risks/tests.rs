@@ -125,6 +125,7 @@ fn dangerous_values() {
     assert_codes(
         "extreme-value",
         r#"Retry_Interval = 1
+        Match_Cache_Size = 0
         Debug_Flags { DEBUG = ( ALL ) }
         Outbound_Throttle_Messages = 10 => Outbound_Throttle_Messages = 0"#,
     );

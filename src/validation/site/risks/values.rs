@@ -88,6 +88,7 @@ const RULES: &[Rule] = &[
         "keeps undeliverable mail in the spool for more than a month"),
     rule("max_outbound_connections", Anywhere, Between(5000, i64::MAX), ExtremeValue,
         "allows so many connections to one domain that it will block the sender"),
+    rule("match_cache_size", AllMail, Between(0, 0), ExtremeValue, "makes the server's behavior undefined"),
     rule("debug", Anywhere, OneOf(&["all"]), ExtremeValue,
         "logs everything, which slows the server and fills the disk"),
     rule("user", Anywhere, OneOf(&["root", "0"]), WeakSecurity,
