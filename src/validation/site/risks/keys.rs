@@ -30,6 +30,30 @@ pub(super) fn find(site: &Site) -> Vec<Risk<'_>> {
     risks
 }
 
+/// Finds the signing keys that are replaced in place. Their DNS record cannot change at the same moment.
+pub(super) fn replaced<'c>(before: &Site, after: &'c Site) -> Vec<Risk<'c>> {
+    let key_in = |site: &Site, file: &str| site.key_file(file)?.private_key.ok();
+    let is_replaced = |file: &str| {
+        let keys = key_in(before, file).zip(key_in(after, file));
+        keys.is_some_and(|(old, new)| new.algorithm == old.algorithm && new.differs_from(old))
+    };
+    if !after.key_files.keys().any(|file| is_replaced(file)) {
+        return Vec::new();
+    }
+    let mut risks = Vec::new();
+    for used in key_uses(after) {
+        if used.role == KeyRole::SigningKey && is_replaced(used.file) {
+            let message = format!(
+                "{} is another key under the same selector, so signatures fail until DNS has its public key",
+                named(&used)
+            );
+            // A comment that stays in the file must not excuse the next replacement.
+            risks.push(Risk { is_removal: true, ..risk(Code::WrongKey, &used, message) });
+        }
+    }
+    risks
+}
+
 /// Reports a file that does not contain what its option needs.
 fn unusable<'c>(site: &Site, used: &KeyUse<'c>) -> Option<Risk<'c>> {
     let content = site.key_file(used.file)?;

@@ -246,6 +246,7 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
         }
     }
     risks.extend(server.without_known(before, keys::find(after), |_| keys::find(before)));
+    risks.extend(keys::replaced(before, after));
     let risks = risks.into_iter().map(|risk| (risk, false));
     let of_manager = manager.introduced(before, listeners::find).into_iter().map(|it| (it, true));
 

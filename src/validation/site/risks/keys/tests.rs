@@ -201,6 +201,14 @@ fn signing_keys_must_be_rsa_keys() {
         expect_edit(&before, &[(&format!("default/dkim/{unused}"), record)], &[]);
     }
 
+    // The modulus starts in the first line of the key.
+    let other = key.replacen("jisr2Le6", "jisr2Le7", 1);
+    expect_edit(
+        &before,
+        &[("default/dkim/a.test/s2", &other)],
+        &["another key under the same selector"],
+    );
+
     let rotated = configured(&before, &text.replace("s2", "s3"));
     expect(&before, &rotated.clone().with(&[("default/dkim/a.test/s3", &key)]), &[]);
     expect(&before, &rotated.with(&[("default/dkim/a.test/s3", record)]), &["DNS record"]);
