@@ -140,6 +140,7 @@ fn status(visit: &Visit, row: &FleetRow<'_>) -> Card {
     Card::new("Status").with(FactList::new([
         ("Installed", rows.next().unwrap_or_default()),
         ("Installed global", rows.next().unwrap_or_default()),
+        ("Role", if report.agent.is_manager { "Cluster manager" } else { "" }.into()),
         ("Loaded", report.agent.loaded.map_or("unknown".into(), links)),
         ("Assigned", assigned.unwrap_or_default()),
         ("Last health check", checked.unwrap_or_default()),
