@@ -37,7 +37,8 @@ pub enum FileLookup<'c> {
 /// The files that a node has in its working copy. A file is identified by its index.
 #[derive(Debug)]
 pub(super) struct Inventory {
-    /// In alphabetical order. A secret is listed under the name of its plaintext.
+    /// In alphabetical order. A secret is listed under the name of its plaintext. Only on the node itself, there are
+    /// also absolute paths, of included files outside the working copy.
     pub(super) paths: Vec<String>,
     contents: Vec<Content>,
     /// The top-level directories, in alphabetical order.
@@ -351,13 +352,16 @@ impl<'i> Linker<'i> {
         }
         let file = from.map_or("", |file| self.inventory.path(file));
         let directory = file.rsplit_once('/').map_or("", |(directory, _)| directory);
-        let near = absolute(&format!("{WORKING_COPY}/{directory}"), written);
+        let near =
+            absolute(WORKING_COPY, directory).and_then(|directory| absolute(&directory, written));
         if let Some(path) = near.as_deref().and_then(inside) {
             link.near = (from.is_some() || !is_relative).then(|| self.target(path)).flatten();
             // A pattern may be meant for files in `etc`.
             if !(is_relative && written.contains('*')) {
                 link.otherwise = GapCause::Missing;
             }
+        } else if from.is_some() {
+            link.near = near.and_then(|path| self.target(&path));
         }
         // `../directory/file` means the same file in every top-level directory, so it hides nothing.
         if is_relative && !(link.near.is_some() && written.starts_with("..")) {
