@@ -1,7 +1,8 @@
 //! Interprets what Momentum's programs print. The manuals document none of their exit statuses.
 
 use crate::assumptions::{
-    ACCESS_DENIED, CHECK_PASSED, MANAGER_PROCESS, RELOAD_FAILED, RELOAD_SUCCEEDED, SYNTAX_ERROR,
+    ACCESS_DENIED, CHECK_FOUND_NOTHING, CHECK_PASSED, MANAGER_PROCESS, RELOAD_FAILED,
+    RELOAD_SUCCEEDED, SYNTAX_ERROR, UNKNOWN_COMMAND,
 };
 
 /// The program that answers on a console socket.
@@ -43,7 +44,9 @@ pub fn is_access_denied(answer: &str) -> bool {
 
 /// Whether the answer to a console command says that it has failed.
 pub fn reports_failure(answer: &str) -> bool {
-    is_access_denied(answer) || RELOAD_FAILED.iter().any(|text| answer.contains(text))
+    is_access_denied(answer)
+        || answer.contains(UNKNOWN_COMMAND)
+        || RELOAD_FAILED.iter().any(|text| answer.contains(text))
 }
 
 /// Whether the answer to `config reload` says that it has succeeded. An answer can say neither.
@@ -57,9 +60,11 @@ pub fn reports_syntax_error(answer: &str) -> bool {
     answer.contains(SYNTAX_ERROR)
 }
 
-/// Whether `validate_config` has accepted the files. For invalid ones, it prints nothing.
-pub fn confirms_check(answer: &str) -> bool {
-    answer.contains(CHECK_PASSED) && !reports_syntax_error(answer)
+/// Whether `validate_config` has accepted the files. For invalid ones, it prints nothing. It looks for those of the mail
+/// server, which the cluster manager need not have.
+pub fn confirms_check(answer: &str, product: Product) -> bool {
+    let has_nothing_to_check = product == Product::Manager && answer.contains(CHECK_FOUND_NOTHING);
+    has_nothing_to_check || answer.contains(CHECK_PASSED) && !reports_syntax_error(answer)
 }
 
 /// The value in the answer to `config eval OPTION`, without quotation marks.
@@ -99,9 +104,10 @@ mod tests {
 
     #[test]
     fn silence_fails_the_check() {
-        assert!(confirms_check("Configuration valid\n"));
+        assert!(confirms_check("Configuration valid\n", Product::MailServer));
+        assert!(confirms_check("No configuration found", Product::Manager));
         for answer in ["", "No configuration found", "Configuration valid\nSyntax error in a"] {
-            assert!(!confirms_check(answer), "{answer}");
+            assert!(!confirms_check(answer, Product::MailServer), "{answer}");
         }
     }
 

@@ -20,6 +20,8 @@ pub const CONSOLE_VARIABLE: &str = "CONTROL";
 pub const SEARCH_PATH_VARIABLE: &str = "EC_CONF_SEARCH_PATH";
 /// The variable that names the mail server's main file.
 pub const MAIN_FILE_VARIABLE: &str = "CONFFILE";
+/// The file of which every change needs a restart.
+pub const MESSAGE_GENERATION_FILE: &str = "msg_gen.conf";
 /// The vendor's check. It takes no path, and checks the installed files.
 pub const CHECK_PROGRAM: &str = "validate_config";
 /// Prints why [`CHECK_PROGRAM`] rejects the files. For valid files, it prints all of their values.
@@ -53,12 +55,17 @@ pub const STATS_SCRIPT: &str = "msys.gc_stats";
 
 /// The answer to a successful reload.
 pub const RELOAD_SUCCEEDED: &str = "OK";
-/// Parts of the answers to a failed reload. The second one is for a module or a script.
-pub const RELOAD_FAILED: [&str; 2] = ["Reconfigure failed", "initialization failed"];
+/// Parts of the answers to a failed reload. The last two are for a module or a script.
+pub const RELOAD_FAILED: [&str; 3] =
+    ["Reconfigure failed", "initialization failed", "Unable to open"];
 /// Parts of the answers of a console that rejects the command, and of one that wants a password.
 pub const ACCESS_DENIED: [&str; 2] = ["Not Authorized", "Authorization required"];
+/// The answer to a command that the console does not have.
+pub const UNKNOWN_COMMAND: &str = "Unknown command";
 /// The answer of [`CHECK_PROGRAM`] for valid files.
 pub const CHECK_PASSED: &str = "Configuration valid";
+/// The answer of [`CHECK_PROGRAM`] if there is no main file for the mail server.
+pub const CHECK_FOUND_NOTHING: &str = "No configuration found";
 /// The start of the line in which [`DUMP_PROGRAM`] names the file with an error.
 pub const SYNTAX_ERROR: &str = "Syntax error in";
 /// The top-level names that the running configuration has even if no file sets them, in lower case.
@@ -155,17 +162,22 @@ fn console() -> Vec<Assumption> {
         Assumption {
             claim: format!(
                 "`{CONSOLE_PROGRAM} {CONSOLE_SOCKET} COMMAND` runs one command and exits, and needs no password for \
-                 `ecuser`. `{CONSOLE_VARIABLE}` names another socket"
+                 `ecuser`. `{CONSOLE_VARIABLE}` names another socket. One page says that the console needs root"
             ),
-            pages: &["4/executable/ec-console", "4/control-auth", "4/environment-file"],
+            pages: &[
+                "4/executable/ec-console",
+                "4/control-auth",
+                "4/environment-file",
+                "4/4-operations",
+            ],
             if_wrong: "the node is unhealthy, and its reloads fail",
             check: Some(DoctorCheck::Console),
         },
         Assumption {
             claim: format!(
-                "an answer with `{denied}` or `{prompt}` means that the command did not run"
+                "an answer with `{denied}`, `{prompt}` or `{UNKNOWN_COMMAND}` means that the command did not run"
             ),
-            pages: &["4/control-authz"],
+            pages: &["4/control-authz", "changelog/legacy/2-x-legacy-2007"],
             if_wrong: "a rejected reload is recorded as an unrecognized answer, and the node reports success",
             check: Some(DoctorCheck::Console),
         },
@@ -216,12 +228,12 @@ fn console() -> Vec<Assumption> {
 }
 
 fn reloads() -> Vec<Assumption> {
-    let [failed, module_failed] = RELOAD_FAILED;
+    let [failed, module_failed, script_missing] = RELOAD_FAILED;
     vec![
         Assumption {
             claim: format!(
                 "`{CHECK_PROGRAM}` checks the installed files, and prints `{CHECK_PASSED}` or else nothing. Its exit \
-                 status is ignored"
+                 status is ignored. On the cluster manager, `{CHECK_FOUND_NOTHING}` is no failure"
             ),
             pages: &["4/executable/validate-config"],
             if_wrong: "the node rejects every revision",
@@ -235,8 +247,10 @@ fn reloads() -> Vec<Assumption> {
         },
         Assumption {
             claim: format!(
-                "`{RELOAD_REQUEST}` prints `{RELOAD_SUCCEEDED}`, or else `{failed}` or `{module_failed}`. After any \
-                 other answer the health check decides, and the node records that answer"
+                "`{RELOAD_REQUEST}` prints `{RELOAD_SUCCEEDED}`, or else an error such as `{failed}`, \
+                 `{module_failed}` or `{script_missing}`. Once this version of Momentum has confirmed a reload on \
+                 the node, any other answer is a failure. Until then, the node records it, and the health check \
+                 decides"
             ),
             pages: &[
                 "manuals/enabling-apis-message-generation",
@@ -252,6 +266,15 @@ fn reloads() -> Vec<Assumption> {
                 .to_owned(),
             pages: &["4/4-implementing-policy-scriptlets"],
             if_wrong: "the health check or the probe finds the failure later, and the node reverts",
+            check: None,
+        },
+        Assumption {
+            claim: "a reload on the cluster manager loads only its own files. The version 4 manual says that it \
+                    propagates to the nodes, which is taken to mean the original's commit and pull"
+                .to_owned(),
+            pages: &["4/conf-overview", "3/3-reference/conf-manual-changes"],
+            if_wrong: "all mail servers reload the files that they have, including uncommitted edits and a commit \
+                       that waits for its wave",
             check: None,
         },
         Assumption {
@@ -271,7 +294,7 @@ fn reloads() -> Vec<Assumption> {
                     also for the revert"
                 .to_owned(),
             pages: &["4/listeners"],
-            if_wrong: "the listener stays closed. With a `probe` stanza, the node reverts",
+            if_wrong: "the node reverts, because a configured port that was open before is closed",
             check: None,
         },
         Assumption {
@@ -281,7 +304,8 @@ fn reloads() -> Vec<Assumption> {
                  `{BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`"
             ),
             pages: &["4/4-cluster-config-duravip", "4/modules/4-modules-cluster"],
-            if_wrong: "an address has two owners or none, until you run the second command on the manager",
+            if_wrong: "an address has two owners or none, until you run the second command on the manager. A node \
+                       whose command fails reports that, and retries it",
             check: None,
         },
         Assumption {
@@ -301,18 +325,19 @@ fn reloads() -> Vec<Assumption> {
             check: None,
         },
         Assumption {
-            claim: "by default, DKIM keys and Lua modules are cached for five minutes, and the results of data \
-                    sources for an hour"
+            claim: "by default, DKIM keys and Lua modules are cached for five minutes, and missing DKIM keys and \
+                    the results of data sources for an hour"
                 .to_owned(),
             pages: &["4/modules/opendkim", "4/modules/scriptlet", "4/modules/ds-core"],
             if_wrong: "a change to those takes effect after a bake time of that length",
             check: None,
         },
         Assumption {
-            claim: "only the options that get the note `needs-restart`, and a new directory for the node, need a \
-                    restart. The version 4 manual also asks for one after any change to a node's own files or to \
-                    `msg_gen.conf`"
-                .to_owned(),
+            claim: format!(
+                "only a new directory for the node, and the options that get the note `needs-restart`, need a \
+                 restart. That includes all options in `{MESSAGE_GENERATION_FILE}`. The version 4 manual also asks for \
+                 one after any change to a node's own files"
+            ),
             pages: &["4/config-options-summary", "4/conf-overview", "4/config/ref-msg-gen-conf"],
             if_wrong: "the change takes effect untested at the next restart. `eccfg drift` can show it",
             check: Some(DoctorCheck::Running),

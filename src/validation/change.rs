@@ -208,6 +208,21 @@ mod tests {
     }
 
     #[test]
+    fn any_option_in_the_file_for_message_generation_needs_a_restart() {
+        let site = |file: &str, size: u32| {
+            let text = format!("HTTP_Listener {{ Max_Request_Size = {size} }}");
+            let main = format!("include \"{file}\"");
+            TestFiles::new(&[
+                ("default/ecelerity.conf", &main),
+                (&format!("default/{file}"), &text),
+            ])
+            .site()
+        };
+        assert_eq!(restarts(&site("msg_gen.conf", 1), &site("msg_gen.conf", 2)).len(), 1);
+        assert!(restarts(&site("http.conf", 1), &site("http.conf", 2)).is_empty());
+    }
+
+    #[test]
     fn adaptive_module_needs_a_restart_only_with_event_loops() {
         let event_loop = "EventLoop \"a\" { Concurrency = 2 }";
         let with_module = format!("{event_loop} adaptive {{ }}");

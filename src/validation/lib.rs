@@ -50,6 +50,6 @@ pub use private_key::{MAX_KEY_SEARCH, new_private_key};
 pub use render::{Content, ReportFormat, TextStyle, human, human_styled};
 pub use report::{FileDiagnostic, Report, counted};
 pub use site::{
-    Files, FollowUps, LoadSummary, RestartNeeded, Site, UnusedFile, may_need_restart, restarts,
-    restarts_of, smtp_listeners,
+    Files, FollowUps, LoadSummary, RestartNeeded, Site, UnusedFile, is_read_only_at_start,
+    may_need_restart, restarts, restarts_of, smtp_listeners,
 };

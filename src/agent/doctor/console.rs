@@ -3,16 +3,19 @@
 use std::process::Output;
 
 use ecconfigd_accounts::SERVICE;
-use ecconfigd_momentum::answers::{Product, confirms_reload, is_access_denied, version_line};
+use ecconfigd_momentum::answers::{
+    Product, confirms_reload, is_access_denied, reports_failure, version_line,
+};
 use ecconfigd_momentum::assumptions::{
-    CONSOLE_PROGRAM, CONSOLE_VARIABLE, DoctorCheck, MAIL_SERVER_PROCESS, MANAGER_PROCESS,
-    RELOAD_REQUEST, RUNNING_REQUEST, VERSION_REQUEST,
+    ANNOUNCE_REQUEST, CONSOLE_PROGRAM, CONSOLE_VARIABLE, DoctorCheck, MAIL_SERVER_PROCESS,
+    MANAGER_PROCESS, RELOAD_REQUEST, SUMMARY_REQUEST, SUMMARY_WARNING, VERSION_REQUEST,
 };
 
 use super::{DoctorResult, Examination, NoAnswer};
 use crate::Error;
 use crate::mail_server::confirm::{HEALTH_TIMEOUT, HEALTH_VARIABLE};
-use crate::mail_server::console::{known_product, last_reload_answer};
+use crate::mail_server::console::{is_known_to_confirm, known_product, last_reload_answer};
+use crate::mail_server::duravip;
 use crate::mail_server::reload::{self, reload_command};
 use crate::mail_server::shell::{answer_of, configured_command, has_succeeded};
 use crate::node::moment::oldest_start;
@@ -62,7 +65,7 @@ pub fn check_console(
             check,
             "the console denies access",
             format!(
-                "let {SERVICE} run `{VERSION_REQUEST}`, `{RELOAD_REQUEST}` and `{RUNNING_REQUEST}` without a password"
+                "let {SERVICE} run `{VERSION_REQUEST}`, `config` and `{ANNOUNCE_REQUEST}` without a password"
             ),
         )
     } else if !has_succeeded(output) || line.is_none() && known_product(context).is_some() {
@@ -86,11 +89,18 @@ pub fn check_health(
 ) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Health;
     if let Some(line) = configured_command(examination.context, HEALTH_VARIABLE)? {
+        if runs_summary(&line) {
+            let summary = format!("{HEALTH_VARIABLE} polls the console's counters");
+            let fix = format!("unset it, so that the health check is `{VERSION_REQUEST}`");
+            return Ok(DoctorResult::failed(check, summary, fix).with_output(SUMMARY_WARNING));
+        }
         let summary = format!("{HEALTH_VARIABLE} fails, so a bad update would not be reverted");
         let failed =
             DoctorResult::failed(check, summary, "start the mail server, or correct that command");
         return Ok(
-            match examination.run(HEALTH_VARIABLE, &examination.command(&line, HEALTH_TIMEOUT)) {
+            match examination
+                .run_configured(HEALTH_VARIABLE, &examination.command(&line, HEALTH_TIMEOUT))
+            {
                 Ok(output) if has_succeeded(&output) => {
                     DoctorResult::passed(check, format!("{HEALTH_VARIABLE} succeeds"))
                 }
@@ -121,14 +131,13 @@ pub fn check_health(
     })
 }
 
-pub fn check_process(product: Option<Product>) -> DoctorResult {
+pub fn check_process(product: Product) -> DoctorResult {
     process_result(product, |name| oldest_start(name).is_some())
 }
 
-fn process_result(product: Option<Product>, is_running: impl Fn(&str) -> bool) -> DoctorResult {
+fn process_result(product: Product, is_running: impl Fn(&str) -> bool) -> DoctorResult {
     let check = DoctorCheck::Process;
-    let expected =
-        if product == Some(Product::Manager) { MANAGER_PROCESS } else { MAIL_SERVER_PROCESS };
+    let expected = if product == Product::Manager { MANAGER_PROCESS } else { MAIL_SERVER_PROCESS };
     if is_running(expected) {
         DoctorResult::passed(check, format!("{expected} is running"))
     } else if is_running(MANAGER_PROCESS) {
@@ -145,20 +154,31 @@ fn process_result(product: Option<Product>, is_running: impl Fn(&str) -> bool) -
     }
 }
 
-/// Shows the answer that the last update has recorded.
+/// Shows what the last update has recorded.
 pub fn check_reload(examination: &Examination<'_>) -> DoctorResult {
     let check = DoctorCheck::Reload;
-    let Some(answer) = last_reload_answer(examination.context) else {
+    let context = examination.context;
+    let Some(answer) = last_reload_answer(context) else {
         return DoctorResult::unknown(check, "eccfg has not reloaded the mail server yet");
     };
     let request = format!("{CONSOLE_PROGRAM} {RELOAD_REQUEST}");
     examination.keep(&request, "recorded by an earlier update", examination.masker.mask(&answer));
-    if confirms_reload(&answer) {
-        DoctorResult::passed(check, "the console has confirmed the last successful reload")
+    let retry = "run `eccfg pull`, which tries again and shows the error";
+    if confirms_reload(&answer) && duravip::due_marker(context).is_some() {
+        DoctorResult::failed(check, "the last reload has not been announced to DuraVIP", retry)
+    } else if confirms_reload(&answer) {
+        DoctorResult::passed(check, "the console has confirmed the last reload")
+    } else if reports_failure(&answer) || is_known_to_confirm(context) {
+        DoctorResult::failed(check, "the last reload has failed", retry).with_output(&answer)
     } else {
         DoctorResult::unknown(check, "the answer to the last reload is not recognized")
             .with_output(&answer)
     }
+}
+
+/// Whether a command line runs the console command that is dangerous to poll.
+pub fn runs_summary(line: &str) -> bool {
+    line.contains(CONSOLE_PROGRAM) && line.contains(SUMMARY_REQUEST)
 }
 
 #[cfg(test)]
@@ -170,11 +190,9 @@ mod tests {
     fn manager_that_does_not_identify_itself_is_found_by_its_process() {
         let status =
             |product, running: &str| process_result(product, |name| running.contains(name)).status;
-        for product in [None, Some(Product::MailServer)] {
-            assert!(matches!(status(product, "eccmgr"), DoctorStatus::Failed { .. }));
-            assert_eq!(status(product, "eccmgr ecelerity"), DoctorStatus::Passed);
-            assert_eq!(status(product, ""), DoctorStatus::Unknown);
-        }
-        assert_eq!(status(Some(Product::Manager), "eccmgr"), DoctorStatus::Passed);
+        assert!(matches!(status(Product::MailServer, "eccmgr"), DoctorStatus::Failed { .. }));
+        assert_eq!(status(Product::MailServer, "eccmgr ecelerity"), DoctorStatus::Passed);
+        assert_eq!(status(Product::MailServer, ""), DoctorStatus::Unknown);
+        assert_eq!(status(Product::Manager, "eccmgr"), DoctorStatus::Passed);
     }
 }

@@ -5,28 +5,44 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
-use ecconfigd_momentum::assumptions::{CHECK_PASSED, CHECK_PROGRAM, DUMP_PROGRAM, DoctorCheck};
+use ecconfigd_momentum::answers::Product;
+use ecconfigd_momentum::assumptions::{
+    CHECK_PASSED, CHECK_PROGRAM, CONSOLE_VARIABLE, DUMP_PROGRAM, DoctorCheck, MAIN_FILE_VARIABLE,
+    SEARCH_PATH_VARIABLE,
+};
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_validation::{FileDiagnostic, Files, counted, validate_all};
 use ecconfigd_worktree::{ExchangeSupport, WorkingCopyPaths, test_exchange};
 use nix::unistd::{User, geteuid};
 
 use super::{DoctorResult, Examination, NoAnswer};
-use crate::Error;
 use crate::mail_server::check::{self, check_command, has_accepted, is_vendor_check};
 use crate::mail_server::shell::{ShellCommand, answer_of};
 use crate::node::live_files::LiveFiles;
-use crate::node::profile::ignored_variables;
+use crate::node::profile::unexpanded_variables;
+use crate::{Context, Error};
+
+/// The failure, if eccfg cannot read `environment` or cluster.boot.
+pub fn invalid_settings(context: Context<'_>) -> Option<DoctorResult> {
+    let error = context.variable(check::VARIABLE).and_then(|_| context.cluster_boot()).err()?;
+    let fix = match &error {
+        Error::File { path, .. } => format!("let {SERVICE} read {}", path.display()),
+        _ => "correct that line".to_owned(),
+    };
+    let summary = "cannot read the node's settings, so its other checks are skipped";
+    Some(
+        DoctorResult::failed(DoctorCheck::Environment, summary, fix)
+            .with_output(&error.to_string()),
+    )
+}
 
 pub fn check_environment(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Environment;
     let context = examination.context;
-    if let Err(error) = context.variable(check::VARIABLE).and_then(|_| context.cluster_boot()) {
-        let result =
-            DoctorResult::failed(check, "the node's settings are invalid", "correct that file");
-        return Ok(result.with_output(&error.to_string()));
-    }
-    let ignored = ignored_variables(context)?;
+    let ignored = unexpanded_variables(
+        context,
+        &[SEARCH_PATH_VARIABLE, MAIN_FILE_VARIABLE, CONSOLE_VARIABLE],
+    )?;
     if ignored.is_empty() {
         return Ok(DoctorResult::passed(check, "environment and cluster.boot are valid"));
     }
@@ -34,13 +50,13 @@ pub fn check_environment(examination: &Examination<'_>) -> Result<DoctorResult, 
     let file = context.layout.environment();
     Ok(DoctorResult::failed(
         check,
-        format!("only a shell can expand {names}, so eccfg may check the wrong files"),
-        format!("write the value without variables or commands in {}", file.display()),
+        format!("only a shell can expand {names}, so eccfg cannot use the value"),
+        format!("write it without variables or commands in {}", file.display()),
     ))
 }
 
 /// Runs the checks of `eccfg check --all`.
-pub fn check_files(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
+pub fn check_files(examination: &Examination<'_>, product: Product) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Files;
     let (Ok(live), Some(site)) = (&examination.live, &examination.site) else {
         return Ok(DoctorResult::unknown(check, "cannot read the live files"));
@@ -49,6 +65,7 @@ pub fn check_files(examination: &Examination<'_>) -> Result<DoctorResult, Error>
     let main_file =
         configuration.nodes().known().first().and_then(|node| configuration.main_file(node));
     if examination.has_console()
+        && product == Product::MailServer
         && let Some(result) = check_main_file(examination, live, main_file.is_some())
     {
         return Ok(result);
@@ -107,7 +124,7 @@ fn check_main_file(
 
 fn describe(live: &LiveFiles, found: &FileDiagnostic) -> String {
     let FileDiagnostic { file, diagnostic } = found;
-    let content = fs::read(live.directory.join(file)).unwrap_or_default();
+    let content = fs::read(live.locate(file)).unwrap_or_default();
     let line =
         1 + content.iter().take(diagnostic.span.start).filter(|byte| **byte == b'\n').count();
     let severity = if diagnostic.severity == Severity::Error { "error" } else { "warning" };
@@ -115,7 +132,10 @@ fn describe(live: &LiveFiles, found: &FileDiagnostic) -> String {
 }
 
 /// Runs the check that each update will run.
-pub fn check_with_vendor(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
+pub fn check_with_vendor(
+    examination: &Examination<'_>,
+    product: Product,
+) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::VendorCheck;
     let Some(line) = check_command(examination.context)? else {
         return Ok(DoctorResult::unknown(check, format!("{CHECK_PROGRAM} is not installed")));
@@ -127,8 +147,13 @@ pub fn check_with_vendor(examination: &Examination<'_>) -> Result<DoctorResult, 
         ..examination.command(&line, check::TIME_LIMIT.get())
     };
     let other_check = format!("set {} to another command", check::VARIABLE);
-    let output = match examination.run(name, &command) {
-        Ok(output) if has_accepted(&line, &output) => {
+    let result = if is_vendor_check(&line) {
+        examination.run(name, &command)
+    } else {
+        examination.run_configured(name, &command)
+    };
+    let output = match result {
+        Ok(output) if has_accepted(&line, product, &output) => {
             return Ok(DoctorResult::passed(check, format!("{name} accepts the live files")));
         }
         Ok(output) => output,
@@ -180,7 +205,7 @@ pub fn check_permissions(examination: &Examination<'_>) -> Result<DoctorResult, 
         }
     };
     let mut unreadable = live.paths();
-    unreadable.retain(|path| File::open(conf.join(path)).is_err());
+    unreadable.retain(|path| File::open(live.locate(path)).is_err());
     unreadable.extend(live.unreadable.iter().cloned());
     if unreadable.is_empty() {
         return Ok(DoctorResult::passed(check, format!("{user} can read all live files")));
@@ -189,6 +214,12 @@ pub fn check_permissions(examination: &Examination<'_>) -> Result<DoctorResult, 
         "{user} cannot read {}, which can fail a reload",
         counted(unreadable.len(), "path")
     );
+    let is_outside = unreadable.iter().any(|path| path.starts_with('/'));
+    let fix = if is_outside {
+        format!("let {user} read these paths and the directories above them")
+    } else {
+        fix
+    };
     Ok(DoctorResult::failed(check, summary, fix).with_details(unreadable))
 }
 

@@ -2,11 +2,11 @@
 
 use ecconfigd_fleet::probe::rules_for;
 use ecconfigd_fleet::traffic::CounterFormat;
-use ecconfigd_momentum::assumptions::{
-    CONSOLE_PROGRAM, DoctorCheck, STATS_PATH, STATS_SCRIPT, SUMMARY_REQUEST, SUMMARY_WARNING,
-};
+use ecconfigd_momentum::assumptions::{DoctorCheck, STATS_PATH, STATS_SCRIPT, SUMMARY_WARNING};
 use ecconfigd_validation::{LoadSummary, counted, smtp_listeners};
 
+use super::console::runs_summary;
+use super::masking::mask_arguments;
 use super::{DoctorResult, Examination};
 use crate::Error;
 use crate::mail_server::traffic::{self, CounterSource};
@@ -29,8 +29,7 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
     );
     let polls_console = polls_console.with_output(SUMMARY_WARNING);
     if let CounterSource::Command(line) = &source
-        && line.contains(CONSOLE_PROGRAM)
-        && line.contains(SUMMARY_REQUEST)
+        && runs_summary(line)
     {
         return polls_console;
     }
@@ -43,7 +42,7 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
         }
     };
     let text = source.fetch(examination.context, traffic::TIMEOUT);
-    if let Ok(text) = &text {
+    if let (CounterSource::Stats(_), Ok(text)) = (&source, &text) {
         examination.keep(
             &source.to_string(),
             "succeeded",
@@ -53,7 +52,11 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
     let reading = match text.and_then(|text| source.parse(&text)) {
         Ok(reading) if reading.format == CounterFormat::Console => return polls_console,
         Ok(reading) => reading,
-        Err(error) => {
+        Err(mut error) => {
+            if let CounterSource::Command(line) = &source {
+                error =
+                    String::from_utf8_lossy(&mask_arguments(line, error.as_bytes())).into_owned();
+            }
             return DoctorResult::failed(check, "cannot read the counters", fix)
                 .with_output(&error);
         }

@@ -27,7 +27,7 @@ impl Masker {
     pub fn new(context: Context<'_>, live: Option<&LiveFiles>) -> Self {
         let mut files = vec![context.layout.environment(), context.layout.cluster_boot()];
         if let Some(live) = live {
-            files.extend(live.paths().iter().map(|path| live.directory.join(path)));
+            files.extend(live.paths().iter().map(|path| live.locate(path)));
         }
         files.retain(|file| {
             fs::metadata(file).is_ok_and(|metadata| metadata.len() <= MAX_SEARCHED_BYTES)
@@ -51,6 +51,19 @@ impl Masker {
     pub fn mask_configuration(&self, text: &str) -> String {
         keep_layout(&self.mask(text))
     }
+}
+
+/// Masks the arguments of a command line in its output, except for the names of options and paths.
+pub fn mask_arguments(line: &str, output: &[u8]) -> Vec<u8> {
+    let words =
+        line.split(|letter: char| letter.is_whitespace() || "'\";|&".contains(letter)).skip(1);
+    // A credential has a digit or a separator. Plain words are left, because the output would be unreadable.
+    let may_be_secret = |word: &&str| {
+        let is_name = word.starts_with(['-', '/']) && !word.contains([':', '=']);
+        !is_name && word.contains(|letter: char| letter.is_ascii_digit() || ":=@".contains(letter))
+    };
+    let arguments: Vec<Vec<u8>> = words.filter(may_be_secret).map(Vec::from).collect();
+    Redactor::new(&arguments, &[]).redact_secrets(output)
 }
 
 fn keep_layout(text: &str) -> String {

@@ -33,7 +33,7 @@ use ecconfigd_validation::Site;
 use ecconfigd_worktree::WorkingCopy;
 use serde::Serialize;
 
-use self::masking::Masker;
+use self::masking::{Masker, mask_arguments};
 pub use self::protections::DisabledProtection;
 pub use self::result::{DoctorResult, DoctorStatus};
 use crate::mail_server::confirm::HEALTH_TIMEOUT;
@@ -82,10 +82,14 @@ struct NoAnswer(String);
 
 /// Runs all checks that need no configuration server. `working_copy` is `None` before the migration.
 pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Diagnosis {
-    let live = LiveFiles::list(context);
+    let mut live = LiveFiles::list(context);
+    let site = live.as_mut().ok().and_then(|files| {
+        files.evaluate().ok()?;
+        Site::read(files).ok()
+    });
     let examination = Examination {
         context,
-        site: live.as_ref().ok().and_then(|files| Site::read(files).ok()),
+        site,
         settings: working_copy.map(checked_out_settings).unwrap_or_default(),
         subcluster: working_copy
             .map(|copy| copy.checkouts[0].subcluster.clone())
@@ -94,6 +98,11 @@ pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Dia
         answers: RefCell::default(),
         live,
     };
+    // Every other check depends on these settings, and would only repeat the problem.
+    if let Some(failure) = files::invalid_settings(context) {
+        let results = vec![failure.masked(&examination.masker)];
+        return Diagnosis { results, disabled: Vec::new(), answers: Vec::new() };
+    }
     let mut results = Vec::new();
     let mut add = |check: DoctorCheck, result: Result<DoctorResult, Error>| {
         let unknown = |error: Error| {
@@ -101,27 +110,29 @@ pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Dia
         };
         results.push(result.unwrap_or_else(unknown).masked(&examination.masker));
     };
-    add(DoctorCheck::Environment, files::check_environment(&examination));
-    add(DoctorCheck::Files, files::check_files(&examination));
-    add(DoctorCheck::VendorCheck, files::check_with_vendor(&examination));
-    add(DoctorCheck::Permissions, files::check_permissions(&examination));
-    add(DoctorCheck::Exchange, files::check_exchange(&examination));
-
     let version =
         examination.has_console().then(|| examination.ask_console(VERSION_REQUEST, HEALTH_TIMEOUT));
     let answer = version.as_ref().and_then(|answer| answer.as_ref().ok());
-    let product = answer.and_then(console::product_of).or_else(|| known_product(context));
+    let product = answer
+        .and_then(console::product_of)
+        .or_else(|| known_product(context))
+        .unwrap_or(Product::MailServer);
+
+    add(DoctorCheck::Environment, files::check_environment(&examination));
+    add(DoctorCheck::Files, files::check_files(&examination, product));
+    add(DoctorCheck::VendorCheck, files::check_with_vendor(&examination, product));
+    add(DoctorCheck::Permissions, files::check_permissions(&examination));
+    add(DoctorCheck::Exchange, files::check_exchange(&examination));
     add(DoctorCheck::Console, console::check_console(&examination, version.as_ref()));
     add(DoctorCheck::Health, console::check_health(&examination, answer));
     if examination.has_console() {
         add(DoctorCheck::Process, Ok(console::check_process(product)));
         add(DoctorCheck::Reload, Ok(console::check_reload(&examination)));
-        let product = product.unwrap_or(Product::MailServer);
         let running = values::read_running(&examination, answer);
         add(DoctorCheck::Running, values::check_running(&examination, &running, product));
         add(DoctorCheck::Eval, Ok(values::check_eval(&examination, &running)));
     }
-    let carries_mail = product != Some(Product::Manager);
+    let carries_mail = product == Product::MailServer;
     if carries_mail {
         add(DoctorCheck::Counters, Ok(mail::check_counters(&examination)));
         add(DoctorCheck::Probe, mail::check_probe(&examination));
@@ -148,6 +159,18 @@ impl Examination<'_> {
     /// Runs a command, and keeps its answer under the name `request`.
     fn run(&self, request: &str, command: &ShellCommand<'_>) -> Result<Output, NoAnswer> {
         self.run_masked(request, command, Masker::mask)
+    }
+
+    /// Runs a command that the site has configured. Its output can be anything, so it is not kept for the bundle, and
+    /// the arguments of the command are masked in it.
+    fn run_configured(
+        &self,
+        variable: &str,
+        command: &ShellCommand<'_>,
+    ) -> Result<Output, NoAnswer> {
+        let output = self.run_masked(variable, command, |_, _| String::new())?;
+        let mask = |stream: &[u8]| mask_arguments(command.line, stream);
+        Ok(Output { stdout: mask(&output.stdout), stderr: mask(&output.stderr), ..output })
     }
 
     fn run_masked(

@@ -87,10 +87,10 @@ pub fn check_running(
     let names: Vec<String> = differences.into_iter().map(|option| option.name).collect();
     let gaps: Vec<String> = files.gaps().map(|gap| gap.to_string()).collect();
     let result = if !gaps.is_empty() {
-        // A file outside the working copy, such as `Local_Changes_File`, can set or override anything.
+        // Those files can set or override anything.
         DoctorResult::unknown(
             check,
-            format!("found {options} with another value, but could not read all files"),
+            "cannot compare all options, because some included files cannot be read",
         )
     } else if names.is_empty() {
         DoctorResult::passed(check, "the running values are those of the live files")

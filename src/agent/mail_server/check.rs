@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_momentum::answers::{confirms_check, reports_failure, reports_syntax_error};
+use ecconfigd_momentum::answers::{Product, confirms_check, reports_failure, reports_syntax_error};
 use ecconfigd_momentum::assumptions::{CHECK_PASSED, CHECK_PROGRAM, DUMP_PROGRAM};
 use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
+use super::console::known_product;
 use super::shell::{ShellCommand, answer_of, configured_command, has_program};
 use crate::rejection::reject;
 use crate::report::is_node_working_copy;
@@ -106,10 +107,10 @@ pub fn is_vendor_check(command: &str) -> bool {
 }
 
 /// Whether the check `command` has accepted the files. The vendor documents the output of its own, but no exit status.
-pub fn has_accepted(command: &str, output: &Output) -> bool {
+pub fn has_accepted(command: &str, product: Product, output: &Output) -> bool {
     let answer = answer_of(output);
     if is_vendor_check(command) {
-        confirms_check(&answer)
+        confirms_check(&answer, product)
     } else {
         output.status.success() && !reports_syntax_error(&answer)
     }
@@ -123,7 +124,9 @@ impl TreeValidator for TreeCheck<'_> {
             ..ShellCommand::new(self.context, "check", &self.command)
         };
         self.failed_on_full_disk.set(false);
-        let Err(failure) = command.run(|output| has_accepted(&self.command, output)) else {
+        let product = known_product(self.context).unwrap_or(Product::MailServer);
+        let Err(failure) = command.run(|output| has_accepted(&self.command, product, output))
+        else {
             return Ok(());
         };
         // Tested now, because deleting the rejected files frees some space.

@@ -5,19 +5,19 @@ use std::cell::Cell;
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::process::Output;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_fleet::probation::{MailServerSignal, Probation, ProbationVerdict};
 use ecconfigd_fleet::probe::ProbeBaseline;
-use ecconfigd_momentum::assumptions::{
-    ANNOUNCE_REQUEST, BROADCAST_REQUEST, CONSOLE_PROGRAM, VERSION_REQUEST,
-};
+use ecconfigd_momentum::assumptions::{CONSOLE_PROGRAM, VERSION_REQUEST};
 use ecconfigd_worktree::{TreeRejection, TreeValidator};
 use nix::libc::O_NOFOLLOW;
 
 use super::console::{self, installed_console_command};
+use super::duravip;
 use super::loaded::PendingLoad;
 use super::reload::reload_command;
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
@@ -36,6 +36,9 @@ const HEALTH_STAMP: &str = "health-checked";
 pub const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of `version` on a node that has another health check.
 const IDENTIFICATION_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a port may stay closed after the second reload, and how often that is checked.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
+const REOPEN_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time since the last health check.
 pub fn health_age(context: Context<'_>) -> Option<Duration> {
@@ -86,10 +89,13 @@ impl<'a> MailServer<'a> {
         self.loaded_at.set(Some(SystemTime::now()));
         around_reload(self.context, || match restart {
             Some(line) => self.run_restart(line),
-            None => self.run_reloads(pending.follow_ups.reloads_again, time_limit),
+            None => self.run_reloads(&pending, time_limit),
         })?;
-        if restart.is_none() && pending.follow_ups.announces_duravip {
-            self.announce_duravip();
+        // A failure does not fail the release, because a revert would need the same command. The run retries it.
+        if pending.follow_ups.announces_duravip
+            && let Err(error) = duravip::announce(self.context)
+        {
+            tracing::debug!("{error}");
         }
         pending.finish();
         Ok(())
@@ -103,41 +109,49 @@ impl<'a> MailServer<'a> {
 
     fn run_reloads(
         &self,
-        reloads_again: bool,
+        pending: &PendingLoad<'_>,
         time_limit: Duration,
     ) -> Result<(), Box<NodeFailure>> {
-        let command =
-            ShellCommand { time_limit, ..ShellCommand::new(self.context, "reload", &self.reload) };
-        let reload =
-            || command.run(has_succeeded).map_err(|failure| failure.at_stage(FailureStage::Reload));
-        let mut result = reload();
-        // The first reload may report the port as in use, so the second one decides. One that hangs is not repeated.
-        let has_timed_out = result.as_ref().is_err_and(|failure| failure.timeout.is_some());
-        if reloads_again && !has_timed_out {
+        let mut result = self.run_reload(time_limit);
+        let reloads_again = match &result {
+            Ok(()) => pending.follow_ups.reloads_again || pending.lost_port().is_some(),
+            // The first reload may report the port as in use, so the second one decides. One that hangs is not repeated.
+            Err(failure) => pending.follow_ups.reloads_again && failure.timeout.is_none(),
+        };
+        if reloads_again {
             self.context.emit(AgentEvent::ReloadingAgain);
-            result = reload();
+            result = self.run_reload(time_limit);
         }
-        let output = result?;
-        if self.reload.contains(CONSOLE_PROGRAM) {
-            console::record_reload(self.context, &output);
+        result?;
+        let start = Instant::now();
+        while let Some(port) = pending.lost_port() {
+            if start.elapsed() >= time_limit.min(REOPEN_TIMEOUT) {
+                let output = vec![format!(
+                    "port {port} is closed after two reloads, but the files still have a listener on it"
+                )];
+                return Err(Box::new(NodeFailure {
+                    stage: FailureStage::Reload,
+                    output,
+                    ..NodeFailure::default()
+                }));
+            }
+            sleep(REOPEN_INTERVAL);
         }
         Ok(())
     }
 
-    /// A failure does not fail the release, because a revert would need the same command.
-    fn announce_duravip(&self) {
-        // Only the manager can broadcast. It may reload before the others, so each of them announces its view too.
-        let broadcast = format!("{BROADCAST_REQUEST} {ANNOUNCE_REQUEST}");
-        let request = if console::is_manager(self.context) { &broadcast } else { ANNOUNCE_REQUEST };
-        let Ok(Some(line)) = installed_console_command(self.context, request) else { return };
-        let command = ShellCommand {
-            time_limit: HEALTH_TIMEOUT,
-            ..ShellCommand::new(self.context, "announce", &line)
+    fn run_reload(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+        let command =
+            ShellCommand { time_limit, ..ShellCommand::new(self.context, "reload", &self.reload) };
+        let is_console = self.reload.contains(CONSOLE_PROGRAM);
+        let is_success = |output: &Output| {
+            if is_console {
+                console::record_reload(self.context, output)
+            } else {
+                has_succeeded(output)
+            }
         };
-        if let Err(failure) = command.run(has_succeeded) {
-            self.context
-                .emit(AgentEvent::DuravipNotAnnounced(&failure.at_stage(FailureStage::Reload)));
-        }
+        command.run(is_success).map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
     }
 
     /// When [`Self::load`] last started.

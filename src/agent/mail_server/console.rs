@@ -14,14 +14,16 @@ use ecconfigd_momentum::answers::{Product, confirms_reload, reports_failure, ver
 use ecconfigd_momentum::assumptions::{CONSOLE_PROGRAM, CONSOLE_SOCKET, CONSOLE_VARIABLE};
 use ecconfigd_worktree::WorkingCopyPaths;
 
-use super::shell::{answer_of, has_program};
+use super::shell::{answer_of, has_program, has_succeeded};
 use crate::redaction::redactor;
 use crate::{AgentEvent, Context, Error};
 
 /// The version line of the console, or its last answer to `version` if it has never printed one.
 const VERSION_FILE: &str = "console-version";
-/// The answer to the last reload that did not fail.
+/// The answer to the last reload.
 const RELOAD_FILE: &str = "console-reload";
+/// The content of [`VERSION_FILE`] when the console last confirmed a reload.
+const CONFIRMED_FILE: &str = "console-confirmed";
 /// Maximum length of a recorded answer, in characters.
 const MAX_RECORDED: usize = 500;
 
@@ -78,14 +80,38 @@ pub fn record_version(context: Context<'_>, output: &Output) -> bool {
     true
 }
 
-/// Records the answer to a reload that has not failed, and reports a new one that does not confirm it.
-pub fn record_reload(context: Context<'_>, output: &Output) {
+/// Records the answer to a reload, and returns whether that has succeeded.
+///
+/// The manuals promise a confirmation or else an error message, without listing all of those. So an unknown answer is an
+/// error if this version of the mail server is known to confirm. Otherwise it is reported, once.
+pub fn record_reload(context: Context<'_>, output: &Output) -> bool {
     let answer = answer_of(output);
     let recorded = presentable(context, &answer);
     let is_new = write_record(context, RELOAD_FILE, &recorded);
-    if is_new && !confirms_reload(&answer) {
+    if !has_succeeded(output) {
+        return false;
+    }
+    if confirms_reload(&answer) {
+        write_record(
+            context,
+            CONFIRMED_FILE,
+            &read_record(context, VERSION_FILE).unwrap_or_default(),
+        );
+        return true;
+    }
+    if is_known_to_confirm(context) {
+        return false;
+    }
+    if is_new {
         context.emit(AgentEvent::UnrecognizedReloadAnswer(&recorded));
     }
+    true
+}
+
+/// Whether the running version of the mail server has confirmed a reload on this node.
+pub fn is_known_to_confirm(context: Context<'_>) -> bool {
+    read_record(context, CONFIRMED_FILE)
+        == Some(read_record(context, VERSION_FILE).unwrap_or_default())
 }
 
 /// The answer that [`record_reload`] has stored.

@@ -4,16 +4,19 @@
 //! It lists each configuration that the mail server may have, which is more than one after a load that has failed or
 //! was interrupted. An empty list means that it could have any.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::OpenOptionsExt;
 
 use ecconfigd_base::files;
 use ecconfigd_base::time::timed;
-use ecconfigd_validation::{FollowUps, LoadSummary, Site};
+use ecconfigd_validation::{FollowUps, LoadSummary};
 use nix::libc::O_NOFOLLOW;
 
 use super::console::record_path;
+use super::duravip;
 use crate::node::live_files::LiveFiles;
+use crate::node::ports::listening_ports;
 use crate::{Context, Error};
 
 const FILE: &str = "loaded.json";
@@ -26,6 +29,8 @@ pub struct PendingLoad<'a> {
     /// `None` if the files cannot be read, which the mail server is about to report.
     summary: Option<LoadSummary>,
     pub follow_ups: FollowUps,
+    /// The ports of the live files that are open before the load.
+    open_ports: BTreeSet<u16>,
 }
 
 impl<'a> PendingLoad<'a> {
@@ -33,7 +38,12 @@ impl<'a> PendingLoad<'a> {
     pub fn begin(context: Context<'a>) -> Self {
         let Some(summary) = summarize(context) else {
             store(context, &[]);
-            return Self { context, summary: None, follow_ups: FollowUps::default() };
+            return Self {
+                context,
+                summary: None,
+                follow_ups: FollowUps::default(),
+                open_ports: BTreeSet::new(),
+            };
         };
         let mut candidates = candidates(context);
         let follow_ups = summary.follow_ups(&candidates);
@@ -42,7 +52,21 @@ impl<'a> PendingLoad<'a> {
             let is_bounded = candidates.len() <= MAX_CANDIDATES;
             store(context, if is_bounded { &candidates } else { &[] });
         }
-        Self { context, summary: Some(summary), follow_ups }
+        // Without DuraVIP in the new files, the command may be gone, and must not be retried forever.
+        if follow_ups.announces_duravip && summary.uses_duravip() {
+            duravip::set_due(context);
+        }
+        let open_ports = &summary.own_ports & &listening_ports();
+        Self { context, summary: Some(summary), follow_ups, open_ports }
+    }
+
+    /// A port that the load has closed, although the files keep it. The record cannot predict that if somebody else has
+    /// had the mail server load other files.
+    pub fn lost_port(&self) -> Option<u16> {
+        if self.open_ports.is_empty() {
+            return None;
+        }
+        self.open_ports.difference(&listening_ports()).next().copied()
     }
 
     /// Records that the mail server has the live files, and that nothing more has to follow.
@@ -53,10 +77,14 @@ impl<'a> PendingLoad<'a> {
     }
 }
 
-/// Starts the record on a node that has none. Before the first update, the mail server has the live files.
-pub fn initialize(context: Context<'_>) {
+/// Starts the record on a node that has none. `is_loaded` says whether the mail server is known to have the live files,
+/// as after a takeover but not after a bootstrap.
+pub fn initialize(context: Context<'_>, is_loaded: bool) {
     if record_path(context, FILE).is_some_and(|path| !path.exists()) {
-        store(context, summarize(context).as_slice());
+        let summary = summarize(context);
+        let summary =
+            if is_loaded { summary } else { summary.map(LoadSummary::with_unknown_bindings) };
+        store(context, summary.as_slice());
     }
 }
 
@@ -67,9 +95,7 @@ pub fn last_loaded(context: Context<'_>) -> Option<LoadSummary> {
 
 fn summarize(context: Context<'_>) -> Option<LoadSummary> {
     let summary = timed("summarize the live files", || -> Result<_, Error> {
-        let files = LiveFiles::list(context)?;
-        let site = Site::read_configuration(&files).map_err(Error::file(&files.directory))?;
-        Ok(LoadSummary::of(&site))
+        Ok(LoadSummary::of(&LiveFiles::list(context)?.evaluate()?))
     });
     summary.inspect_err(|error| tracing::debug!("cannot read the live files: {error}")).ok()
 }

@@ -7,12 +7,14 @@
 //! | `check` | the configuration check |
 //! | `reload`, `restart` | has the mail server load the files, and tracks what needs a restart |
 //! | `loaded` | what it has loaded, which decides what has to follow a reload |
+//! | `duravip` | the announcement after a change of bindings |
 //! | `confirm` | the health check, and the trial of a new configuration |
 //! | `traffic` | the counters |
 
 pub mod check;
 pub mod confirm;
 pub mod console;
+pub mod duravip;
 pub mod loaded;
 pub mod reload;
 pub mod restart;

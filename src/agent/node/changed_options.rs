@@ -34,6 +34,9 @@ pub fn may_need_restart(
             if !matches!(format, None | Some(Format::Configuration | Format::MsgcServer)) {
                 continue;
             }
+            if validation::is_read_only_at_start(&String::from_utf8_lossy(&path)) {
+                return Ok(true);
+            }
             if old.is_none() || new.is_none() {
                 added_or_removed.insert((number, path));
             }

@@ -1,41 +1,56 @@
-//! The files in the node's configuration directory as the mail server reads them: with local edits and decrypted
-//! secrets, and whether or not eccfg manages them yet.
+//! The files that the mail server reads on this node, whether or not eccfg manages them yet: the configuration
+//! directory with its local edits and decrypted secrets, and the files elsewhere that it includes.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
 use ecconfigd_base::secret_path::SUFFIX;
-use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_evaluate::{Configuration, GapCause, NodeProfile};
 use ecconfigd_momentum::MAX_DEPTH;
-use ecconfigd_validation::{FileAnalysis, Files, Format, analyze, analyze_oversized};
+use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
+use ecconfigd_validation::{FileAnalysis, Files, Format, Site, analyze, analyze_oversized};
 use ecconfigd_worktree::SVN;
 
 use super::profile::own_profile;
 use crate::{Context, Error};
 
-/// Maximum number of entries. A symbolic link to a directory can lead anywhere.
+/// Maximum number of entries. A symbolic link or an include can lead anywhere.
 const MAX_ENTRIES: usize = 200_000;
+/// How many levels of includes outside the configuration directory are followed.
+const MAX_OUTSIDE_DEPTH: usize = 4;
 
-/// A listing of the configuration directory. Files are read on demand.
+/// A listing of the files. Those outside the configuration directory have absolute paths.
 pub struct LiveFiles {
+    root: PathBuf,
     pub directory: PathBuf,
     pub profile: NodeProfile,
     paths: BTreeSet<String>,
-    /// The directories that this user cannot list.
-    pub unreadable: Vec<String>,
+    /// The directories that this user cannot list, and the included files elsewhere that it cannot open.
+    pub unreadable: BTreeSet<String>,
+    remaining_entries: usize,
+    analyses: RefCell<HashMap<(String, Format), Arc<FileAnalysis>>>,
 }
 
 impl LiveFiles {
+    /// Lists the configuration directory.
+    ///
     /// # Errors
-    /// [`Error::File`] if the directory cannot be listed, or has too many entries.
+    /// [`Error::File`] if it cannot be listed, or has too many entries.
     pub fn list(context: Context<'_>) -> Result<Self, Error> {
         let directory = context.layout.working_copy();
-        let profile = own_profile(context)?;
-        let mut files = Self { directory, profile, paths: BTreeSet::new(), unreadable: Vec::new() };
-        let mut remaining = MAX_ENTRIES;
-        files.add("", &mut remaining).map_err(Error::file(&context.layout.working_copy()))?;
+        let mut files = Self {
+            root: context.layout.root().to_owned(),
+            directory: directory.clone(),
+            profile: own_profile(context)?,
+            paths: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
+            remaining_entries: MAX_ENTRIES,
+            analyses: RefCell::default(),
+        };
+        files.add_directory("", MAX_DEPTH).map_err(Error::file(&directory))?;
         // The evaluator would treat the plaintext as unknown if it saw the encrypted file too.
         let encrypted: Vec<String> =
             files.paths.iter().filter(|path| files.has_plaintext(path)).cloned().collect();
@@ -45,16 +60,66 @@ impl LiveFiles {
         Ok(files)
     }
 
+    /// Evaluates the files, and adds those that they include from elsewhere, as the vendor's installer does.
+    ///
+    /// # Errors
+    /// [`Error::File`] if a file of the configuration directory cannot be read.
+    pub fn evaluate(&mut self) -> Result<Site, Error> {
+        let mut site = Site::read_configuration(self).map_err(Error::file(&self.directory))?;
+        for _ in 0..MAX_OUTSIDE_DEPTH {
+            let known = self.paths.len();
+            for path in [site.configuration(), site.manager_configuration()]
+                .into_iter()
+                .flat_map(outside_paths)
+            {
+                self.add_outside(path);
+            }
+            if self.paths.len() == known {
+                break;
+            }
+            site = Site::read_configuration(self).map_err(Error::file(&self.directory))?;
+        }
+        Ok(site)
+    }
+
+    /// Where a listed path is on this machine.
+    pub fn locate(&self, path: &str) -> PathBuf {
+        match path.strip_prefix('/') {
+            Some(absolute) => self.root.join(absolute),
+            None => self.directory.join(path),
+        }
+    }
+
     fn has_plaintext(&self, path: &str) -> bool {
         path.strip_suffix(SUFFIX).is_some_and(|plaintext| self.paths.contains(plaintext))
     }
 
-    /// `prefix` is empty or ends with a slash.
-    fn add(&mut self, prefix: &str, remaining: &mut usize) -> io::Result<()> {
-        for entry in fs::read_dir(self.directory.join(prefix))? {
+    fn add_outside(&mut self, path: String) {
+        let file = self.locate(&path);
+        let added = fs::metadata(&file).and_then(|metadata| {
+            if metadata.is_dir() {
+                self.add_directory(&format!("{path}/"), 0)?;
+                // Includes skip hidden names, and this one shows that an empty directory exists.
+                self.paths.insert(format!("{path}/."));
+            } else if metadata.is_file() {
+                fs::File::open(&file)?;
+                self.paths.insert(path.clone());
+            }
+            Ok(())
+        });
+        if added.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
+            self.unreadable.insert(path);
+        }
+    }
+
+    /// `prefix` is empty or ends with a slash. `depth` is the number of levels below it to list.
+    fn add_directory(&mut self, prefix: &str, depth: usize) -> io::Result<()> {
+        for entry in fs::read_dir(self.locate(prefix))? {
             let entry = entry?;
-            *remaining =
-                remaining.checked_sub(1).ok_or_else(|| io::Error::other("too many files"))?;
+            self.remaining_entries = self
+                .remaining_entries
+                .checked_sub(1)
+                .ok_or_else(|| io::Error::other("too many files"))?;
             let name = entry.file_name();
             let Some(name) = name.to_str().filter(|name| ![".git", SVN].contains(name)) else {
                 continue;
@@ -64,17 +129,47 @@ impl LiveFiles {
             if kind.is_symlink() {
                 kind = fs::metadata(entry.path()).map_or(kind, |target| target.file_type());
             }
-            if kind.is_file() {
+            if kind.is_file() && prefix.starts_with('/') {
+                self.add_outside(path);
+            } else if kind.is_file() {
                 self.paths.insert(path);
-            } else if kind.is_dir() && Path::new(&path).components().count() < MAX_DEPTH {
-                match self.add(&format!("{path}/"), remaining) {
-                    Err(error) if error.raw_os_error().is_some() => self.unreadable.push(path),
+            } else if kind.is_dir() && depth > 0 {
+                match self.add_directory(&format!("{path}/"), depth - 1) {
+                    Err(error) if error.raw_os_error().is_some() => {
+                        _ = self.unreadable.insert(path)
+                    }
                     listed => listed?,
                 }
             }
         }
         Ok(())
     }
+}
+
+/// The absolute paths outside the configuration directory that a configuration reads. A pattern yields its directory.
+fn outside_paths(configuration: &Configuration) -> BTreeSet<String> {
+    let mut written = Vec::new();
+    for gap in configuration.gaps().filter(|gap| gap.cause == GapCause::Outside) {
+        let beside = gap
+            .include
+            .and_then(|include| Path::new(include.file).parent())
+            .unwrap_or(Path::new(""));
+        written.push(beside.join(gap.path).to_string_lossy().into_owned());
+    }
+    // This file is optional, so its absence is no gap.
+    let local_changes = configuration.root().option("local_changes_file");
+    let local_changes = local_changes.into_iter().flat_map(|option| option.winners());
+    written
+        .extend(local_changes.filter_map(|(setting, _)| setting.value().text().map(str::to_owned)));
+
+    let mut paths = BTreeSet::new();
+    for path in written.iter().filter(|path| path.starts_with('/')) {
+        let pattern = path.rsplit_once('/').filter(|(_, name)| name.contains('*'));
+        let normalized = joined("", pattern.map_or(path, |(directory, _)| directory));
+        paths.extend(normalized.filter(|path| !path.is_empty()).map(|path| format!("/{path}")));
+    }
+    paths.retain(|path| !Path::new(path).starts_with(WORKING_COPY));
+    paths
 }
 
 impl Files for LiveFiles {
@@ -91,16 +186,23 @@ impl Files for LiveFiles {
     }
 
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
-        let file = self.directory.join(path);
-        let read = || {
-            let size = usize::try_from(fs::metadata(&file)?.len()).unwrap_or(usize::MAX);
-            match analyze_oversized(format, size) {
-                Some(analysis) => Ok(analysis),
-                None => fs::read(&file).map(|content| analyze(format, &content)),
-            }
-        };
-        read()
-            .map(Arc::new)
-            .map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
+        let key = (path.to_owned(), format);
+        if let Some(known) = self.analyses.borrow().get(&key) {
+            return Ok(Arc::clone(known));
+        }
+        let analysis = analyze_file(&self.locate(path), format);
+        let analysis = Arc::new(
+            analysis.map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))?,
+        );
+        self.analyses.borrow_mut().insert(key, Arc::clone(&analysis));
+        Ok(analysis)
+    }
+}
+
+fn analyze_file(file: &Path, format: Format) -> io::Result<FileAnalysis> {
+    let size = usize::try_from(fs::metadata(file)?.len()).unwrap_or(usize::MAX);
+    match analyze_oversized(format, size) {
+        Some(analysis) => Ok(analysis),
+        None => Ok(analyze(format, &fs::read(file)?)),
     }
 }

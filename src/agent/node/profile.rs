@@ -26,6 +26,14 @@ pub fn own_profile(context: Context<'_>) -> Result<NodeProfile, Error> {
 /// # Errors
 /// If the `environment` file cannot be read.
 pub fn ignored_variables(context: Context<'_>) -> Result<Vec<&'static str>, Error> {
+    unexpanded_variables(context, &VARIABLES)
+}
+
+/// Those of `names` whose value in the `environment` file only a shell could expand.
+pub fn unexpanded_variables(
+    context: Context<'_>,
+    names: &[&'static str],
+) -> Result<Vec<&'static str>, Error> {
     let file = context.layout.environment();
     let environment = Environment::read(&file).map_err(Error::file(&file))?;
     let is_ignored = |name: &&str| {
@@ -33,7 +41,7 @@ pub fn ignored_variables(context: Context<'_>) -> Result<Vec<&'static str>, Erro
         environment.variables.get(*name).is_some_and(|value| needs_shell(value))
             || environment.bad_lines.iter().any(|line| line.text.contains(&assignment))
     };
-    Ok(VARIABLES.into_iter().filter(is_ignored).collect())
+    Ok(names.iter().copied().filter(is_ignored).collect())
 }
 
 fn needs_shell(value: &str) -> bool {

@@ -30,7 +30,7 @@ use crate::mail_server::check::TreeCheck;
 use crate::mail_server::confirm::MailServer;
 use crate::mail_server::reload::ReloadError;
 use crate::mail_server::traffic::MailCounters;
-use crate::mail_server::{loaded, reload, restart};
+use crate::mail_server::{duravip, loaded, reload, restart};
 use crate::report::report_status;
 use crate::{AgentEvent, Error};
 
@@ -191,7 +191,9 @@ impl Execution<'_> {
             self.state.memory.installed = Some(self.current);
         }
         if self.commands.mail_server.is_some() {
-            loaded::initialize(self.update.context);
+            let memory = &self.state.memory;
+            let is_loaded = memory.installed == Some(self.current) && !memory.reload_pending;
+            loaded::initialize(self.update.context, is_loaded);
         }
         let files = CheckedOutFiles(self.working_copy, self.current);
         let memory = &mut self.state.memory;
@@ -469,6 +471,14 @@ impl Execution<'_> {
             self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;
         let mut result = self.result_of(outcome);
         self.report_outcome(outcome);
+        let is_loaded = self.commands.mail_server.is_some() && !self.state.memory.reload_pending;
+        if is_update && is_loaded && duravip::due_marker(context).is_some() {
+            match duravip::announce(context) {
+                Err(error) if result.is_ok() => result = Err(error),
+                Err(error) => context.emit(AgentEvent::Failed(&error)),
+                Ok(()) => {}
+            }
+        }
         if is_update && self.is_hook_due() {
             self.store()?;
             let hook = self.commands.hook.as_deref();

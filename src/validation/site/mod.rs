@@ -26,7 +26,7 @@ use std::sync::Arc;
 pub use cross::UnusedFile;
 pub use reloads::{FollowUps, LoadSummary};
 pub(crate) use restarts::changed_routes;
-pub use restarts::{RestartNeeded, may_need_restart, restarts, restarts_of};
+pub use restarts::{RestartNeeded, is_read_only_at_start, may_need_restart, restarts, restarts_of};
 pub use risks::smtp_listeners;
 
 use ecconfigd_base::secret_path::SUFFIX;

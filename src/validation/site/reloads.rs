@@ -26,6 +26,8 @@ const LISTENERS: [OptionScope; 6] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadSummary {
     endpoints: BTreeSet<Endpoint>,
+    /// The ports that stay on this node, unlike those of DuraVIP's addresses.
+    pub own_ports: BTreeSet<u16>,
     /// A hash of the bindings and the floating listeners. `None` if the node does not use DuraVIP.
     duravip: Option<String>,
     /// The HTTP listener that serves the counters.
@@ -61,11 +63,24 @@ impl LoadSummary {
         let manager_listens =
             manager.nodes().known().first().map(|node| enabled_listens(manager.root(), node));
         let all_listens = listens.iter().copied().chain(manager_listens.unwrap_or_default());
+        let own_listens = listens.iter().copied().filter(|listen| !is_floating(*listen, node));
         Self {
             endpoints: all_listens.filter_map(Endpoint::of).collect(),
+            own_ports: own_listens.filter_map(Endpoint::of).map(|endpoint| endpoint.port).collect(),
             duravip: duravip_hash(root, &listens, node),
             stats_listener: stats_listener(root, &listens, node),
         }
+    }
+
+    /// Whether any address is managed by DuraVIP.
+    pub fn uses_duravip(&self) -> bool {
+        self.duravip.is_some()
+    }
+
+    /// This summary for a mail server whose bindings may be any others.
+    #[must_use]
+    pub fn with_unknown_bindings(self) -> Self {
+        Self { duravip: None, ..self }
     }
 
     /// What has to follow a reload of this configuration, if the mail server may have any of the `loaded` ones. If that

@@ -8,6 +8,7 @@ use ecconfigd_evaluate::{
     TreeKey, normalize,
 };
 use ecconfigd_momentum::answers::Product;
+use ecconfigd_momentum::assumptions::MESSAGE_GENERATION_FILE;
 use ecconfigd_momentum::config::Span;
 
 use super::Site;
@@ -97,6 +98,11 @@ fn added_adaptive_module(
             && !has(old, OptionScope::Adaptive, old_node)
     };
     pairs.iter().any(is_added).then(|| RestartNeeded::at(module.name(), location, true))
+}
+
+/// Whether every change to the file at this path needs a restart (manual page `4/config/ref-msg-gen-conf`).
+pub fn is_read_only_at_start(path: &str) -> bool {
+    path.rsplit('/').next() == Some(MESSAGE_GENERATION_FILE)
 }
 
 /// Whether editing one file could make [`restarts`] report anything. Adding or removing a file can also do so by
@@ -206,8 +212,18 @@ impl<'r, 's> Direction<'r, 's> {
                     .for_each(|location| report(stanza.name(), location));
             }
             let options = stanza.options().filter(|_| !is_binding_or_group(stanza));
-            for option in options.filter(|it| is_whole || needs_restart(it.name(), stanza)) {
-                self.changes(option).into_iter().for_each(|it| report(it.name(), it.location()));
+            for option in options {
+                let is_static = is_whole || needs_restart(option.name(), stanza);
+                let is_in_static_file =
+                    |setting: &Setting<'_>| is_read_only_at_start(setting.location().file);
+                if !is_static && !option.settings().any(|setting| is_in_static_file(&setting)) {
+                    continue;
+                }
+                for setting in self.changes(option) {
+                    if is_static || is_in_static_file(&setting) {
+                        report(setting.name(), setting.location());
+                    }
+                }
             }
         }
     }

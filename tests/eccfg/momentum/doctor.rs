@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
@@ -167,16 +167,37 @@ fn problems_of_the_site_are_found() {
     machine.write_etc("environment", "CONFFILE=$HOME/a.conf\n");
     assert_eq!(deviations(&node), "environment failed");
 
+    machine.write_etc("environment", "ECCFG_HEALTH='ec_console /tmp/2025 summary'\n");
+    assert_eq!(deviations(&node), "health failed");
+
     machine.write_etc("environment", "ECCFG_METRICS='ec_console /tmp/2025 summary'\n");
     assert_eq!(deviations(&node), "counters failed");
     assert!(!node.take("commands").contains(&"summary".to_owned()));
 }
 
 #[test]
+fn files_outside_the_working_copy_are_compared_too() {
+    let machine = Machine::new(&Server::start());
+    let installer = machine.root.join("opt/msys/etc/installer");
+    fs::create_dir_all(installer.join("ecelerity.d")).unwrap();
+    fs::create_dir_all(installer.join("empty.d")).unwrap();
+    fs::write(installer.join("ecelerity.d/a.conf"), "include \"../listeners.conf\"\n").unwrap();
+    fs::write(installer.join("listeners.conf"), main_file()).unwrap();
+    let includes = ["ecelerity.d", "empty.d"]
+        .map(|name| format!("include \"/opt/msys/etc/installer/{name}\"\n"));
+    machine.write(MAIN, includes.concat());
+    let node = MomentumNode::start(machine, &[]);
+    assert_eq!(deviations(&node), "");
+    node.console("config set Suspend_Delivery true");
+    assert_eq!(deviations(&node), "running failed");
+}
+
+#[test]
 fn file_that_the_mail_server_cannot_read_is_found() {
     const NOBODY: u32 = 65534;
     let machine = Machine::new(&Server::start());
-    machine.write(MAIN, "Max_Retries = 4\n");
+    machine.write(MAIN, "include \"/opt/private.d\"\n");
+    fs::DirBuilder::new().mode(0).create(machine.root.join("opt/private.d")).unwrap();
     machine.write("default/dkim/s1.key", "");
     machine.chmod("default/dkim/s1.key", 0);
     // Root can read any file, and nobody may be unable to reach the build directory.
@@ -194,7 +215,9 @@ fn file_that_the_mail_server_cannot_read_is_found() {
         doctor.output().map(|output| printed = text(&output)).is_ok()
     });
     assert!(
-        printed.contains("failed   permissions:") && printed.contains("  default/dkim/s1.key\n"),
+        printed.contains("failed   permissions:")
+            && printed.contains("  default/dkim/s1.key\n")
+            && printed.contains("  /opt/private.d\n"),
         "{printed}"
     );
 }
@@ -231,7 +254,8 @@ fn bundle_has_the_answers_and_no_secret() {
     let node = MomentumNode::start(machine, &[]);
     // A failing command quotes what it has read, without the name that marks it as a password.
     let environment = "HTTPS_PROXY_PASSWORD=planted-7\n\
-                       ECCFG_HEALTH='echo near planted-2 planted-6.example.org $(echo planted)-7; false planted-8'\n";
+                       ECCFG_HEALTH='echo near planted-2 planted-6.example.org $(echo planted)-7 -u user:planted-8; false'\n\
+                       ECCFG_CHECK=ec_dump_config\n";
     node.machine.write_etc("environment", environment);
 
     let path = node.machine.root.join("bundle.json");
@@ -245,13 +269,9 @@ fn bundle_has_the_answers_and_no_secret() {
             "{secret}: {printed}\n{bundle}"
         );
     }
-    for expected in [
-        "ecelerity version: 4.8",
-        "Configuration valid",
-        "max_retries = 12",
-        "TransientFailures",
-        "near",
-    ] {
+    for expected in
+        ["ecelerity version: 4.8", "ECCFG_CHECK", "max_retries = 12", "TransientFailures", "near"]
+    {
         assert!(bundle.contains(expected), "{expected}: {bundle}");
     }
     assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);

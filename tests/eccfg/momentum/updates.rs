@@ -51,12 +51,37 @@ fn listener_that_moves_is_reloaded_twice_and_so_is_its_revert() {
 }
 
 #[test]
+fn port_that_a_reload_closes_is_reopened_or_fails_the_update() {
+    let port = free_port();
+    let listener = |host: &str| format!("ESMTP_Listener {{ Listen \"{host}:{port}\" {{ }} }}");
+    let (server, node) = site(&listener("127.0.0.1"));
+    let _peer = HealthyPeer::of(&server);
+    server.git().clone_of("global").push_file("ecconfigd.conf", "nodes { confirm = 3 }\n");
+
+    // eccfg does not see what is loaded by hand.
+    node.machine.write(MAIN, listener("*"));
+    node.console(RELOAD);
+    node.console(RELOAD);
+    node.machine.ok(&format!("revert {MAIN}"));
+    push(&server, &format!("{} # comment", listener("127.0.0.1")));
+    succeeds(node.run("pull"));
+    assert!(is_listening(port));
+
+    node.set_quirks("listener-stays-closed");
+    push(&server, &listener("*"));
+    assert!(rejected_pull(&node).contains(&format!("port {port} is closed after two reloads")));
+}
+
+#[test]
 fn changed_bindings_are_announced_to_duravip() {
     let binding = |address: u8| {
         format!("Binding \"a\" {{ Bind_Address = \"192.0.2.{address}\" Enable_Duravip = true }}")
     };
     let (server, node) = site(&binding(1));
     let manager = MomentumNode::manager(&server);
+    let _peer = HealthyPeer::of(&server);
+    // After a bootstrap, the mail server may have had any bindings.
+    assert_eq!(node.take("events"), ["duravip synchronized"]);
 
     push(&server, &binding(2));
     succeeds(node.run("pull"));
@@ -71,11 +96,13 @@ fn changed_bindings_are_announced_to_duravip() {
     node.set_quirks("announce-fails");
     push(&server, &binding(3));
     let output = node.run("pull");
-    assert!(
-        output.status.success() && text(&output).contains("warning: cannot synchronize"),
-        "{}",
-        text(&output)
-    );
+    assert_eq!(output.status.code(), Some(7), "{}", text(&output));
+    assert!(text(&node.run("nodes mta1")).contains("DuraVIP owners are not synchronized"));
+    assert!(text(&node.run("doctor")).contains("failed   reload:"));
+    node.set_quirks("");
+    succeeds(node.run("pull"));
+    assert_eq!(node.take("events").last().unwrap(), "duravip synchronized");
+    assert!(text(&node.run("nodes mta1")).contains("State:        restart"));
 }
 
 #[test]
@@ -118,22 +145,31 @@ fn silent_check_rejects_the_files_with_the_reason() {
 }
 
 #[test]
-fn every_documented_failure_of_a_reload_reverts() {
+fn every_kind_of_failed_reload_reverts() {
     let (server, node) = site("Max_Retries = 4");
     let _peer = HealthyPeer::of(&server);
     server.git().clone_of("global").push_file("ecconfigd.conf", "nodes { confirm = 3 }\n");
     push(&server, "scriptlet \"scriptlet\" { script \"a\" { source = \"absent\" } }");
     assert!(rejected_pull(&node).contains("initialization failed"));
+    node.set_quirks("other-failure");
+    push(&server, "Max_Retries = 6");
+    assert!(rejected_pull(&node).contains("Transaction aborted"));
+    node.set_quirks("");
+    node.run("pull");
     node.set_quirks("reload-denied");
     push(&server, "Max_Retries = 5");
     assert!(rejected_pull(&node).contains("Not Authorized"));
+    assert!(text(&node.run("doctor")).contains("failed   reload: the last reload has failed"));
     assert_eq!(node.machine.read(MAIN), "Max_Retries = 4\n");
 }
 
 #[test]
 fn unrecognized_answer_to_a_reload_is_recorded_and_reported_once() {
     let (server, node) = site("Max_Retries = 4");
+    // Another version need not confirm a reload, although the previous one did.
     node.set_quirks("other-reload");
+    std::fs::write(node.machine.etc(".eccfg/conf/console-confirmed"), "ecelerity version: 4.2")
+        .unwrap();
     for (retries, is_reported) in [(5, true), (6, false)] {
         push(&server, &format!("Max_Retries = {retries}"));
         let output = node.run("pull");
