@@ -74,10 +74,11 @@ programs >"$WORK/programs"
 node_files() {
     at mta1 in_host find /opt/msys/ecelerity/etc -printf '%p %u %m %T@ %C@\n'
 }
-node_files >"$WORK/node-files"
 
 section "Check every host with \`eccfg doctor\`"
-check_same "$WORK/node-files" "doctor leaves a node of the original untouched" node_files
+node_files >"$WORK/node-files"
+check "doctor passes on a node of the original" at mta1 in_host /usr/lib/ecconfigd/eccfg doctor
+check_same "$WORK/node-files" "doctor leaves that node untouched" node_files
 at mta1 in_host install -m 600 /dev/null "$conf/default/private.key"
 check_output 'failed   permissions: ecuser cannot read' "doctor reads the files as ecuser" \
     at mta1 in_host /usr/lib/ecconfigd/eccfg doctor
