@@ -18,7 +18,7 @@ fn committer_is_warned_about_a_secret_key_that_does_not_fit() {
     let node = Machine::named(&server, "mta1");
     let add_key = |key: &rcgen::KeyPair| {
         let mut command = node.eccfg(&["secret", "add", "--from", "-", "default/private"]);
-        succeeds(run_with_input(&mut command, &key.serialize_pem()));
+        succeeds(run_with_input(&mut command, key.serialize_pem()));
     };
     let commit = || {
         let output = node.run("commit -m change");

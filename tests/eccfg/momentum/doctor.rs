@@ -197,7 +197,7 @@ fn file_that_the_mail_server_cannot_read_is_found() {
     const NOBODY: u32 = 65534;
     let machine = Machine::new(&Server::start());
     machine.write(MAIN, "include \"/opt/private.d\"\n");
-    fs::DirBuilder::new().mode(0).create(machine.root.join("opt/private.d")).unwrap();
+    fs::DirBuilder::new().mode(0o0).create(machine.root.join("opt/private.d")).unwrap();
     machine.write("default/dkim/s1.key", "");
     machine.chmod("default/dkim/s1.key", 0);
     // Root can read any file, and nobody may be unable to reach the build directory.
