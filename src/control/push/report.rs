@@ -175,7 +175,7 @@ fn findings_text(PushValidation { findings, forced, .. }: &PushValidation) -> St
         ),
         None if findings.has_errors => format!(
             "note: nothing was changed\n\
-             hint: to commit anyway, run `eccfg commit --force-invalid REASON` or `git push -o \
+             hint: to commit anyway, add `--force-invalid REASON` to the eccfg command, or run `git push -o \
              {FORCE_INVALID}=REASON`\n\
              "
         ),
