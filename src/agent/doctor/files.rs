@@ -1,7 +1,7 @@
 //! The checks of the live files, their permissions and their file system.
 
 use std::cmp::Reverse;
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
@@ -18,7 +18,7 @@ use nix::unistd::{User, geteuid};
 use super::{DoctorResult, Examination, NoAnswer};
 use crate::mail_server::check::{self, check_command, has_accepted, is_vendor_check};
 use crate::mail_server::shell::{ShellCommand, answer_of};
-use crate::node::live_files::LiveFiles;
+use crate::node::live_files::{LiveFiles, read_bounded};
 use crate::node::profile::unexpanded_variables;
 use crate::{Context, Error};
 
@@ -124,11 +124,13 @@ fn check_main_file(
 
 fn describe(live: &LiveFiles, found: &FileDiagnostic) -> String {
     let FileDiagnostic { file, diagnostic } = found;
-    let content = fs::read(live.locate(file)).unwrap_or_default();
+    let content = read_bounded(&live.locate(file)).unwrap_or_default();
     let line =
         1 + content.iter().take(diagnostic.span.start).filter(|byte| **byte == b'\n').count();
     let severity = if diagnostic.severity == Severity::Error { "error" } else { "warning" };
-    format!("{file}:{line}: {severity}[{}]: {}", diagnostic.code, diagnostic.message)
+    let place = format!("{file}:{line}: {severity}[{}]", diagnostic.code);
+    // A message can quote a part of a line, which the masking would not recognize.
+    if live.is_public(file) { format!("{place}: {}", diagnostic.message) } else { place }
 }
 
 /// Runs the check that each update will run.

@@ -8,7 +8,7 @@ use ecconfigd_momentum::masking::{MASK, masked_ranges};
 use ecconfigd_validation::Files;
 
 use crate::Context;
-use crate::node::live_files::LiveFiles;
+use crate::node::live_files::{LiveFiles, read_bounded};
 use crate::redaction::redactor;
 
 /// Larger files are data, and are not searched for passwords.
@@ -34,7 +34,7 @@ impl Masker {
         });
         let mut passwords = Vec::new();
         // The mail server cannot quote a file that its user cannot read.
-        for content in files.iter().filter_map(|file| fs::read(file).ok()) {
+        for content in files.iter().filter_map(|file| read_bounded(file).ok()) {
             passwords
                 .extend(masked_ranges(&content).into_iter().map(|range| content[range].to_vec()));
         }

@@ -3,6 +3,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -88,6 +89,15 @@ impl LiveFiles {
             Some(absolute) => self.root.join(absolute),
             None => self.directory.join(path),
         }
+    }
+
+    /// Whether everybody who can read the repository can read this file: it is no secret, and is not elsewhere.
+    pub fn is_public(&self, path: &str) -> bool {
+        let real = |path: &Path| path.canonicalize().ok();
+        let resolved = real(&self.locate(path));
+        !path.starts_with('/')
+            && resolved == real(&self.directory).map(|directory| directory.join(path))
+            && !self.locate(&format!("{path}{SUFFIX}")).exists()
     }
 
     fn has_plaintext(&self, path: &str) -> bool {
@@ -203,6 +213,26 @@ fn analyze_file(file: &Path, format: Format) -> io::Result<FileAnalysis> {
     let size = usize::try_from(fs::metadata(file)?.len()).unwrap_or(usize::MAX);
     match analyze_oversized(format, size) {
         Some(analysis) => Ok(analysis),
-        None => Ok(analyze(format, &fs::read(file)?)),
+        None => Ok(analyze(format, &read_bounded(file)?)),
+    }
+}
+
+/// Reads at most as much as the file claims to have. A commit can name one in `/proc`, which claims nothing and may never
+/// end. The caller checks that size.
+pub fn read_bounded(file: &Path) -> io::Result<Vec<u8>> {
+    let opened = fs::File::open(file)?;
+    let size = opened.metadata()?.len();
+    let mut content = Vec::new();
+    opened.take(size).read_to_end(&mut content)?;
+    Ok(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_without_a_size_is_not_read() {
+        assert_eq!(read_bounded(Path::new("/proc/self/status")).unwrap(), b"");
     }
 }

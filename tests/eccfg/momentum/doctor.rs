@@ -252,6 +252,9 @@ fn bundle_has_the_answers_and_no_secret() {
     machine.ok("secret add default/private.conf");
     machine.run("commit --add-all --message Secrets");
     let node = MomentumNode::start(machine, &[]);
+    // The checker quotes the lines that it cannot parse.
+    node.machine
+        .write("default/eccluster.conf", "include \"/opt/msys/ecelerity/etc/.eccfg/key\"\n");
     // A failing command quotes what it has read, without the name that marks it as a password.
     let environment = "HTTPS_PROXY_PASSWORD=planted-7\n\
                        ECCFG_HEALTH='echo near planted-2 planted-6.example.org $(echo planted)-7 -u user:planted-8; false'\n\
@@ -262,7 +265,7 @@ fn bundle_has_the_answers_and_no_secret() {
     let printed = text(&node.run(&format!("doctor --bundle {}", path.display())));
     let bundle = fs::read_to_string(&path).unwrap();
     let key = fs::read_to_string(node.machine.etc(".eccfg/key")).unwrap();
-    let key_line = key.lines().max_by_key(|line| line.len()).unwrap();
+    let key_line = &key.lines().max_by_key(|line| line.len()).unwrap()[..12];
     for secret in ["planted", "90817263", &node.machine.password, key_line] {
         assert!(
             !bundle.contains(secret) && !printed.contains(secret),
