@@ -62,6 +62,8 @@ pub enum AgentEvent<'a> {
     ReloadingAgain,
     /// The console has neither confirmed nor rejected a reload, with this answer. Reported once for each answer.
     UnrecognizedReloadAnswer(&'a str),
+    /// The command that synchronizes the owners of DuraVIP addresses has failed after a reload.
+    DuravipNotAnnounced(&'a NodeFailure),
     /// The mail server is about to be restarted.
     Restarting,
     /// A change takes effect only after a restart of the mail server.

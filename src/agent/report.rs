@@ -18,7 +18,7 @@ use crate::mail_server::confirm::health_age;
 use crate::mail_server::console::is_manager;
 use crate::mail_server::reload::reload_command;
 use crate::mail_server::restart::pending_restart;
-use crate::mail_server::traffic;
+use crate::mail_server::{duravip, traffic};
 use crate::node::identity::NodeIdentity;
 use crate::node::profile::{custom_profile, own_profile};
 use crate::{Context, Error};
@@ -86,6 +86,7 @@ pub fn node_report(
             .filter(|(compared, _)| *compared == commits)
             .map(|(_, options)| options),
         probe: probe::status::failures(&paths.state),
+        warning: duravip::warning(context),
         set_aside: SavedEdits::newest_directory(paths)
             .map(|directory| directory.display().to_string()),
         version: ecconfigd_base::version::full().to_owned(),

@@ -168,6 +168,9 @@ pub struct NodeStatus {
     /// The checks of the SMTP probe that are failing. They do not affect `state`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<String>,
+    /// Another problem that does not affect `state`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// The newest directory with uncommitted edits that a revert has set aside, until it is deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub set_aside: Option<String>,

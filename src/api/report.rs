@@ -51,6 +51,9 @@ pub struct NodeReport {
     /// The checks of the SMTP probe that are failing, on one line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<String>,
+    /// A problem that needs attention but does not fail the release, on one line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// The newest directory with uncommitted edits that a revert has set aside, until it is deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub set_aside: Option<String>,
@@ -97,6 +100,7 @@ impl NodeReport {
             edited: self.edited.map(line),
             differs: self.differs.map(line),
             probe: self.probe.map(line),
+            warning: self.warning.map(line),
             set_aside: self.set_aside.map(line),
             search_path: self.search_path.filter(|path| is_plain(path, MAX_SEARCH_PATH)),
             main_file: self.main_file.filter(|path| is_plain(path, MAX_MAIN_FILE)),
@@ -184,8 +188,8 @@ mod tests {
     use super::*;
     use crate::{TrafficCounts, TrafficInterval};
 
-    const TEXTS: [&str; 7] =
-        ["set_aside", "error", "restart", "edited", "differs", "probe", "version"];
+    const TEXTS: [&str; 8] =
+        ["set_aside", "error", "restart", "edited", "differs", "probe", "warning", "version"];
 
     fn report() -> NodeReport {
         NodeReport { node: "mta1".into(), subcluster: "west".into(), ..NodeReport::default() }

@@ -1,7 +1,7 @@
 //! Interprets what Momentum's programs print. The manuals document none of their exit statuses.
 
 use crate::assumptions::{
-    ACCESS_DENIED, CHECK_FOUND_NOTHING, CHECK_PASSED, MANAGER_PROCESS, RELOAD_FAILED,
+    ACCESS_DENIED, CANNOT_OPEN, CHECK_FOUND_NOTHING, CHECK_PASSED, MANAGER_PROCESS, RELOAD_FAILED,
     RELOAD_SUCCEEDED, SYNTAX_ERROR, UNKNOWN_COMMAND,
 };
 
@@ -42,11 +42,14 @@ pub fn is_access_denied(answer: &str) -> bool {
     ACCESS_DENIED.iter().any(|text| answer.contains(text))
 }
 
-/// Whether the answer to a console command says that it has failed.
+/// Whether the output of a command has an error of the console. The command may be a site's script that runs it.
 pub fn reports_failure(answer: &str) -> bool {
-    is_access_denied(answer)
-        || answer.contains(UNKNOWN_COMMAND)
-        || RELOAD_FAILED.iter().any(|text| answer.contains(text))
+    is_access_denied(answer) || RELOAD_FAILED.iter().any(|text| answer.contains(text))
+}
+
+/// Like [`reports_failure`] for the console itself. It adds the phrases that other programs print too.
+pub fn is_console_error(answer: &str) -> bool {
+    reports_failure(answer) || answer.contains(UNKNOWN_COMMAND) || answer.contains(CANNOT_OPEN)
 }
 
 /// Whether the answer to `config reload` says that it has succeeded. An answer can say neither.

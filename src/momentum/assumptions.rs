@@ -55,9 +55,10 @@ pub const STATS_SCRIPT: &str = "msys.gc_stats";
 
 /// The answer to a successful reload.
 pub const RELOAD_SUCCEEDED: &str = "OK";
-/// Parts of the answers to a failed reload. The last two are for a module or a script.
-pub const RELOAD_FAILED: [&str; 3] =
-    ["Reconfigure failed", "initialization failed", "Unable to open"];
+/// Parts of the answers to a failed reload. The second one is for a module or a script.
+pub const RELOAD_FAILED: [&str; 2] = ["Reconfigure failed", "initialization failed"];
+/// The start of the error about a missing script or file.
+pub const CANNOT_OPEN: &str = "Unable to open";
 /// Parts of the answers of a console that rejects the command, and of one that wants a password.
 pub const ACCESS_DENIED: [&str; 2] = ["Not Authorized", "Authorization required"];
 /// The answer to a command that the console does not have.
@@ -228,7 +229,7 @@ fn console() -> Vec<Assumption> {
 }
 
 fn reloads() -> Vec<Assumption> {
-    let [failed, module_failed, script_missing] = RELOAD_FAILED;
+    let [failed, module_failed] = RELOAD_FAILED;
     vec![
         Assumption {
             claim: format!(
@@ -248,7 +249,7 @@ fn reloads() -> Vec<Assumption> {
         Assumption {
             claim: format!(
                 "`{RELOAD_REQUEST}` prints `{RELOAD_SUCCEEDED}`, or else an error such as `{failed}`, \
-                 `{module_failed}` or `{script_missing}`. Once this version of Momentum has confirmed a reload on \
+                 `{module_failed}` or `{CANNOT_OPEN}`. Once this version of Momentum has confirmed a reload on \
                  the node, any other answer is a failure. Until then, the node records it, and the health check \
                  decides"
             ),
@@ -305,7 +306,7 @@ fn reloads() -> Vec<Assumption> {
             ),
             pages: &["4/4-cluster-config-duravip", "4/modules/4-modules-cluster"],
             if_wrong: "an address has two owners or none, until you run the second command on the manager. A node \
-                       whose command fails reports that, and retries it",
+                       whose command fails shows a warning in `eccfg nodes`, and retries it",
             check: None,
         },
         Assumption {

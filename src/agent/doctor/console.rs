@@ -4,7 +4,7 @@ use std::process::Output;
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_momentum::answers::{
-    Product, confirms_reload, is_access_denied, reports_failure, version_line,
+    Product, confirms_reload, is_access_denied, is_console_error, version_line,
 };
 use ecconfigd_momentum::assumptions::{
     ANNOUNCE_REQUEST, CONSOLE_PROGRAM, CONSOLE_VARIABLE, DoctorCheck, MAIL_SERVER_PROCESS,
@@ -164,11 +164,15 @@ pub fn check_reload(examination: &Examination<'_>) -> DoctorResult {
     let request = format!("{CONSOLE_PROGRAM} {RELOAD_REQUEST}");
     examination.keep(&request, "recorded by an earlier update", examination.masker.mask(&answer));
     let retry = "run `eccfg pull`, which tries again and shows the error";
-    if confirms_reload(&answer) && duravip::due_marker(context).is_some() {
-        DoctorResult::failed(check, "the last reload has not been announced to DuraVIP", retry)
+    if confirms_reload(&answer) && duravip::is_due(context) {
+        DoctorResult::failed(
+            check,
+            "the last reload has not been announced to DuraVIP",
+            format!("let {SERVICE} run `{ANNOUNCE_REQUEST}` on the console"),
+        )
     } else if confirms_reload(&answer) {
         DoctorResult::passed(check, "the console has confirmed the last reload")
-    } else if reports_failure(&answer) || is_known_to_confirm(context) {
+    } else if is_console_error(&answer) || is_known_to_confirm(context) {
         DoctorResult::failed(check, "the last reload has failed", retry).with_output(&answer)
     } else {
         DoctorResult::unknown(check, "the answer to the last reload is not recognized")

@@ -5,14 +5,16 @@ use std::cell::Cell;
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::process::Output;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_fleet::probation::{MailServerSignal, Probation, ProbationVerdict};
 use ecconfigd_fleet::probe::ProbeBaseline;
-use ecconfigd_momentum::assumptions::{CONSOLE_PROGRAM, VERSION_REQUEST};
+use ecconfigd_momentum::answers::{Product, is_console_error};
+use ecconfigd_momentum::assumptions::{
+    CONSOLE_PROGRAM, RELOAD_REQUEST, RELOAD_SUCCEEDED, VERSION_REQUEST,
+};
 use ecconfigd_worktree::{TreeRejection, TreeValidator};
 use nix::libc::O_NOFOLLOW;
 
@@ -85,20 +87,26 @@ impl<'a> MailServer<'a> {
     /// Each reload is killed after `time_limit`.
     pub fn load(&self, restarts: bool, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let restart = self.restart.as_ref().filter(|_| restarts);
-        let pending = PendingLoad::begin(self.context);
+        let is_mail_server = console::known_product(self.context) == Some(Product::MailServer);
+        let pending = PendingLoad::begin(self.context, is_mail_server && self.reloads_by_console());
         self.loaded_at.set(Some(SystemTime::now()));
         around_reload(self.context, || match restart {
             Some(line) => self.run_restart(line),
             None => self.run_reloads(&pending, time_limit),
         })?;
-        // A failure does not fail the release, because a revert would need the same command. The run retries it.
         if pending.follow_ups.announces_duravip
-            && let Err(error) = duravip::announce(self.context)
+            && let Err(failure) = duravip::announce(self.context)
         {
-            tracing::debug!("{error}");
+            // This does not fail the release, because a revert would need the same command.
+            self.context.emit(AgentEvent::DuravipNotAnnounced(&failure));
         }
         pending.finish();
         Ok(())
+    }
+
+    /// Whether the reload is the console's own command, whose answer and timing the manuals describe.
+    fn reloads_by_console(&self) -> bool {
+        self.reload.contains(CONSOLE_PROGRAM) && self.reload.trim_end().ends_with(RELOAD_REQUEST)
     }
 
     fn run_restart(&self, line: &str) -> Result<(), Box<NodeFailure>> {
@@ -114,7 +122,7 @@ impl<'a> MailServer<'a> {
     ) -> Result<(), Box<NodeFailure>> {
         let mut result = self.run_reload(time_limit);
         let reloads_again = match &result {
-            Ok(()) => pending.follow_ups.reloads_again || pending.lost_port().is_some(),
+            Ok(()) => pending.follow_ups.reloads_again || pending.has_closed_socket(),
             // The first reload may report the port as in use, so the second one decides. One that hangs is not repeated.
             Err(failure) => pending.follow_ups.reloads_again && failure.timeout.is_none(),
         };
@@ -143,15 +151,24 @@ impl<'a> MailServer<'a> {
     fn run_reload(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let command =
             ShellCommand { time_limit, ..ShellCommand::new(self.context, "reload", &self.reload) };
-        let is_console = self.reload.contains(CONSOLE_PROGRAM);
-        let is_success = |output: &Output| {
-            if is_console {
-                console::record_reload(self.context, output)
-            } else {
-                has_succeeded(output)
+        if !self.reloads_by_console() {
+            return command
+                .run(has_succeeded)
+                .map(drop)
+                .map_err(|failure| failure.at_stage(FailureStage::Reload));
+        }
+        let refresh_version = || _ = self.ask_version(IDENTIFICATION_TIMEOUT);
+        let result =
+            command.run(|output| console::record_reload(self.context, output, refresh_version));
+        result.map(drop).map_err(|failure| {
+            let mut failure = failure.at_stage(FailureStage::Reload);
+            if failure.exit_status == Some(0) && !is_console_error(&failure.output.join("\n")) {
+                failure
+                    .notes
+                    .push(format!("expected \"{RELOAD_SUCCEEDED}\", as after earlier reloads"));
             }
-        };
-        command.run(is_success).map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
+            failure
+        })
     }
 
     /// When [`Self::load`] last started.

@@ -10,11 +10,13 @@ use std::process::Output;
 use ecconfigd_base::files;
 use ecconfigd_base::message::shorten;
 use ecconfigd_client::sanitize;
-use ecconfigd_momentum::answers::{Product, confirms_reload, reports_failure, version_line};
+use ecconfigd_momentum::answers::{
+    Product, confirms_reload, is_console_error, reports_failure, version_line,
+};
 use ecconfigd_momentum::assumptions::{CONSOLE_PROGRAM, CONSOLE_SOCKET, CONSOLE_VARIABLE};
 use ecconfigd_worktree::WorkingCopyPaths;
 
-use super::shell::{answer_of, has_program, has_succeeded};
+use super::shell::{answer_of, has_program};
 use crate::redaction::redactor;
 use crate::{AgentEvent, Context, Error};
 
@@ -83,15 +85,17 @@ pub fn record_version(context: Context<'_>, output: &Output) -> bool {
 /// Records the answer to a reload, and returns whether that has succeeded.
 ///
 /// The manuals promise a confirmation or else an error message, without listing all of those. So an unknown answer is an
-/// error if this version of the mail server is known to confirm. Otherwise it is reported, once.
-pub fn record_reload(context: Context<'_>, output: &Output) -> bool {
+/// error if this version of the mail server is known to confirm. Otherwise it is reported, once. `refresh_version` must
+/// record the current answer to `version`.
+pub fn record_reload(
+    context: Context<'_>,
+    output: &Output,
+    refresh_version: impl FnOnce(),
+) -> bool {
     let answer = answer_of(output);
     let recorded = presentable(context, &answer);
     let is_new = write_record(context, RELOAD_FILE, &recorded);
-    if !has_succeeded(output) {
-        return false;
-    }
-    if confirms_reload(&answer) {
+    if output.status.success() && confirms_reload(&answer) {
         write_record(
             context,
             CONFIRMED_FILE,
@@ -99,6 +103,10 @@ pub fn record_reload(context: Context<'_>, output: &Output) -> bool {
         );
         return true;
     }
+    if !output.status.success() || is_console_error(&answer) {
+        return false;
+    }
+    refresh_version();
     if is_known_to_confirm(context) {
         return false;
     }

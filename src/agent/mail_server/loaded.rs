@@ -16,7 +16,7 @@ use nix::libc::O_NOFOLLOW;
 use super::console::record_path;
 use super::duravip;
 use crate::node::live_files::LiveFiles;
-use crate::node::ports::listening_ports;
+use crate::node::ports::{ListeningSocket, listening_sockets};
 use crate::{Context, Error};
 
 const FILE: &str = "loaded.json";
@@ -29,20 +29,21 @@ pub struct PendingLoad<'a> {
     /// `None` if the files cannot be read, which the mail server is about to report.
     summary: Option<LoadSummary>,
     pub follow_ups: FollowUps,
-    /// The ports of the live files that are open before the load.
-    open_ports: BTreeSet<u16>,
+    /// The sockets that are open before the load, on the ports of the live files.
+    sockets: BTreeSet<ListeningSocket>,
 }
 
 impl<'a> PendingLoad<'a> {
-    /// Records that the mail server may have the live files from now on.
-    pub fn begin(context: Context<'a>) -> Self {
+    /// Records that the mail server may have the live files from now on. `watches_sockets` says whether its
+    /// listeners are those of the files as soon as the load returns.
+    pub fn begin(context: Context<'a>, watches_sockets: bool) -> Self {
         let Some(summary) = summarize(context) else {
             store(context, &[]);
             return Self {
                 context,
                 summary: None,
                 follow_ups: FollowUps::default(),
-                open_ports: BTreeSet::new(),
+                sockets: BTreeSet::new(),
             };
         };
         let mut candidates = candidates(context);
@@ -52,27 +53,35 @@ impl<'a> PendingLoad<'a> {
             let is_bounded = candidates.len() <= MAX_CANDIDATES;
             store(context, if is_bounded { &candidates } else { &[] });
         }
-        // Without DuraVIP in the new files, the command may be gone, and must not be retried forever.
-        if follow_ups.announces_duravip && summary.uses_duravip() {
+        if follow_ups.announces_duravip {
             duravip::set_due(context);
         }
-        let open_ports = &summary.own_ports & &listening_ports();
-        Self { context, summary: Some(summary), follow_ups, open_ports }
+        let mut sockets = if watches_sockets { listening_sockets() } else { BTreeSet::new() };
+        sockets.retain(|socket| summary.own_ports.contains(&socket.port));
+        Self { context, summary: Some(summary), follow_ups, sockets }
     }
 
-    /// A port that the load has closed, although the files keep it. The record cannot predict that if somebody else has
-    /// had the mail server load other files.
+    /// Whether the load has closed a socket on a port that the files keep, and so may have moved a listener. The record
+    /// cannot predict that if somebody else has had the mail server load other files.
+    pub fn has_closed_socket(&self) -> bool {
+        !self.sockets.is_empty() && !self.sockets.is_subset(&listening_sockets())
+    }
+
+    /// A port that the load has closed on all addresses, although the files keep it.
     pub fn lost_port(&self) -> Option<u16> {
-        if self.open_ports.is_empty() {
-            return None;
-        }
-        self.open_ports.difference(&listening_ports()).next().copied()
+        self.sockets.first()?;
+        let open: BTreeSet<u16> = listening_sockets().iter().map(|socket| socket.port).collect();
+        self.sockets.iter().map(|socket| socket.port).find(|port| !open.contains(port))
     }
 
-    /// Records that the mail server has the live files, and that nothing more has to follow.
+    /// Records that the mail server has the live files.
     pub fn finish(self) {
         if candidates(self.context) != self.summary.as_slice() {
             store(self.context, self.summary.as_slice());
+        }
+        // Without DuraVIP the command may be gone, and has nothing left to synchronize.
+        if self.summary.is_some_and(|summary| !summary.uses_duravip()) {
+            duravip::clear(self.context);
         }
     }
 }

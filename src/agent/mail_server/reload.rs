@@ -1,13 +1,10 @@
 //! Reloads the mail server and then runs `ECCFG_HOOK`. Both stay pending in the [`AgentState`] until they succeed.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_momentum::ClusterBoot;
-use ecconfigd_momentum::assumptions::{
-    ANNOUNCE_REQUEST, BROADCAST_REQUEST, CONSOLE_PROGRAM, CONSOLE_SOCKET, RELOAD_REQUEST,
-};
+use ecconfigd_momentum::assumptions::RELOAD_REQUEST;
 use ecconfigd_worktree::{TreeValidator, WorkingCopy, WorkingCopyPaths};
 
 use super::check::TreeCheck;
@@ -40,21 +37,11 @@ pub enum ReloadError {
         quote_details(.0)
     )]
     Hook(Box<NodeFailure>),
-    #[error(
-        "cannot announce the new bindings to DuraVIP{}\n\
-         note: the next pull tries again\n\
-         hint: on the cluster manager, run `{CONSOLE_PROGRAM} {CONSOLE_SOCKET} {BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`\n\
-         hint: after that, to stop trying here, run `rm {}`",
-        quote_details(.failure),
-        .marker.display()
-    )]
-    Announcement { failure: Box<NodeFailure>, marker: PathBuf },
 }
 
 impl ReloadError {
     pub(crate) fn failure(&self) -> &NodeFailure {
-        let (Self::Reload(failure) | Self::Hook(failure) | Self::Announcement { failure, .. }) =
-            self;
+        let (Self::Reload(failure) | Self::Hook(failure)) = self;
         failure
     }
 }

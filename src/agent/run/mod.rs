@@ -471,13 +471,16 @@ impl Execution<'_> {
             self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;
         let mut result = self.result_of(outcome);
         self.report_outcome(outcome);
-        let is_loaded = self.commands.mail_server.is_some() && !self.state.memory.reload_pending;
-        if is_update && is_loaded && duravip::due_marker(context).is_some() {
-            match duravip::announce(context) {
-                Err(error) if result.is_ok() => result = Err(error),
-                Err(error) => context.emit(AgentEvent::Failed(&error)),
-                Ok(()) => {}
-            }
+        let memory = &self.state.memory;
+        let is_running = self.commands.mail_server.is_some()
+            && !memory.reload_pending
+            && memory.health == NodeHealth::Healthy;
+        // The load has already reported the failure, and the node's report keeps showing it.
+        if is_running
+            && duravip::is_due(context)
+            && let Err(failure) = duravip::announce(context)
+        {
+            tracing::debug!("cannot announce the view to DuraVIP: {}", failure.cause());
         }
         if is_update && self.is_hook_due() {
             self.store()?;

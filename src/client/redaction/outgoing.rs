@@ -24,6 +24,7 @@ impl RedactedReport {
             edited,
             differs,
             probe,
+            warning,
             set_aside,
             failure,
             traffic,
@@ -43,7 +44,8 @@ impl RedactedReport {
                 traffic;
             error.as_mut()
         });
-        let lines = [error, restart, edited, differs, probe, set_aside].into_iter().flatten();
+        let lines =
+            [error, restart, edited, differs, probe, warning, set_aside].into_iter().flatten();
         for line in lines.chain(traffic_error) {
             *line = sanitize(&redactor.redact_secrets(line.as_bytes()));
         }
@@ -111,6 +113,7 @@ mod tests {
             edited: line(),
             differs: line(),
             probe: line(),
+            warning: line(),
             failure: Some(failure.into()),
             traffic: Some(TrafficReport { error: line(), ..Default::default() }.into()),
             ..NodeReport::default()
@@ -125,7 +128,7 @@ mod tests {
             let body = body(&text, Redactor::new(&[SECRET.into()], &[]));
             assert!(!body.contains("hunt"), "{body}");
         }
-        assert_eq!(body(SECRET, Redactor::default()).matches("hunter2").count(), 8);
+        assert_eq!(body(SECRET, Redactor::default()).matches("hunter2").count(), 9);
     }
 
     #[test]

@@ -90,6 +90,7 @@ fn size(received: &ReceivedReport) -> usize {
         &report.edited,
         &report.differs,
         &report.probe,
+        &report.warning,
         &report.set_aside,
         &report.search_path,
         &report.main_file,
@@ -108,6 +109,7 @@ fn without_texts(mut received: ReceivedReport) -> ReceivedReport {
         &mut report.edited,
         &mut report.differs,
         &mut report.probe,
+        &mut report.warning,
         &mut report.set_aside,
     ];
     for text in texts.into_iter().flatten() {

@@ -6,7 +6,8 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, quote};
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_momentum::assumptions::{
-    CONSOLE_PROGRAM, RELOAD_SUCCEEDED, STATS_PATH, STATS_SCRIPT, SUMMARY_WARNING,
+    ANNOUNCE_REQUEST, BROADCAST_REQUEST, CONSOLE_PROGRAM, CONSOLE_SOCKET, RELOAD_SUCCEEDED,
+    STATS_PATH, STATS_SCRIPT, SUMMARY_WARNING,
 };
 
 use super::logging::log_to_journal;
@@ -102,6 +103,15 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
             output.note(&message);
             log_to_journal(&message);
         }
+        AgentEvent::DuravipNotAnnounced(failure) => warn_and_log(
+            output,
+            &format!(
+                "cannot synchronize the owners of the DuraVIP addresses after the reload{}\n\
+                 note: each pull tries again\n\
+                 hint: on the cluster manager, run `{CONSOLE_PROGRAM} {CONSOLE_SOCKET} {BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`",
+                quote_details(failure)
+            ),
+        ),
         AgentEvent::Restarting => output.info("Restarting the mail server."),
         AgentEvent::RestartNeeded { reason } => {
             warn_and_log(output, &format!("restart the mail server to apply {reason}"))

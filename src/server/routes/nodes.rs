@@ -130,6 +130,7 @@ fn write_list(
             restart: report.restart.clone(),
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),
+            warning: report.warning.clone().filter(|_| restricted.is_none()),
             probe: report.probe.clone().filter(|_| restricted.is_none()),
             set_aside: report.set_aside.clone().filter(|_| restricted.is_none()),
             machines: row.machines.clone(),

@@ -58,7 +58,8 @@ fn port_that_a_reload_closes_is_reopened_or_fails_the_update() {
     let _peer = HealthyPeer::of(&server);
     server.git().clone_of("global").push_file("ecconfigd.conf", "nodes { confirm = 3 }\n");
 
-    // eccfg does not see what is loaded by hand.
+    // eccfg does not see what is loaded by hand, and another program keeps the port open.
+    let other = std::net::TcpListener::bind(("127.0.0.2", port)).unwrap();
     node.machine.write(MAIN, listener("*"));
     node.console(RELOAD);
     node.console(RELOAD);
@@ -67,6 +68,7 @@ fn port_that_a_reload_closes_is_reopened_or_fails_the_update() {
     succeeds(node.run("pull"));
     assert!(is_listening(port));
 
+    drop(other);
     node.set_quirks("listener-stays-closed");
     push(&server, &listener("*"));
     assert!(rejected_pull(&node).contains(&format!("port {port} is closed after two reloads")));
@@ -96,13 +98,23 @@ fn changed_bindings_are_announced_to_duravip() {
     node.set_quirks("announce-fails");
     push(&server, &binding(3));
     let output = node.run("pull");
-    assert_eq!(output.status.code(), Some(7), "{}", text(&output));
-    assert!(text(&node.run("nodes mta1")).contains("DuraVIP owners are not synchronized"));
+    assert!(
+        output.status.success() && text(&output).contains("warning: cannot synchronize"),
+        "{}",
+        text(&output)
+    );
+    let has_warning = || text(&node.run("nodes")).contains("owners of DuraVIP addresses");
+    assert!(has_warning());
     assert!(text(&node.run("doctor")).contains("failed   reload:"));
     node.set_quirks("");
     succeeds(node.run("pull"));
     assert_eq!(node.take("events").last().unwrap(), "duravip synchronized");
-    assert!(text(&node.run("nodes mta1")).contains("State:        restart"));
+    assert!(!has_warning());
+
+    node.set_quirks("announce-fails");
+    push(&server, "Max_Retries = 4");
+    succeeds(node.run("pull"));
+    assert!(!has_warning());
 }
 
 #[test]
@@ -136,6 +148,18 @@ fn cluster_manager_cannot_pass_the_first_wave() {
 }
 
 #[test]
+fn cluster_manager_may_close_a_port_of_the_mail_servers() {
+    let server = Server::start();
+    let listener = format!("HTTP_Listener {{ Listen \"127.0.0.1:{}\" {{ }} }}\n", free_port());
+    push(&server, &listener);
+    let clone = server.git().clone_of("default");
+    clone.push_file("default/eccluster.conf", &listener);
+    let manager = MomentumNode::manager(&server);
+    clone.push_file("default/eccluster.conf", "# no listener\n");
+    succeeds(manager.run("pull"));
+}
+
+#[test]
 fn silent_check_rejects_the_files_with_the_reason() {
     let (server, node) = site("Max_Retries = 4");
     push(&server, "include \"/etc/absent.conf\"");
@@ -166,10 +190,20 @@ fn every_kind_of_failed_reload_reverts() {
 #[test]
 fn unrecognized_answer_to_a_reload_is_recorded_and_reported_once() {
     let (server, node) = site("Max_Retries = 4");
+    // A command of the site may hide the answer.
+    node.machine.write_etc(
+        "environment",
+        "ECCFG_RELOAD='ec_console /tmp/2025 config reload | grep -q OK'\n",
+    );
+    push(&server, "Max_Retries = 3");
+    succeeds(node.run("pull"));
+    node.machine.write_etc("environment", "ECCFG_HEALTH=true\n");
+
     // Another version need not confirm a reload, although the previous one did.
     node.set_quirks("other-reload");
-    std::fs::write(node.machine.etc(".eccfg/conf/console-confirmed"), "ecelerity version: 4.2")
-        .unwrap();
+    for record in ["console-confirmed", "console-version"] {
+        node.machine.write_etc(&format!(".eccfg/conf/{record}"), "ecelerity version: 4.2");
+    }
     for (retries, is_reported) in [(5, true), (6, false)] {
         push(&server, &format!("Max_Retries = {retries}"));
         let output = node.run("pull");

@@ -43,6 +43,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     for (heading, text) in [
         ("Restart needed", &report.restart),
         ("SMTP probe is failing", &report.probe),
+        ("Warning", &report.warning),
         ("Edits were set aside", &report.set_aside),
     ] {
         if let Some(text) = text {

@@ -32,6 +32,7 @@ pub fn details(node: &NodeStatus) -> Vec<String> {
         ("Option drift", node.drift.clone()),
         ("Restart for", node.restart.clone()),
         ("SMTP probe", node.probe.clone()),
+        ("Warning", node.warning.clone()),
         ("Set aside", node.set_aside.clone()),
     ];
     let mut lines: Vec<String> =

@@ -95,6 +95,7 @@ fn problems(node: &NodeStatus) -> Vec<String> {
         node.drift.as_ref().map(|options| format!("changed running options: {options}")),
         node.restart.as_ref().map(|changes| format!("restart needed: {changes}")),
         node.probe.as_ref().map(|failures| format!("SMTP probe: {failures}")),
+        node.warning.clone(),
         node.set_aside
             .as_ref()
             .map(|directory| format!("a revert has set edits aside in {directory}")),
