@@ -60,13 +60,15 @@ pub fn running_differences(
     running: &Configuration,
     committed: &Configuration,
 ) -> Vec<DriftedOption> {
-    let only_running =
-        running.options().filter(|it| committed.option(it.key()).is_none() && !is_implicit(*it));
+    let only_running = running
+        .options()
+        .filter(|option| committed.option(option.key()).is_none() && !is_implicit(*option));
     let mut drifted = BTreeMap::new();
     for option in committed.options().chain(only_running) {
         let Some(stanzas) = stanza_path(option.stanza()) else { continue };
-        let [set, saved] = [committed, running].map(|it| it.option(option.key()));
-        let winner = set.and_then(|it| it.winner(committed.nodes().all().first()?));
+        let set = committed.option(option.key());
+        let winner = set.and_then(|set| set.winner(committed.nodes().all().first()?));
+        let saved = running.option(option.key());
         let saved: Vec<_> = saved.into_iter().flat_map(MergedOption::settings).collect();
         let is_default = |setting: &Setting<'_>| {
             let (name, value) = (setting.name(), setting.normalized());

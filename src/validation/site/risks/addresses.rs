@@ -38,11 +38,14 @@ fn addresses(configuration: &Configuration) -> BTreeMap<&str, Addresses<'_>> {
     let root = configuration.root();
     let nodes = configuration.nodes();
     let no_directory: NodeSet =
-        nodes.all().iter().filter(|it| nodes[*it].name.is_empty()).collect();
+        nodes.all().iter().filter(|node| nodes[*node].name.is_empty()).collect();
     let mut found = BTreeMap::new();
     for stanza in bindings(configuration) {
-        let scopes = || stanza.ancestors().filter(|it| it.parent().is_some());
-        let setting = |name| union(scopes().filter_map(|it| it.option(name)).map(|it| it.nodes()));
+        let scopes = || stanza.ancestors().filter(|scope| scope.parent().is_some());
+        let setting = |name| {
+            let options = scopes().filter_map(|scope| scope.option(name));
+            union(options.map(|option| option.nodes()))
+        };
         let with = &setting("bind_address") & stanza.nodes();
         let mut without = stanza.nodes() - &with;
         if !without.is_empty() {
@@ -63,18 +66,20 @@ fn addresses(configuration: &Configuration) -> BTreeMap<&str, Addresses<'_>> {
 /// Finds the bindings that lose their address, and new ones without an address unless that is usual at the site.
 pub(super) fn missing<'c>(change: &Change<'c>) -> Vec<Risk<'c>> {
     let new = addresses(change.after);
-    if new.values().all(|it| it.without.is_empty()) {
+    if new.values().all(|binding| binding.without.is_empty()) {
         return Vec::new();
     }
     let old = change.before.map(addresses).unwrap_or_default();
     let usual = if old.is_empty() { &new } else { &old };
-    let most_have_one = usual.values().filter(|it| !it.with.is_empty()).count() * 2 > usual.len();
-    let global =
-        change.after.root().option("bind_address").map(|it| it.nodes()).unwrap_or_default();
+    let with_address = usual.values().filter(|binding| !binding.with.is_empty());
+    let most_have_one = with_address.count() * 2 > usual.len();
+    let global = change.after.root().option("bind_address");
+    let global = global.map(|option| option.nodes()).unwrap_or_default();
     let mut found = Vec::new();
-    for (name, binding) in new.iter().filter(|(_, it)| !it.without.is_empty()) {
-        let (had, lacked) =
-            old.get(name).map_or((NodeSet::EMPTY, NodeSet::EMPTY), |it| (&it.with, &it.without));
+    for (name, binding) in new.iter().filter(|(_, binding)| !binding.without.is_empty()) {
+        let earlier = old.get(name);
+        let had = earlier.map_or(NodeSet::EMPTY, |earlier| &earlier.with);
+        let lacked = earlier.map_or(NodeSet::EMPTY, |earlier| &earlier.without);
         let mut nodes = &binding.without & &change.same_nodes(had);
         // A site's first binding shows by its own host name that it is meant to have its own address.
         let is_first = change.before.is_some() && old.is_empty();
