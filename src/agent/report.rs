@@ -159,7 +159,7 @@ pub fn announce_watch(context: Context<'_>) -> Option<File> {
     File::open(context.layout.eccfg()).ok().filter(|directory| directory.lock_shared().is_ok())
 }
 
-/// Whether any process has called [`announce_watch`], including this one.
+/// Whether `eccfg watch` is running on this node, in this process or another.
 pub fn is_watch_running(context: Context<'_>) -> bool {
     File::open(context.layout.eccfg())
         .is_ok_and(|directory| matches!(directory.try_lock(), Err(TryLockError::WouldBlock)))
