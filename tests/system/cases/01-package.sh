@@ -87,6 +87,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/json.md
 -rw-r--r-- /usr/share/doc/ecconfigd/limits.md
 -rw-r--r-- /usr/share/doc/ecconfigd/logging.md
+-rw-r--r-- /usr/share/doc/ecconfigd/momentum.md
 -rw-r--r-- /usr/share/doc/ecconfigd/monitoring.md
 -rw-r--r-- /usr/share/doc/ecconfigd/troubleshooting.md
 -rw-r--r-- /usr/share/doc/ecconfigd/nodes.md
