@@ -210,8 +210,8 @@ pub fn node_report(data: &[u8]) {
     assert!(json.len() <= NodeReport::MAX_BYTES && NodeReport::parse(&json).is_some());
     report.drop_traffic_series();
     let output = report.failure.map(|failure| failure.excerpt().reason());
-    for text in [report.error, report.restart, report.edited, report.differs, report.probe, output]
-    {
+    let NodeReport { error, restart, edited, differs, probe, warning, .. } = report;
+    for text in [error, restart, edited, differs, probe, warning, output] {
         assert!(!text.unwrap_or_default().contains(char::is_control));
     }
 }
