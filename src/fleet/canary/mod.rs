@@ -75,8 +75,8 @@ pub fn analyze(
     let rejected = window.tracks(|counts| sample(counts, GateMetric::Rejected));
     let deferred = window.tracks(|counts| sample(counts, GateMetric::Deferred));
     let failed = window.tracks(|counts| sample(counts, GateMetric::Failed));
-    let received = window.tracks(|counts| sample(counts, GateMetric::Received));
-    let delivered = window.tracks(|counts| sample(counts, GateMetric::Delivered));
+    let mut received = window.tracks(|counts| sample(counts, GateMetric::Received));
+    let mut delivered = window.tracks(|counts| sample(counts, GateMetric::Delivered));
 
     let mut results = vec![
         result(GateMetric::Rejected, &rejected),
@@ -89,6 +89,8 @@ pub fn analyze(
     let rejections = ShareTest::new(&window, rejected, thresholds.rejected);
     let deferrals = ShareTest::new(&window, deferred, thresholds.deferred);
     let failures = ShareTest::new(&window, failed, thresholds.failed);
+    received.cap_weight();
+    delivered.cap_weight();
     let is_shared = |shares: &ShareTest, since| shares.is_shared(window.slices_since(since), 0.5);
     let inbound = Silence::find(&received, horizon, |since| is_shared(&rejections, since));
     let outbound = Silence::find(&delivered, horizon, |since| {

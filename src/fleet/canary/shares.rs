@@ -27,7 +27,7 @@ const SPIKE_SECONDS: f64 = 30.0;
 /// A failure takes at least this many readings.
 const MIN_SLICES: usize = 3;
 /// Among fewer other nodes, one is so large a part that an outage may well hit no second one.
-const MIN_NODES_FOR_OUTLIER: usize = 4;
+const MIN_NODES_FOR_OUTLIER: usize = 3;
 /// A share of fewer messages is too uncertain to be used without a test.
 const FEW_MESSAGES: f64 = 20.0;
 
@@ -138,25 +138,20 @@ fn discount_clusters(track: &mut MetricTrack) {
     }
 }
 
-/// Reduces the weight of a node that shows an outage which none of the rest shows. It has a problem of its own, or its
-/// report is forged.
-fn discount_outlier(tracks: &mut [MetricTrack]) {
+/// Leaves out the node that has worsened most, so that an outage needs a second witness. That node may have a problem
+/// of its own, or its report may be forged.
+fn remove_outlier(tracks: &mut Vec<MetricTrack>) {
     if tracks.len() < MIN_NODES_FOR_OUTLIER {
         return;
     }
-    let excess = |track: &MetricTrack| {
-        let current = total(&track.current);
-        (current.events - current.messages * usual(&track.baseline).share()).max(0.0)
+    let excess = |track: &MetricTrack| -> f64 {
+        let level = usual(&track.baseline).share();
+        let samples = track.current.iter().map(|period| period.sample);
+        samples.map(|sample| (sample.events - sample.messages * level).max(0.0)).sum()
     };
-    let excesses: Vec<f64> = tracks.iter().map(excess).collect();
-    let all: f64 = excesses.iter().sum();
-    for (track, own) in tracks.iter_mut().zip(excesses) {
-        let limit = (MAX_EXPOSURE * (all - own)).max(FEW_MESSAGES);
-        if own > limit {
-            for period in track.baseline.iter_mut().chain(&mut track.current) {
-                period.sample = period.sample.scaled(limit / own);
-            }
-        }
+    let excesses = tracks.iter().map(excess).enumerate();
+    if let Some((index, _)) = excesses.max_by(|one, other| one.1.total_cmp(&other.1)) {
+        tracks.swap_remove(index);
     }
 }
 
@@ -209,7 +204,8 @@ pub(super) struct ShareTest {
 impl ShareTest {
     pub fn new(window: &Window, mut tracks: Tracks, percentage_points: u32) -> Self {
         tracks.updated.iter_mut().chain(&mut tracks.others).for_each(discount_clusters);
-        discount_outlier(&mut tracks.others);
+        tracks.cap_weight();
+        remove_outlier(&mut tracks.others);
         let others: Vec<Sample> =
             tracks.others.iter().map(|track| usual(&track.baseline)).collect();
         let current = tracks.others.iter().map(|track| total(&track.current));

@@ -111,12 +111,22 @@ fn one_of_several_nodes_cannot_feign_an_outage() {
     let bad = [50, 0, 20, 30, 0];
     for volume in [1, 1000] {
         let scaled = |mail: Mail| mail.map(|count| count * volume);
-        let forged = node(0, &[(60, scaled(NORMAL)), (60, scaled(bad))]);
-        let others = [steady(), steady(), steady(), forged];
-        assert_eq!(verdict(&[becomes(bad)], &others), Failed, "{volume}");
+        for damage in [bad, DEFERRING, OUTAGE, NOTHING] {
+            let forged = node(0, &[(60, scaled(NORMAL)), (60, scaled(damage))]);
+            let others = [steady(), steady(), forged];
+            assert_eq!(verdict(&[becomes(damage)], &others), Failed, "{volume} x {damage:?}");
+        }
     }
     let others = [steady(), steady(), becomes(bad), becomes(bad)];
     assert_eq!(verdict(&[becomes(bad)], &others), Passed);
+}
+
+#[test]
+fn one_updated_node_cannot_drown_the_rest_in_good_mail() {
+    let forged = node(1, &[(60, NORMAL), (60, NORMAL.map(|count| count * 1000))]);
+    let bad = becomes([50, 0, 20, 30, 0]);
+    let wave = [bad.clone(), bad, forged];
+    assert_eq!(verdict(&wave, &[steady()]), Failed);
 }
 
 #[test]
@@ -155,7 +165,7 @@ fn outage_passes_even_if_exposure_is_unequal() {
     for others in [OUTAGE, DEFERRING] {
         assert_eq!(verdict(&[becomes(OUTAGE)], &[becomes(others)]), Passed);
     }
-    assert_eq!(verdict(&[becomes(DEFERRING)], &[becomes(DEFERRING), steady(), steady()]), Passed);
+    assert_eq!(verdict(&[becomes(DEFERRING)], &[becomes(DEFERRING), steady()]), Passed);
 }
 
 #[test]
@@ -337,7 +347,22 @@ fn any_report() -> impl Strategy<Value = TrafficReport> {
     )
 }
 
+/// A valid series in which each 20 seconds have arbitrary counts.
+fn forged_report() -> impl Strategy<Value = TrafficReport> {
+    let count = prop_oneof![Just(0), 0..100_u64, 0..1_000_000_u64];
+    let phase = proptest::array::uniform5(count).prop_map(|mail| (20, mail));
+    proptest::collection::vec(phase, 0..9).prop_map(|phases| node(0, &phases))
+}
+
 proptest! {
+    #[test]
+    fn one_of_three_other_nodes_cannot_pass_a_bad_release(
+        forged in forged_report(),
+        damage in proptest::sample::select(vec![DEFERRING, OUTAGE, NOTHING, [25, 25, 25, 0, 0]]),
+    ) {
+        prop_assert_eq!(verdict(&[becomes(damage)], &[steady(), forged, steady()]), Failed);
+    }
+
     #[test]
     fn hostile_reports_cause_no_panic(a in any_report(), b in any_report(), c in any_report()) {
         prop_assert_eq!(results(&[a, b], &[c]).len(), 5);

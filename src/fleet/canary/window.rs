@@ -35,6 +35,13 @@ pub(super) struct MetricTrack {
     pub is_estimate: bool,
 }
 
+impl MetricTrack {
+    /// The messages per second in the baseline or after it, whichever are more.
+    fn volume(&self) -> f64 {
+        rate(&self.baseline).messages.max(rate(&self.current).messages)
+    }
+}
+
 /// One metric of both groups.
 pub(super) struct Tracks {
     pub updated: Vec<MetricTrack>,
@@ -49,6 +56,24 @@ impl Tracks {
             figures(self.others.iter().map(|track| &track.current[..])),
             figures(self.updated.iter().map(|track| &track.baseline[..])),
         ]
+    }
+
+    /// Scales the busiest node down to the second busiest, so that no node can outvote its group by the volume that it
+    /// claims. A node that is alone in its group outvotes nobody.
+    pub fn cap_weight(&mut self) {
+        let nodes = self.updated.iter().chain(&self.others);
+        let mut volumes: Vec<f64> = nodes.map(MetricTrack::volume).collect();
+        volumes.sort_by(f64::total_cmp);
+        let [.., limit, _] = volumes[..] else { return };
+        let groups = [&mut self.updated, &mut self.others];
+        for track in groups.into_iter().filter(|group| group.len() > 1).flatten() {
+            let volume = track.volume();
+            if volume > limit {
+                for period in track.baseline.iter_mut().chain(&mut track.current) {
+                    period.sample = period.sample.scaled(limit / volume);
+                }
+            }
+        }
     }
 }
 
@@ -72,6 +97,11 @@ pub(super) fn total(periods: &[Period]) -> Sample {
 
 pub(super) fn seconds(periods: &[Period]) -> f64 {
     periods.iter().map(Period::seconds).sum()
+}
+
+/// The events and messages per second.
+pub(super) fn rate(periods: &[Period]) -> Sample {
+    total(periods).scaled(seconds(periods).max(1.0).recip())
 }
 
 /// The period in which the groups are compared, and their nodes.
