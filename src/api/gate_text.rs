@@ -49,6 +49,13 @@ impl fmt::Display for GateResult {
     }
 }
 
+impl GateResult {
+    /// The line that quotes [`Self::reply`].
+    pub fn example(&self) -> Option<String> {
+        self.reply.as_ref().map(|reply| format!("for example \"{reply}\""))
+    }
+}
+
 impl GateFigures {
     /// The figures for a cell of a table, such as `2.1 % of 22,310` or `1,204 in 60 s`.
     pub fn summary_of(&self, metric: GateMetric) -> String {
@@ -100,7 +107,7 @@ mod tests {
             seconds: if nodes == 0 { 0 } else { 40 },
         });
         let verdict = GateVerdict::Failed;
-        GateResult { metric, verdict, updated, others, baseline, is_estimate: false }
+        GateResult { metric, verdict, updated, others, baseline, is_estimate: false, reply: None }
     }
 
     #[test]

@@ -573,14 +573,19 @@ impl WaveVerdict {
         !self.results.is_empty() && self.results.iter().all(|result| result.updated.nodes == 0)
     }
 
-    /// The figures of each gate that has led to a verdict other than `passed`.
+    /// The figures of each gate that has led to a verdict other than `passed`, each followed by its reply, if any.
     pub fn causes(&self) -> Vec<String> {
         if self.lacks_counters() {
             return vec!["no counters from the updated nodes".to_owned()];
         }
         let is_cause =
             |it: &&GateResult| it.verdict == self.verdict && it.verdict != GateVerdict::Passed;
-        self.results.iter().filter(is_cause).map(ToString::to_string).collect()
+        let mut causes = Vec::new();
+        for result in self.results.iter().filter(is_cause) {
+            causes.push(result.to_string());
+            causes.extend(result.example());
+        }
+        causes
     }
 
     /// The verdict on one line, with its causes and the nodes that they were found on.

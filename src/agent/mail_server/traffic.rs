@@ -22,6 +22,7 @@ use super::console::is_manager;
 use super::loaded::last_loaded;
 use super::shell::{ShellCommand, configured_command};
 use crate::probe::is_own_address;
+use crate::redaction::redactor;
 use crate::state::AgentState;
 use crate::{AgentEvent, Context};
 
@@ -186,7 +187,11 @@ impl<'a> MailCounters<'a> {
     fn read(&self, time_limit: Duration) -> Result<CounterReading, String> {
         let reading =
             self.source.fetch(self.context, time_limit).and_then(|text| self.source.parse(&text));
-        let reading = reading.map_err(|error| sanitize(error.as_bytes()))?;
+        let mut reading = reading.map_err(|error| sanitize(error.as_bytes()))?;
+        // The history is stored where every user can read it.
+        for reply in reading.replies.values_mut() {
+            *reply = sanitize(&redactor(self.context).redact(reply.as_bytes()));
+        }
         // The format shows this even if a script hides the console command.
         if reading.format == CounterFormat::Console
             && self.load().format() != Some(CounterFormat::Console)

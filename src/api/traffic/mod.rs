@@ -2,6 +2,8 @@
 
 mod report;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -63,6 +65,9 @@ pub struct TrafficReport {
     /// Whether `deferred` is the growth of the delayed queue, because the mail server does not count deferrals.
     #[serde(skip_serializing_if = "is_default")]
     pub estimates_deferrals: bool,
+    /// For each gate, a typical reply or log message since the last reload, on one line.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub replies: BTreeMap<GateMetric, String>,
     /// Why the last reading failed, on one line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -71,10 +76,14 @@ pub struct TrafficReport {
 impl TrafficReport {
     /// Maximum length of `intervals`.
     pub const MAX_INTERVALS: usize = 48;
+    /// Maximum length of `error` and of each reply, in bytes.
+    pub const MAX_TEXT: usize = 200;
 }
 
 /// What a gate measures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
+)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
@@ -89,6 +98,10 @@ pub enum GateMetric {
     Received,
     /// Whether messages are delivered at all.
     Delivered,
+    /// The share of the received messages that stay in the queue without having been deferred.
+    Backlog,
+    /// The share of the received messages that are neither delivered, failed nor queued.
+    Unaccounted,
     /// A metric from a later version.
     #[serde(other)]
     Unknown,
@@ -142,6 +155,9 @@ pub struct GateResult {
     /// Whether any of the counts is an estimate. See [`TrafficReport::estimates_deferrals`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_estimate: bool,
+    /// If the gate has failed, a typical reply or log message from the updated nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reply: Option<String>,
 }
 
 /// One point of a rollout's time series: an element of `GET /subclusters/NAME/rollout/traffic`.

@@ -1,5 +1,7 @@
 //! Validates and describes the [`TrafficReport`] of a node.
 
+use std::collections::BTreeMap;
+
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::duration;
 use ecconfigd_momentum::masking::mask;
@@ -7,15 +9,14 @@ use ecconfigd_momentum::masking::mask;
 use crate::failure::shorten_to_bytes;
 use crate::{GateMetric, TrafficCounts, TrafficInterval, TrafficReport};
 
-/// Maximum length of `error`, in bytes.
-const MAX_ERROR: usize = 200;
 /// Maximum value of a count. It keeps sums over all nodes far from an overflow.
 const MAX_COUNT: u64 = u32::MAX as u64;
 /// The period of the recent total, in seconds.
 const RECENT: u32 = 300;
 
 impl TrafficCounts {
-    /// The messages that a metric counts, and the rest of those that they are a share of. `None` if either is unknown.
+    /// The messages that a metric counts, and the rest of those that they are a share of. `None` if either is unknown,
+    /// or if the metric also depends on the queue.
     pub fn split(&self, metric: GateMetric) -> Option<(u64, u64)> {
         // A site may lack the counter for the other outcome of a delivery attempt.
         let attempts =
@@ -26,7 +27,7 @@ impl TrafficCounts {
             GateMetric::Failed => self.failed.zip(attempts(self.deferred)),
             GateMetric::Received => self.received.zip(Some(0)),
             GateMetric::Delivered => self.delivered.zip(Some(0)),
-            GateMetric::Unknown => None,
+            GateMetric::Backlog | GateMetric::Unaccounted | GateMetric::Unknown => None,
         }
     }
 
@@ -69,7 +70,8 @@ impl TrafficReport {
             }
             total
         });
-        Self { intervals: Vec::from_iter(total), error: self.error.clone(), ..*self }
+        let intervals = Vec::from_iter(total);
+        Self { intervals, replies: BTreeMap::new(), error: self.error.clone(), ..*self }
     }
 
     /// Labels and values for display. `age` is the seconds since the report was sent.
@@ -103,7 +105,7 @@ impl TrafficReport {
         facts
     }
 
-    /// Masks and shortens `error`. A series that is too long, out of order or has absurd numbers becomes an error.
+    /// Masks and shortens the texts. A series that is too long, out of order or has absurd numbers becomes an error.
     pub(crate) fn validated(mut self) -> Self {
         let is_valid = |interval: &TrafficInterval| {
             interval.from > interval.to
@@ -117,9 +119,10 @@ impl TrafficReport {
             self.error = Some("the node reported implausible numbers".to_owned());
         }
         self.intervals.shrink_to_fit();
-        self.error = self.error.map(|error| {
-            shorten_to_bytes(&printable(mask(&error).as_bytes()).to_string(), MAX_ERROR)
-        });
+        for text in self.error.iter_mut().chain(self.replies.values_mut()) {
+            let safe = printable(mask(text).as_bytes()).to_string();
+            *text = shorten_to_bytes(&safe, Self::MAX_TEXT);
+        }
         self
     }
 }
@@ -183,9 +186,12 @@ mod tests {
             let parsed = received(&traffic);
             assert!(parsed.intervals.is_empty() && parsed.error.is_some(), "{traffic:?}");
         }
-        let error = Some(format!("\x1b[2J{}", "word ".repeat(100)));
-        let error = TrafficReport { error, ..series(&[]) }.validated().error.unwrap();
-        assert!(error.len() <= MAX_ERROR && !error.contains('\x1b'), "{error}");
+        let hostile = format!("\x1b[2J{}", "word ".repeat(100));
+        let replies = [(GateMetric::Deferred, hostile.clone())].into();
+        let parsed = received(&TrafficReport { error: Some(hostile), replies, ..series(&[]) });
+        for text in [&parsed.error.unwrap(), &parsed.replies[&GateMetric::Deferred]] {
+            assert!(text.len() <= TrafficReport::MAX_TEXT && !text.contains('\x1b'), "{text}");
+        }
     }
 
     #[test]

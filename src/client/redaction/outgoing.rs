@@ -39,14 +39,20 @@ impl RedactedReport {
             health_age: _,
             agent: _,
         } = &mut report;
-        let traffic_error = traffic.as_deref_mut().and_then(|traffic| {
-            let TrafficReport { error, intervals: _, loaded: _, reset: _, estimates_deferrals: _ } =
-                traffic;
-            error.as_mut()
+        let traffic_texts = traffic.as_deref_mut().into_iter().flat_map(|traffic| {
+            let TrafficReport {
+                error,
+                replies,
+                intervals: _,
+                loaded: _,
+                reset: _,
+                estimates_deferrals: _,
+            } = traffic;
+            error.iter_mut().chain(replies.values_mut())
         });
         let lines =
             [error, restart, edited, differs, probe, warning, set_aside].into_iter().flatten();
-        for line in lines.chain(traffic_error) {
+        for line in lines.chain(traffic_texts) {
             *line = sanitize(&redactor.redact_secrets(line.as_bytes()));
         }
         if let Some(failure) = failure.as_deref_mut() {
@@ -107,6 +113,7 @@ mod tests {
         let line = || Some(text.to_owned());
         let failure =
             NodeFailure { command: text.into(), output: vec![text.into()], ..Default::default() };
+        let replies = [(ecconfigd_api::GateMetric::Deferred, text.to_owned())].into();
         let report = NodeReport {
             error: line(),
             restart: line(),
@@ -115,7 +122,7 @@ mod tests {
             probe: line(),
             warning: line(),
             failure: Some(failure.into()),
-            traffic: Some(TrafficReport { error: line(), ..Default::default() }.into()),
+            traffic: Some(TrafficReport { error: line(), replies, ..Default::default() }.into()),
             ..NodeReport::default()
         };
         String::from_utf8(RedactedReport::new(report, || redactor).to_json()).unwrap()
@@ -128,7 +135,7 @@ mod tests {
             let body = body(&text, Redactor::new(&[SECRET.into()], &[]));
             assert!(!body.contains("hunt"), "{body}");
         }
-        assert_eq!(body(SECRET, Redactor::default()).matches("hunter2").count(), 9);
+        assert_eq!(body(SECRET, Redactor::default()).matches("hunter2").count(), 10);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! [`analyze`] is a function of the nodes' latest reports alone, so a new leader needs no history.
 //! `docs/canary-analysis.md` describes the method, and `tests/canary` measures its error rates.
 
+mod backlog;
 mod shares;
 mod silence;
 mod statistics;
@@ -10,11 +11,10 @@ mod statistics;
 mod tests;
 mod window;
 
-use ecconfigd_api::{GateMetric, GateResult, GateVerdict, TrafficCounts, TrafficReport};
+use ecconfigd_api::{GateMetric, GateResult, GateVerdict, TrafficReport};
 
 use shares::ShareTest;
 use silence::Silence;
-use statistics::Sample;
 use window::{Tracks, Window};
 
 /// The number of nodes of each group that are used. More would add cost, but no precision that matters.
@@ -34,9 +34,9 @@ pub struct NodeSeries<'a> {
 pub struct GateThresholds {
     /// The minimum rise of the share of rejected messages, in percentage points.
     pub rejected: u32,
-    /// The same for deferrals.
+    /// The same for deferrals, and for the backlog.
     pub deferred: u32,
-    /// The same for permanent failures.
+    /// The same for permanent failures, and for unaccounted mail.
     pub failed: u32,
     /// The number of messages that the updated nodes need for a gate to pass.
     pub min_messages: u64,
@@ -53,7 +53,8 @@ impl Default for GateThresholds {
     }
 }
 
-/// Evaluates the gates `rejected`, `deferred`, `failed`, `received` and `delivered`, in this order.
+/// Evaluates the gates `rejected`, `deferred`, `failed`, `received`, `delivered`, `backlog` and `unaccounted`, in this
+/// order.
 ///
 /// `updated` are the nodes of the current wave that run the release, and `others` those to compare them with. `bake` is
 /// the bake time in seconds: the longer it is, the longer a problem must last before a gate fails.
@@ -72,11 +73,13 @@ pub fn analyze(
     let is_blind = updated.iter().all(|node| node.report.error.is_some());
     let window = Window::new(if is_blind { &[] } else { updated }, others, horizon);
 
-    let rejected = window.tracks(|counts| sample(counts, GateMetric::Rejected));
-    let deferred = window.tracks(|counts| sample(counts, GateMetric::Deferred));
-    let failed = window.tracks(|counts| sample(counts, GateMetric::Failed));
-    let mut received = window.tracks(|counts| sample(counts, GateMetric::Received));
-    let mut delivered = window.tracks(|counts| sample(counts, GateMetric::Delivered));
+    let rejected = window.tracks(GateMetric::Rejected);
+    let deferred = window.tracks(GateMetric::Deferred);
+    let failed = window.tracks(GateMetric::Failed);
+    let mut received = window.tracks(GateMetric::Received);
+    let mut delivered = window.tracks(GateMetric::Delivered);
+    let mut waiting = window.tracks(GateMetric::Backlog);
+    let unaccounted = window.tracks(GateMetric::Unaccounted);
 
     let mut results = vec![
         result(GateMetric::Rejected, &rejected),
@@ -84,11 +87,16 @@ pub fn analyze(
         result(GateMetric::Failed, &failed),
         result(GateMetric::Received, &received),
         result(GateMetric::Delivered, &delivered),
+        result(GateMetric::Backlog, &waiting),
+        result(GateMetric::Unaccounted, &unaccounted),
     ];
 
     let rejections = ShareTest::new(&window, rejected, thresholds.rejected);
     let deferrals = ShareTest::new(&window, deferred, thresholds.deferred);
     let failures = ShareTest::new(&window, failed, thresholds.failed);
+    waiting.updated.iter_mut().for_each(backlog::excuse_surge);
+    let backlog = ShareTest::new(&window, waiting, thresholds.deferred);
+    let losses = ShareTest::new(&window, unaccounted, thresholds.failed);
     received.cap_weight();
     delivered.cap_weight();
     let is_shared = |shares: &ShareTest, since| shares.is_shared(window.slices_since(since), 0.5);
@@ -103,6 +111,8 @@ pub fn analyze(
         failures.verdict(horizon),
         inbound.verdict(),
         outbound.verdict(),
+        backlog.verdict(horizon),
+        losses.verdict(horizon),
     ];
 
     // An outage must not hold the rollout. So messages that it has deferred count, and so does a shared silence.
@@ -111,11 +121,17 @@ pub fn analyze(
     let has_inbound = inbound == Silence::Shared || messages(&[0, 3]) >= minimum;
     let has_outbound = outbound == Silence::Shared || messages(&[1, 2, 4]) >= minimum;
     for (result, verdict) in results.iter_mut().zip(verdicts) {
-        let is_inbound = matches!(result.metric, GateMetric::Rejected | GateMetric::Received);
+        let is_outbound = matches!(
+            result.metric,
+            GateMetric::Deferred | GateMetric::Failed | GateMetric::Delivered
+        );
         let has_enough =
-            result.updated.nodes > 0 && if is_inbound { has_inbound } else { has_outbound };
+            result.updated.nodes > 0 && if is_outbound { has_outbound } else { has_inbound };
         if has_enough || verdict != GateVerdict::Passed {
             result.verdict = verdict;
+        }
+        if verdict == GateVerdict::Failed {
+            result.reply = typical_reply(updated, result.metric);
         }
     }
     results
@@ -135,12 +151,12 @@ pub fn overall_verdict(results: &[GateResult]) -> GateVerdict {
     verdicts.max().unwrap_or(GateVerdict::Inconclusive)
 }
 
-fn sample(counts: &TrafficCounts, metric: GateMetric) -> Option<Sample> {
-    counts.split(metric).map(|(events, rest)| share(events, rest))
-}
-
-fn share(events: u64, rest: u64) -> Sample {
-    Sample { events: events as f64, messages: events as f64 + rest as f64 }
+/// The reply that most of the nodes quote for this gate.
+fn typical_reply(nodes: &[NodeSeries], metric: GateMetric) -> Option<String> {
+    let replies: Vec<&String> =
+        nodes.iter().filter_map(|node| node.report.replies.get(&metric)).collect();
+    let frequency = |reply: &&String| replies.iter().filter(|other| *other == reply).count();
+    replies.iter().copied().max_by_key(frequency).cloned()
 }
 
 /// The figures of a gate, without a conclusion.
@@ -155,5 +171,6 @@ fn result(metric: GateMetric, tracks: &Tracks) -> GateResult {
         others,
         baseline,
         is_estimate,
+        reply: None,
     }
 }

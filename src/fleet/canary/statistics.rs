@@ -16,6 +16,11 @@ pub(super) struct Sample {
 }
 
 impl Sample {
+    /// `rest` are the messages that the metric does not count.
+    pub fn of(events: u64, rest: u64) -> Self {
+        Self { events: events as f64, messages: events as f64 + rest as f64 }
+    }
+
     pub fn with_share(share: f64, messages: f64) -> Self {
         Self { events: share * messages, messages }
     }

@@ -1,10 +1,10 @@
 //! An example for each rule. `tests/canary` measures how they work together.
 
 use ecconfigd_api::GateVerdict::{Failed, Inconclusive, Passed};
-use ecconfigd_api::{GateFigures, TrafficInterval};
+use ecconfigd_api::{GateFigures, TrafficCounts, TrafficInterval};
 use proptest::prelude::*;
 
-use super::statistics::{cluster_size, effective, surprise_of_none};
+use super::statistics::{Sample, cluster_size, effective, surprise_of_none};
 use super::*;
 
 /// Received, rejected, delivered, deferred and failed messages in five seconds.
@@ -73,14 +73,17 @@ fn failures(updated: &[TrafficReport], others: &[TrafficReport]) -> Vec<GateMetr
 fn statistics_match_known_values() {
     let is_near = |value: f64, expected: f64| (value - expected).abs() < 0.005;
     // G = 2 (30 ln 1.5 + 70 ln 0.875 + 10 ln 0.5 + 90 ln 1.125) = 12.97
-    assert!(is_near(share(30, 70).z_above(share(10, 90), 0.0), 3.601));
+    assert!(is_near(Sample::of(30, 70).z_above(Sample::of(10, 90), 0.0), 3.601));
     // Against a huge sample, this is the test of one sample: G = 2 (30 ln 1.5 + 70 ln 0.875) = 5.63
-    assert!(is_near(share(30, 70).z_above(share(1_000_000, 9_000_000), 0.1), 2.373));
-    assert!(is_near(share(70, 30).z_below(0.8), 2.373));
-    assert!(is_near(share(0, 10).upper_bound(1.96), 0.278));
+    assert!(is_near(Sample::of(30, 70).z_above(Sample::of(1_000_000, 9_000_000), 0.1), 2.373));
+    assert!(is_near(Sample::of(70, 30).z_below(0.8), 2.373));
+    assert!(is_near(Sample::of(0, 10).upper_bound(1.96), 0.278));
     // Pearson's statistic is 12.5, with one degree of freedom.
-    assert!(is_near(effective([share(30, 70), share(10, 90)].into_iter()).messages, 16.0));
-    assert!(is_near(cluster_size(&[share(30, 70), share(10, 90)]), 14.5 / 3.0));
+    assert!(is_near(
+        effective([Sample::of(30, 70), Sample::of(10, 90)].into_iter()).messages,
+        16.0
+    ));
+    assert!(is_near(cluster_size(&[Sample::of(30, 70), Sample::of(10, 90)]), 14.5 / 3.0));
     assert!(is_near(surprise_of_none(10.0, 2.0), 6.931));
 }
 
@@ -91,8 +94,66 @@ fn each_gate_fails_for_its_own_problem() {
     assert_eq!(fails(DEFERRING), [GateMetric::Deferred]);
     assert_eq!(fails([50, 0, 39, 1, 10]), [GateMetric::Failed]);
     assert_eq!(fails([0, 0, 49, 1, 0]), [GateMetric::Received]);
-    assert_eq!(fails([50, 0, 0, 0, 0]), [GateMetric::Delivered]);
+    assert_eq!(fails([50, 0, 0, 0, 0]), [GateMetric::Delivered, GateMetric::Unaccounted]);
+    assert_eq!(fails([50, 0, 24, 1, 0]), [GateMetric::Unaccounted]);
     assert_eq!(verdict(&[becomes(NORMAL)], &[steady()]), Passed);
+}
+
+/// Adds the size of a queue that keeps all mail which is neither delivered nor failed.
+fn with_queue(mut report: TrafficReport) -> TrafficReport {
+    let mut queue = 100_000;
+    for interval in &mut report.intervals {
+        let counts = interval.counts;
+        queue += counts.received.unwrap();
+        queue -= counts.delivered.unwrap() + counts.failed.unwrap();
+        interval.queue = Some(queue);
+    }
+    report
+}
+
+const HOLDING: Mail = [50, 0, 24, 1, 0];
+
+#[test]
+fn queue_that_grows_on_the_updated_nodes_alone_is_a_backlog() {
+    let fails = |updated, other| failures(&[with_queue(updated)], &[with_queue(other)]);
+    assert_eq!(fails(becomes(HOLDING), steady()), [GateMetric::Backlog]);
+    assert_eq!(fails(becomes(HOLDING), becomes(HOLDING)), []);
+    assert_eq!(fails(becomes(DEFERRING), steady()), [GateMetric::Deferred]);
+}
+
+#[test]
+fn mail_that_is_not_in_the_queue_is_unaccounted() {
+    let mut discarding = becomes([50, 0, 25, 0, 0]);
+    discarding.intervals.iter_mut().for_each(|interval| interval.queue = Some(7));
+    assert_eq!(failures(&[discarding], &[with_queue(steady())]), [GateMetric::Unaccounted]);
+}
+
+#[test]
+fn mail_in_transit_is_no_backlog() {
+    let mut phases = vec![(60, NORMAL)];
+    phases.extend([(5, [50, 0, 70, 0, 0]), (5, [50, 0, 30, 0, 0])].repeat(6));
+    let uneven = node(1, &phases);
+    assert_eq!(verdict(&[with_queue(uneven.clone())], &[with_queue(steady())]), Passed);
+    assert_eq!(verdict(&[uneven], &[steady()]), Passed);
+}
+
+#[test]
+fn mailing_may_fill_the_queue_unless_deliveries_slow_down() {
+    let delivers =
+        |count| verdict(&[with_queue(becomes([500, 0, count, 1, 0]))], &[with_queue(steady())]);
+    assert_eq!([delivers(200), delivers(20)], [Passed, Failed]);
+}
+
+#[test]
+fn only_a_failed_gate_quotes_the_most_frequent_reply() {
+    let quoting = |text: &str| {
+        let metrics = [GateMetric::Rejected, GateMetric::Deferred];
+        let replies = metrics.map(|metric| (metric, text.to_owned())).into();
+        TrafficReport { replies, ..becomes(DEFERRING) }
+    };
+    let results = results(&["451 later", "451 later", "421 busy"].map(quoting), &[steady()]);
+    assert_eq!(results[0].reply, None);
+    assert_eq!(results[1].reply.as_deref(), Some("451 later"));
 }
 
 #[test]
@@ -365,6 +426,6 @@ proptest! {
 
     #[test]
     fn hostile_reports_cause_no_panic(a in any_report(), b in any_report(), c in any_report()) {
-        prop_assert_eq!(results(&[a, b], &[c]).len(), 5);
+        prop_assert_eq!(results(&[a, b], &[c]).len(), 7);
     }
 }

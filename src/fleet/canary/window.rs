@@ -2,15 +2,12 @@
 
 use std::ops::Range;
 
-use ecconfigd_api::{GateFigures, TrafficCounts, TrafficInterval, TrafficReport};
+use ecconfigd_api::{GateFigures, GateMetric, TrafficInterval, TrafficReport};
 
 use super::statistics::Sample;
-use super::{MAX_NODES, NodeSeries};
+use super::{MAX_NODES, NodeSeries, backlog};
 
 const MAX_SLICES: usize = 24;
-
-/// What a gate reads from an interval, or `None` if a counter that it needs is missing.
-pub(super) type Reading = fn(&TrafficCounts) -> Option<Sample>;
 
 /// One interval of one node. Times are in seconds, and negative because they are relative to the present.
 #[derive(Clone, Copy)]
@@ -178,17 +175,18 @@ impl<'a> Window<'a> {
         slices
     }
 
-    pub fn tracks(&self, reading: Reading) -> Tracks {
-        let updated = self.updated.iter().map(|(node, at)| self.track(node, Some(*at), reading));
-        let others = self.others.iter().map(|node| self.track(node, None, reading));
+    pub fn tracks(&self, metric: GateMetric) -> Tracks {
+        let updated = self.updated.iter().map(|(node, at)| self.track(node, Some(*at), metric));
+        let others = self.others.iter().map(|node| self.track(node, None, metric));
         Tracks { updated: updated.collect(), others: others.collect() }
     }
 
-    fn track(&self, node: &NodeSeries, reload: Option<f64>, reading: Reading) -> MetricTrack {
+    fn track(&self, node: &NodeSeries, reload: Option<f64>, metric: GateMetric) -> MetricTrack {
         let mut baseline = Vec::with_capacity(TrafficReport::MAX_INTERVALS);
         let mut current = Vec::with_capacity(TrafficReport::MAX_INTERVALS);
-        for interval in node.intervals() {
-            let Some(sample) = reading(&interval.counts) else { continue };
+        let intervals: Vec<TrafficInterval> = node.intervals().copied().collect();
+        for (interval, sample) in intervals.iter().zip(samples(&intervals, metric)) {
+            let Some(sample) = sample else { continue };
             let period =
                 Period { start: node.time(interval.from), end: node.time(interval.to), sample };
             let (start, end) = (period.start.max(self.start), period.end.min(self.end));
@@ -204,6 +202,19 @@ impl<'a> Window<'a> {
             }
         }
         MetricTrack { baseline, current, is_estimate: node.report.estimates_deferrals }
+    }
+}
+
+/// What a gate reads from each interval, or `None` if a counter that it needs is missing.
+fn samples(intervals: &[TrafficInterval], metric: GateMetric) -> Vec<Option<Sample>> {
+    let counted = |interval: &TrafficInterval| {
+        let (events, rest) = interval.counts.split(metric)?;
+        Some(Sample::of(events, rest))
+    };
+    match metric {
+        GateMetric::Backlog => backlog::waiting(intervals),
+        GateMetric::Unaccounted => backlog::unaccounted(intervals),
+        _ => intervals.iter().map(counted).collect(),
     }
 }
 

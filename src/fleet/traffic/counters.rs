@@ -1,7 +1,9 @@
 //! Parses the mail server's counters: Momentum's `/stats/summary`, its console command `summary`, or the lines that
 //! `ECCFG_METRICS` prints.
 
-use ecconfigd_api::TrafficCounts;
+use std::collections::BTreeMap;
+
+use ecconfigd_api::{GateMetric, TrafficCounts};
 use ecconfigd_momentum::assumptions::{
     CounterNames, STATS_DEFERRED, STATS_FIELDS, SUMMARY_DELAYED, SUMMARY_LABELS,
 };
@@ -27,6 +29,9 @@ pub struct CounterReading {
     pub epoch: Option<String>,
     /// The seconds since the counters started.
     pub age: Option<u64>,
+    /// For each gate, a typical reply since the previous reading.
+    #[serde(skip)]
+    pub replies: BTreeMap<GateMetric, String>,
     /// The format that the reading had.
     pub format: CounterFormat,
 }
@@ -131,9 +136,27 @@ impl CounterReading {
                 let epoch = (value.len() <= MAX_EPOCH).then(|| value.to_owned());
                 return set_once(&mut self.epoch, name, epoch);
             }
-            _ => return Ok(()),
+            _ => {
+                self.set_reply(name, value);
+                return Ok(());
+            }
         };
         set_once(field, name, value.parse().ok())
+    }
+
+    /// Reads a line such as `deferred_reply 451 try again later`.
+    fn set_reply(&mut self, name: &str, text: &str) {
+        let metric = match name {
+            "rejected_reply" => GateMetric::Rejected,
+            "deferred_reply" => GateMetric::Deferred,
+            "failed_reply" => GateMetric::Failed,
+            "backlog_reply" => GateMetric::Backlog,
+            "unaccounted_reply" => GateMetric::Unaccounted,
+            _ => return,
+        };
+        if !text.is_empty() {
+            self.replies.insert(metric, text.to_owned());
+        }
     }
 
     fn set_labeled(&mut self, label: &str, value: Option<u64>) -> Result<(), CounterError> {

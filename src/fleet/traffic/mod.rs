@@ -6,9 +6,12 @@ mod counters;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ecconfigd_api::{Assignment, ReleaseId, TrafficCounts, TrafficInterval, TrafficReport};
+use ecconfigd_api::{
+    Assignment, GateMetric, ReleaseId, TrafficCounts, TrafficInterval, TrafficReport,
+};
 use serde::{Deserialize, Serialize};
 
 pub use counters::{CounterError, CounterFormat, CounterReading};
@@ -72,6 +75,8 @@ pub struct TrafficHistory {
     reloaded: Option<u64>,
     release: Option<LoadedRelease>,
     probe: ProbeRejections,
+    /// The latest reply for each gate since the last reload.
+    replies: BTreeMap<GateMetric, String>,
 }
 
 /// The rejections that the SMTP probe has caused.
@@ -136,6 +141,7 @@ impl TrafficHistory {
                     }
                     self.spans.push(Span { start: *start, end: now, counts, queue: reading.queue });
                     self.shrink(now);
+                    self.replies.extend(reading.replies.clone());
                 }
             }
         }
@@ -154,6 +160,7 @@ impl TrafficHistory {
     /// Ends the series at the last reading, because the mail server is about to load other files.
     pub fn begin_reload(&mut self) {
         self.is_open = false;
+        self.replies.clear();
         // A second reload within one update is a revert. See `follow_release`.
         if let Some(trial) = self.reloaded.take().filter(|_| self.release.is_some()) {
             self.spans.retain(|span| span.start < trial);
@@ -231,6 +238,7 @@ impl TrafficHistory {
             loaded: self.loaded().map(ago),
             reset: self.reset.map(ago),
             estimates_deferrals: self.last.as_ref().is_some_and(|it| it.1.estimates_deferrals()),
+            replies: self.replies.clone(),
             error: self.error.clone(),
         }
     }

@@ -120,6 +120,21 @@ fn rejections_of_the_probe_are_subtracted_only_from_a_summary() {
 }
 
 #[test]
+fn latest_reply_is_reported_until_the_next_reload() {
+    let replies = |history: &TrafficHistory| {
+        Vec::from_iter(history.series(100 * SECOND).replies.into_values())
+    };
+    let mut history = TrafficHistory::default();
+    record(&mut history, 0, "deferred 0");
+    record(&mut history, 10, "deferred 5\ndeferred_reply 451 try later");
+    record(&mut history, 20, "deferred 5\ndeferred_reply");
+    assert_eq!(replies(&history), ["451 try later"]);
+    load(&mut history, 25, 1, 0);
+    record(&mut history, 25, "deferred 6\ndeferred_reply 451 from before the reload");
+    assert!(replies(&history).is_empty());
+}
+
+#[test]
 fn period_with_a_reset_is_left_out() {
     for (before, after) in [
         ("received 50", "received 8"),

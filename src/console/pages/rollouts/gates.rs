@@ -35,8 +35,8 @@ pub(super) fn add_results(shown: &ShownRollout, page: &mut Page) {
     let mut card =
         Card::new(heading).action(verdict_badge(latest.verdict)).action(Phrase::join(", ", notes));
     // The cause of a stop is already on the page.
-    for failure in latest.failures().filter(|_| cause.is_none()) {
-        card = card.with(Notice::new(Tone::Bad, failure.to_string()));
+    if cause.is_none() && latest.verdict == GateVerdict::Failed {
+        card = card.with(Notice::new(Tone::Bad, latest.causes().join("; ")));
     }
     card = match latest.lacks_counters() {
         true => card.with(Paragraph::of("The updated nodes have not reported any counters.")),
@@ -80,6 +80,8 @@ fn label(metric: GateMetric) -> &'static str {
         GateMetric::Failed => "Failed",
         GateMetric::Received => "Received",
         GateMetric::Delivered => "Delivered",
+        GateMetric::Backlog => "Backlog",
+        GateMetric::Unaccounted => "Unaccounted",
         GateMetric::Unknown => "Unknown",
     }
 }

@@ -56,7 +56,12 @@ fn waves(status: &RolloutStatus, owner: &str) -> Vec<String> {
 }
 
 fn table_row(result: &GateResult) -> Vec<String> {
-    wrap_figures(&format!("  {:12}  ", <&str>::from(result.verdict)), &result.to_string())
+    let prefix = format!("  {:12}  ", <&str>::from(result.verdict));
+    let mut lines = wrap_figures(&prefix, &result.to_string());
+    if let Some(example) = result.example() {
+        lines.extend(wrap(&" ".repeat(prefix.len()), &example));
+    }
+    lines
 }
 
 /// A verdict below a row of the history, as indented lines.

@@ -181,7 +181,7 @@ fn verdict(verdict: GateVerdict, is_enforced: bool, deferred: u64) -> WaveVerdic
         let is_volume = matches!(metric, GateMetric::Received | GateMetric::Delivered);
         let events = if is_volume { 6020 } else { 60 };
         let baseline = GateFigures { seconds: 600, ..figures(2, events, 6020) };
-        GateResult { metric, verdict, updated, others, baseline, is_estimate: false }
+        GateResult { metric, verdict, updated, others, baseline, is_estimate: false, reply: None }
     };
     let results = vec![
         result(GateMetric::Rejected, GateVerdict::Passed, [12, 245]),

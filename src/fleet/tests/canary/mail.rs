@@ -9,6 +9,10 @@ use crate::random::Random;
 
 /// No simulated rollout lasts longer, in seconds.
 const END: f64 = 4000.0;
+/// How long a delivery takes.
+const DELIVERY_SECONDS: f64 = 1.0;
+/// A node delivers at most this multiple of its average volume, so a large mailing fills its queue.
+const CAPACITY: f64 = 5.0;
 
 /// A period in which something is higher than usual.
 #[derive(Clone, Copy)]
@@ -81,6 +85,9 @@ pub(crate) enum Damage {
     Defers(f64),
     Rejects(f64),
     Bounces(f64),
+    /// Keeps this share in the queue, without an attempt to deliver it.
+    Holds(f64),
+    Discards(f64),
     StopsReceiving,
     StopsDelivering,
 }
@@ -113,6 +120,10 @@ pub(crate) struct MailModel {
     next_queue_run: f64,
     /// Groups that wait for a retry.
     backlog: Option<u64>,
+    /// Groups that wait for their first attempt.
+    active: u64,
+    /// Groups that the release keeps in the queue.
+    held: u64,
     /// Received, rejected, delivered, deferred, failed.
     totals: [u64; 5],
 }
@@ -137,6 +148,8 @@ impl MailModel {
             time: 0.0,
             next_queue_run: random.uniform(0.0, 300.0),
             backlog: None,
+            active: 0,
+            held: 0,
             totals: [0; 5],
             random,
         }
@@ -149,11 +162,11 @@ impl MailModel {
         }
         let [received, rejected, delivered, deferred, failed] = self.totals.map(Some);
         let deferred = deferred.filter(|_| !self.is_momentum);
-        let queue = self.backlog.map(|groups| groups * self.group);
+        let delayed = self.backlog.map(|groups| groups * self.group);
         CounterReading {
             totals: TrafficCounts { received, rejected, delivered, deferred, failed },
-            queue,
-            delayed: queue.filter(|_| self.is_momentum),
+            queue: delayed.map(|delayed| delayed + (self.active + self.held) * self.group),
+            delayed: delayed.filter(|_| self.is_momentum),
             ..CounterReading::default()
         }
     }
@@ -187,7 +200,7 @@ impl MailModel {
             Damage::Defers(share) => add(&mut shares[1], share * active),
             Damage::Bounces(share) => add(&mut shares[2], share * active),
             Damage::StopsReceiving => volume *= 1.0 - active,
-            Damage::None | Damage::StopsDelivering => {}
+            Damage::None | Damage::StopsDelivering | Damage::Holds(_) | Damage::Discards(_) => {}
         }
 
         let offered = random.poisson(volume * seconds / self.group as f64);
@@ -206,7 +219,18 @@ impl MailModel {
             retried = *backlog;
             self.next_queue_run += 300.0;
         }
-        let mut fresh = received;
+        let mut arrived = received;
+        if let Damage::Holds(share) | Damage::Discards(share) = effect {
+            let affected = random.binomial(received, share * active);
+            arrived -= affected;
+            if matches!(effect, Damage::Holds(_)) {
+                self.held += affected;
+            }
+        }
+        let in_transit = random.binomial(arrived, (DELIVERY_SECONDS / seconds).min(1.0));
+        let capacity = (CAPACITY * self.volume * seconds / self.group as f64).ceil() as u64;
+        let mut fresh = (self.active + arrived - in_transit).min(capacity);
+        self.active = self.active + arrived - fresh;
         if effect == Damage::StopsDelivering {
             (fresh, retried) =
                 (random.binomial(fresh, 1.0 - active), random.binomial(retried, 1.0 - active));

@@ -26,21 +26,25 @@ const GOOD: Experiment = Experiment {
     burst_gap: 3600.0,
     outage: None,
     canary_messages: None,
+    usual_deferrals: 0.02,
     is_trial: false,
     max_nodes: 200.0,
 };
 const TRIAL: Experiment = Experiment { is_trial: true, ..GOOD };
-/// From 2 % to 20 %.
-const DEFERS: Experiment = bad(Damage::Defers(0.18 / 0.98));
+const DEFERS: Experiment = defers(0.02, 0.2);
 
 const fn bad(effect: Damage) -> Experiment {
     Experiment { effect, canary_messages: Some(500.0), ..GOOD }
 }
 
+const fn defers(before: f64, after: f64) -> Experiment {
+    Experiment { usual_deferrals: before, ..bad(Damage::Defers((after - before) / (1.0 - before))) }
+}
+
 /// Each scenario, its number of rollouts, and the percentage that may be stopped. The widest ranges only show a limit.
 ///
 /// The closer a rate lies to its bound, the more rollouts its row needs, so that it does not fail by chance.
-const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 15] = [
+const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 21] = [
     ("good", GOOD, 4000, 0.0..=1.9),
     ("good, bursts every 10 minutes", Experiment { burst_gap: 600.0, ..GOOD }, 250, 0.0..=100.0),
     ("good, total outage", Experiment { outage: Some(1.0), ..GOOD }, 1000, 0.0..=2.8),
@@ -58,7 +62,13 @@ const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 15] = [
     ),
     ("deferrals rise from 2 % to 20 %", DEFERS, 1000, 93.0..=100.0),
     ("the same, 20 s after the reload", Experiment { onset: 20.0, ..DEFERS }, 250, 0.0..=100.0),
-    ("deferrals rise from 2 % to 10 %", bad(Damage::Defers(0.08 / 0.98)), 250, 0.0..=100.0),
+    ("deferrals rise from 2 % to 10 %", defers(0.02, 0.1), 250, 0.0..=100.0),
+    ("deferrals rise from 5 % to 20 %", defers(0.05, 0.2), 250, 0.0..=100.0),
+    ("deferrals rise from 10 % to 20 %", defers(0.1, 0.2), 250, 0.0..=100.0),
+    ("deferrals rise from 10 % to 40 %", defers(0.1, 0.4), 250, 0.0..=100.0),
+    ("half of the mail is held", bad(Damage::Holds(0.5)), 250, 75.0..=100.0),
+    ("half of the mail is discarded", bad(Damage::Discards(0.5)), 250, 85.0..=100.0),
+    ("a fifth of the mail is discarded", bad(Damage::Discards(0.2)), 250, 85.0..=100.0),
     ("half of the mail is rejected", bad(Damage::Rejects(0.5)), 250, 85.0..=100.0),
     ("a fifth of the mail bounces", bad(Damage::Bounces(0.2)), 250, 85.0..=100.0),
     ("nothing is received", bad(Damage::StopsReceiving), 250, 85.0..=100.0),

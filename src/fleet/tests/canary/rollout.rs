@@ -20,8 +20,10 @@ pub(crate) struct Experiment {
     pub burst_gap: f64,
     /// A provider fails during the rollout, and the nodes' exposures differ by up to this factor.
     pub outage: Option<f64>,
-    /// The first node defers 2 %, and gets this many messages in an average bake time.
+    /// The first node gets this many messages in an average bake time.
     pub canary_messages: Option<f64>,
+    /// With `canary_messages`, the share that the first node normally defers.
+    pub usual_deferrals: f64,
     /// Five nodes with two messages per second, no deferrals, a baseline of 5 to 60 s and a bake time of 40 s.
     pub is_trial: bool,
     pub max_nodes: f64,
@@ -114,7 +116,8 @@ fn draw_nodes(scenario: &Experiment, bake: f64, random: &mut Random) -> Vec<Node
         if scenario.is_trial {
             (server.volume, server.shares, server.is_steady) = (2.0, [0.0; 3], true);
         } else if let Some(messages) = scenario.canary_messages.filter(|_| index == 0) {
-            (server.volume, server.shares[1]) = (messages / bake / (1.0 - server.shares[0]), 0.02);
+            server.volume = messages / bake / (1.0 - server.shares[0]);
+            server.shares[1] = scenario.usual_deferrals;
         }
         Node {
             server,
