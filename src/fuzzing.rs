@@ -192,6 +192,8 @@ pub fn counters(data: &[u8]) {
     for output in data.split(|&byte| byte == 0) {
         now += 10_000;
         history.record(now, CounterReading::parse(output).map_err(|error| error.to_string()));
+        // Another command of the node prints these.
+        let _ = ecconfigd_fleet::probe::parse_listeners(&String::from_utf8_lossy(output));
     }
     let traffic = Some(Box::new(history.series(now)));
     let report = NodeReport {

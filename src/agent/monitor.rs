@@ -12,7 +12,7 @@ use crate::assignment::ServerAssignment;
 use crate::mail_server::confirm::{MailServer, health_age};
 use crate::mail_server::reload;
 use crate::node::moment::Moment;
-use crate::probe::{EndpointOverride, verify};
+use crate::probe::{NodeProbe, verify_again};
 use crate::report::report_status;
 use crate::state::AgentState;
 use crate::update::{OlderRevision, Update, UpdateMode};
@@ -56,10 +56,10 @@ pub fn probe(context: Context<'_>) -> Option<Finding> {
         return None;
     }
     // An edit of `ECCFG_PROBE` must not wait for the next update.
-    let rules = state.probe_rules.as_ref()?;
+    let rules = NodeProbe::of(context).ok()?.apply(state.probe_rules.as_ref()?)?;
     let mut baseline = guard.baseline.clone();
-    baseline.restrict(rules, EndpointOverride::of(context).ok()?.endpoints(rules));
-    let failure = verify(context, &baseline).err()?;
+    baseline.follow_rules(&rules);
+    let failure = verify_again(context, &baseline).err()?;
     Finding { failure: Some(failure), state }.unless_outdated(context)
 }
 

@@ -32,7 +32,7 @@ pub enum FailureStage {
     Reload,
     /// `ECCFG_HEALTH`, which runs after the reload.
     Health,
-    /// The SMTP probe. It runs no command.
+    /// The SMTP probe, or `ECCFG_PROBE_COMMAND`.
     Probe,
     /// `ECCFG_HOOK`, which runs last.
     Hook,

@@ -60,7 +60,7 @@ pub use nodes::{
     NodeHold, NodeMachine, NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus,
     RegisteredKey,
 };
-pub use probe::ProbeRules;
+pub use probe::{ProbeRules, SmtpListener};
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
 pub use push::selection::{ChangeSelector, SelectedChanges, SelectedPart, SelectedSpan};
 pub use push::{

@@ -37,7 +37,8 @@ pub use stanzas::{
     WriterSettings, wave_percent,
 };
 pub use stanzas::{
-    MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, ProbeSettings, is_probe_address, probe_endpoint,
+    MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, ProbeSettings, is_helo_name, is_probe_address,
+    probe_endpoint,
 };
 pub use window::MaintenanceWindow;
 

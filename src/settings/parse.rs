@@ -535,6 +535,7 @@ mod tests {
         for (options, expected) in [
             ("endpoints = ( \"mx.example.com:25\" )", "IP addresses with ports"),
             ("source = \"localhost\"", "an IP address"),
+            ("helo = \"mx example\"", "a host name"),
             ("sender = \"a@b> SIZE=1\"", "an email address"),
             ("accept = ( \"example.com\" )", "email addresses"),
             (&many, "reject has too many items (the limit is 8)"),

@@ -280,9 +280,9 @@ stanza! {
         ),
         /// The smallest rise in the share of rejected messages that fails a gate, in percentage points.
         "gate_rejected" => gate_rejected: u32 = Integer { from: 1, to: 100, default: 10 },
-        /// The smallest rise in the share of deferred deliveries that fails a gate, in percentage points.
+        /// The smallest rise in the share of deferred deliveries, or in the backlog, that fails a gate, in percentage points.
         "gate_deferred" => gate_deferred: u32 = Integer { from: 1, to: 100, default: 5 },
-        /// The smallest rise in the share of permanently failed deliveries that fails a gate, in percentage points.
+        /// The smallest rise in the share of permanently failed deliveries, or of unaccounted mail, that fails a gate, in percentage points.
         "gate_failed" => gate_failed: u32 = Integer { from: 1, to: 100, default: 5 },
         /// How many messages the updated nodes of a wave must handle before a gate can pass.
         "gate_min_messages" => gate_min_messages: u32 = Integer { from: 1, to: 100_000_000, default: 50 },
@@ -333,19 +333,22 @@ const RECIPIENTS: ListOf<String> =
 
 stanza! {
     /// `probe ["SUBCLUSTER"] { ... }` has each node [test its mail server by SMTP](mail-checks.md#the-smtp-probe), and
-    /// revert a change that breaks a check. Without this stanza, a missing greeting is only reported.
+    /// revert a change that breaks a check. Without this stanza, a failing check is only reported.
     "probe" => ProbeSettings {
-        /// Up to 16 of the node's own addresses to connect to. If empty, its ESMTP listeners are used. `ECCFG_PROBE` on
-        /// a node overrides this option.
+        /// Up to 16 of the node's own addresses to connect to. `ECCFG_PROBE` on a node adds to them. If both are empty,
+        /// all of its listeners are used.
         "endpoints" => endpoints: Arc<[SocketAddr]> =
             ListOf(probe_endpoint, "IP addresses with ports, such as \"127.0.0.1:25\"", &[]),
         /// The node's own address to connect from. To test `reject`, choose one that is not allowed to relay.
         "source" => source: Option<IpAddr> =
             StringOf(|text| text.parse::<IpAddr>().ok(), "an IP address, such as \"127.0.0.2\""),
+        /// The name in `EHLO`. If not set, the node's host name is used.
+        "helo" => helo: Option<String> =
+            StringOf(|text| is_helo_name(text).then(|| text.to_owned()), "a host name"),
         /// The envelope sender. If not set, the null sender is used.
         "sender" => sender: Option<String> =
             StringOf(|text| is_probe_address(text).then(|| text.to_owned()), "an email address"),
-        /// Whether STARTTLS must succeed. The certificate is not verified.
+        /// Whether STARTTLS must succeed at every endpoint, even if a change turns it off.
         "starttls" => starttls: bool = OneOf(&[("yes", true), ("no", false)], false),
         /// Up to 8 recipients that the mail server must accept.
         "accept" => accept: Arc<[String]> = RECIPIENTS,
@@ -357,6 +360,12 @@ stanza! {
 /// Parses a literal IP address with a port. Host names are not allowed, because they could lead to another machine.
 pub fn probe_endpoint(text: &str) -> Option<SocketAddr> {
     text.parse().ok().filter(|endpoint: &SocketAddr| endpoint.port() != 0)
+}
+
+/// Whether the text has only the characters of a host name, and so cannot end the EHLO command.
+pub fn is_helo_name(text: &str) -> bool {
+    (1..=255).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
 }
 
 /// Whether the text is an email address that cannot end the SMTP command that it is put into.

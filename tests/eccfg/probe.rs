@@ -20,6 +20,7 @@ struct Site {
 
 impl Site {
     /// `settings` are in effect, and `a.conf` has the replies `250 550`: to `in@example.com` and to other recipients.
+    /// Any text after them is advertised as an extension.
     fn new(settings: &str) -> Self {
         let server = Server::start();
         let clone = server.git().clone_of("default");
@@ -36,6 +37,7 @@ impl Site {
                 let code = match line? {
                     line if line == "RCPT TO:<in@example.com>" => &replies[..3],
                     line if line.starts_with("RCPT") => &replies[4..7],
+                    line if line.starts_with("EHLO") => &[b"250-hi\r\n250", &replies[7..]].concat(),
                     _ => b"250",
                 };
                 stream.write_all(&[code, b"\r\n"].concat())?;
@@ -109,6 +111,66 @@ fn without_a_stanza_the_listeners_of_this_node_are_only_reported() {
     let details = site.node.node_details();
     assert!(details.contains(" 127.0.0.1:1: no SMTP service: connection refused\n"), "{details}");
     assert!(!details.contains("; "), "{details}");
+}
+
+impl Site {
+    /// Pushes `a.conf`, and pulls it with additional variables. Returns whether the node has kept it, and the output.
+    fn update(&self, content: &str, variables: &[(&str, &str)]) -> (bool, String) {
+        self.clone.push_file("a.conf", content);
+        let output = self.eccfg(&["pull"]).envs(variables.iter().copied()).output().unwrap();
+        (self.loaded() == content, text(&output))
+    }
+}
+
+#[test]
+fn empty_stanza_reverts_a_lost_extension_unless_the_configuration_drops_it() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    assert!(site.update("250 550 AUTH PLAIN", &[]).0);
+
+    let still_enabled = format!("echo {} auth", site.endpoint);
+    let (is_kept, printed) = site.update("250 550 SIZE", &[("ECCFG_LISTENERS", &still_enabled)]);
+    assert!(!is_kept && printed.contains("AUTH failed: not advertised"), "{printed}");
+
+    let loaded = site.node.etc("loaded");
+    let as_loaded =
+        format!("echo {} $(grep -o AUTH {} | tr A-Z a-z)", site.endpoint, loaded.display());
+    let (is_kept, printed) = site.update("250 550 DSN", &[("ECCFG_LISTENERS", &as_loaded)]);
+    assert!(is_kept, "{printed}");
+}
+
+#[test]
+fn without_a_stanza_a_lost_extension_is_only_reported() {
+    let site = Site::new("");
+    assert!(site.update("250 550 AUTH PLAIN", &[]).0);
+    assert!(!site.node.node_details().contains("SMTP probe"));
+    assert!(site.update("250 550", &[]).0);
+    assert!(site.node.node_details().contains("AUTH failed: not advertised"));
+}
+
+#[test]
+fn probe_command_reverts_only_if_it_passed_before() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    let command = format!("grep -q 551 {} || ! echo unsigned", site.node.etc("loaded").display());
+    let variables = [("ECCFG_PROBE_COMMAND", command.as_str())];
+    assert!(site.update("250 552", &variables).0);
+    assert!(
+        site.node.node_details().contains("ECCFG_PROBE_COMMAND exited with status 1: unsigned")
+    );
+    assert!(site.update("250 551", &variables).0);
+    let (is_kept, printed) = site.update("250 553", &variables);
+    assert!(
+        !is_kept && printed.contains("failed its SMTP probe") && printed.contains("unsigned"),
+        "{printed}"
+    );
+}
+
+#[test]
+fn node_reports_that_it_ignores_the_stanza() {
+    let site = Site::new(PROBE);
+    assert!(site.update("550 250", &[("ECCFG_PROBE", "off")]).0);
+    assert!(site.node.node_details().contains("ECCFG_PROBE=off disables the probe stanza"));
 }
 
 #[test]

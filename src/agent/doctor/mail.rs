@@ -10,7 +10,7 @@ use super::masking::mask_arguments;
 use super::{DoctorResult, Examination};
 use crate::Error;
 use crate::mail_server::traffic::{self, CounterSource};
-use crate::probe::{EndpointOverride, survey};
+use crate::probe::{NodeProbe, installed_listeners, survey};
 
 pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
     let check = DoctorCheck::Counters;
@@ -84,23 +84,21 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
 
 pub fn check_probe(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Probe;
-    let own = EndpointOverride::of(examination.context)?;
-    if own.is_off() {
-        return Ok(DoctorResult::unknown(check, "turned off on this node"));
-    }
     let stanza = rules_for(&examination.settings, &examination.subcluster);
-    let rules = stanza.clone().unwrap_or_default();
-    let listeners = examination.site.as_ref().map(|site| smtp_listeners(site.configuration()));
-    let listeners = listeners.unwrap_or_default();
-    let chosen = own.endpoints(&rules);
-    let found = survey(examination.context, &rules, chosen.unwrap_or(&listeners));
+    let own = NodeProbe::of(examination.context)?;
+    let Some(rules) = own.apply(&stanza.clone().unwrap_or_default()) else {
+        return Ok(DoctorResult::unknown(check, "turned off on this node"));
+    };
+    let in_files = || Some(smtp_listeners(examination.site.as_ref()?.configuration()));
+    let listeners = installed_listeners(examination.context)?.or_else(in_files);
+    let found = survey(examination.context, &rules, &listeners.unwrap_or_default());
     let endpoints = counted(found.endpoints, "endpoint");
     Ok(if found.endpoints == 0 {
         DoctorResult::unknown(check, "no SMTP listener is on an address of this node")
     } else if found.failures.is_empty() {
         DoctorResult::passed(check, format!("all checks pass at {endpoints}"))
-    } else if found.is_only_silent && stanza.is_none() && chosen.is_none() {
-        let summary = "a listener is silent, as it would be with TLS or the PROXY protocol";
+    } else if found.is_only_silent && stanza.is_none() && rules.endpoints.is_empty() {
+        let summary = "a listener is silent, as it would be behind a proxy";
         DoctorResult::unknown(check, summary).with_details(found.failures)
     } else {
         let summary = "some checks already fail, so they cannot revert a bad update";

@@ -12,7 +12,7 @@ use crate::mail_server::confirm::RESTART_VARIABLE;
 use crate::mail_server::reload;
 use crate::mail_server::shell::configured_command;
 use crate::mail_server::traffic::{self, CounterSource};
-use crate::probe::EndpointOverride;
+use crate::probe::NodeProbe;
 
 /// A protection that this node does not have.
 #[derive(Clone, Debug, Serialize)]
@@ -78,7 +78,7 @@ pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<Disabl
     let probe_consequence = "a change that closes a port or opens a relay is not reverted";
     if rules_for(settings, subcluster).is_none() {
         add("probe", probe_consequence, format!("add a `probe` stanza to {SETTINGS_FILE}"));
-    } else if EndpointOverride::of(context).is_ok_and(|own| own.is_off()) {
+    } else if NodeProbe::of(context).is_ok_and(|own| own == NodeProbe::Off) {
         add("probe", probe_consequence, "unset ECCFG_PROBE".to_owned());
     }
     if matches!(configured_command(context, RESTART_VARIABLE), Ok(None)) {

@@ -24,7 +24,7 @@ use super::loaded::PendingLoad;
 use super::reload::reload_command;
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
-use crate::probe::verify;
+use crate::probe::{follow_installed_listeners, verify_all};
 use crate::rejection::reject;
 use crate::{AgentEvent, Context, Error};
 
@@ -189,9 +189,14 @@ impl<'a> MailServer<'a> {
         time_limit: Duration,
         baseline: Option<&ProbeBaseline>,
     ) -> Result<(), Box<NodeFailure>> {
-        let probe = || baseline.map_or(Ok(()), |baseline| verify(self.context, baseline));
-        let probe_unless_starting = || if restarts { Ok(()) } else { probe() };
         self.load(restarts, time_limit)?;
+        let mut baseline = baseline.cloned();
+        if let Some(baseline) = &mut baseline {
+            follow_installed_listeners(self.context, baseline);
+        }
+        let probe =
+            || baseline.as_ref().map_or(Ok(()), |baseline| verify_all(self.context, baseline));
+        let probe_unless_starting = || if restarts { Ok(()) } else { probe() };
         probe_unless_starting()?;
         let has_waited = self.wait_for_health(time_limit, probe_unless_starting)?;
         if restarts || has_waited { probe() } else { Ok(()) }

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
+use ecconfigd_api::SmtpListener;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::answers::Product;
 use ecconfigd_validation::{
@@ -43,7 +43,7 @@ impl<'a> CommittedFiles<'a> {
     }
 
     /// The node's ESMTP listeners.
-    pub fn listeners(&self, node: &NodeProfile) -> Result<Vec<SocketAddr>, Error> {
+    pub fn listeners(&self, node: &NodeProfile) -> Result<Vec<SmtpListener>, Error> {
         let site = self.site(node, &Analyses::default())?;
         Ok(smtp_listeners(site.configuration()))
     }

@@ -1,36 +1,48 @@
-//! Where the probe connects: to the endpoints in `ECCFG_PROBE`, else to those of the stanza, else to the listeners.
+//! Where the probe connects: to the endpoints in the stanza and in `ECCFG_PROBE`, or else to the listeners.
 
 use std::fs;
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use ecconfigd_api::{ProbeRules, ReleaseId};
+use ecconfigd_api::{FailureStage, ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_base::files;
 use ecconfigd_base::time::timed;
+use ecconfigd_fleet::probe::parse_listeners;
 use ecconfigd_settings::{MAX_PROBE_ENDPOINTS, probe_endpoint};
 use ecconfigd_worktree::WorkingCopy;
 
 use crate::assignment::commits_of;
 use crate::mail_server::console::is_manager;
+use crate::mail_server::shell::{ShellCommand, configured_command};
 use crate::node::profile::own_profile;
 use crate::node::site::CommittedFiles;
 use crate::{Context, Error};
 
 const VARIABLE: &str = "ECCFG_PROBE";
+/// The command that prints the listeners of the installed configuration, for a mail server other than Momentum.
+const LISTENERS_VARIABLE: &str = "ECCFG_LISTENERS";
+const LISTENERS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Caches the listeners of one release, in the state directory.
 const CACHE: &str = "listeners.json";
 
-/// The value of `ECCFG_PROBE`, if it is set. `off` is an empty list.
+/// What `ECCFG_PROBE` and the node's role mean for the probe.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct EndpointOverride(Option<Vec<SocketAddr>>);
+pub enum NodeProbe {
+    /// The node is a cluster manager. The listeners in its files are those of the mail servers.
+    #[default]
+    NoMailServer,
+    Off,
+    /// Holds the endpoints that this node adds to those of the stanza.
+    On(Vec<SocketAddr>),
+}
 
-impl EndpointOverride {
+impl NodeProbe {
     /// # Errors
     /// If the value or the `environment` file is invalid.
     pub fn of(context: Context<'_>) -> Result<Self, Error> {
         let value = context.variable(VARIABLE)?.unwrap_or_default();
-        // The listeners in the files are those of the mail servers.
         if value.trim().is_empty() && is_manager(context) {
-            return Ok(Self(Some(Vec::new())));
+            return Ok(Self::NoMailServer);
         }
         Self::parse(&value).ok_or_else(|| {
             Error::refused(
@@ -44,36 +56,49 @@ impl EndpointOverride {
     }
 
     fn parse(value: &str) -> Option<Self> {
-        let words: Vec<&str> = value.split([' ', '\t', ',']).filter(|it| !it.is_empty()).collect();
-        Some(Self(match words[..] {
-            [] => None,
-            ["off"] => Some(Vec::new()),
-            _ if words.len() > MAX_PROBE_ENDPOINTS => return None,
-            _ => Some(words.into_iter().map(probe_endpoint).collect::<Option<_>>()?),
-        }))
+        let words: Vec<&str> =
+            value.split([' ', '\t', ',']).filter(|word| !word.is_empty()).collect();
+        match words[..] {
+            ["off"] => Some(Self::Off),
+            _ if words.len() > MAX_PROBE_ENDPOINTS => None,
+            _ => words.into_iter().map(probe_endpoint).collect::<Option<_>>().map(Self::On),
+        }
     }
 
-    pub fn is_off(&self) -> bool {
-        self.0.as_ref().is_some_and(Vec::is_empty)
+    /// The rules on this node, or `None` if it runs no probe.
+    pub fn apply(&self, stanza: &ProbeRules) -> Option<ProbeRules> {
+        let Self::On(own) = self else { return None };
+        Some(ProbeRules { endpoints: [&stanza.endpoints[..], own].concat(), ..stanza.clone() })
     }
+}
 
-    /// The endpoints to probe, or `None` for the node's listeners.
-    pub fn endpoints<'a>(&'a self, rules: &'a ProbeRules) -> Option<&'a [SocketAddr]> {
-        self.0.as_deref().or(Some(&rules.endpoints[..]).filter(|it| !it.is_empty()))
-    }
+/// The listeners that `ECCFG_LISTENERS` prints, or `None` if it is not set.
+///
+/// # Errors
+/// If the command fails, or prints something else.
+pub fn installed_listeners(context: Context<'_>) -> Result<Option<Vec<SmtpListener>>, Error> {
+    let Some(line) = configured_command(context, LISTENERS_VARIABLE)? else { return Ok(None) };
+    let refuse =
+        |cause: String| Error::refused(format!("{LISTENERS_VARIABLE} failed: {cause}"), []);
+    let command = ShellCommand::new(context, "listeners", &line);
+    let output = ShellCommand { time_limit: LISTENERS_TIMEOUT, ..command }
+        .run(|output| output.status.success())
+        .map_err(|failure| refuse(failure.at_stage(FailureStage::Probe).truncated().cause()))?;
+    let listeners = parse_listeners(&String::from_utf8_lossy(&output.stdout));
+    listeners.map(Some).map_err(|error| refuse(error.to_string()))
 }
 
 /// This node's ESMTP listeners in the committed files of a release.
 ///
 /// # Errors
 /// If a repository or the node's settings cannot be read.
-pub fn listeners(
+pub fn committed_listeners(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     release: ReleaseId,
-) -> Result<Vec<SocketAddr>, Error> {
+) -> Result<Vec<SmtpListener>, Error> {
     let file = working_copy.paths.state.join(CACHE);
-    let cached: Option<(ReleaseId, Vec<SocketAddr>)> =
+    let cached: Option<(ReleaseId, Vec<SmtpListener>)> =
         fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
     if let Some((_, listeners)) = cached.filter(|(cached, _)| *cached == release) {
         return Ok(listeners);
@@ -94,18 +119,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variable_replaces_the_endpoints_of_the_stanza() {
+    fn variable_adds_to_the_endpoints_of_the_stanza() {
         let rules =
             ProbeRules { endpoints: vec![([127, 0, 0, 1], 25).into()], ..Default::default() };
         let ports = |value| {
-            let own = EndpointOverride::parse(value)?;
-            Some(Vec::from_iter(own.endpoints(&rules)?.iter().map(SocketAddr::port)))
+            let own = NodeProbe::parse(value).unwrap().apply(&rules)?;
+            Some(Vec::from_iter(own.endpoints.iter().map(SocketAddr::port)))
         };
         assert_eq!(ports(" "), Some(vec![25]));
-        assert_eq!(ports("127.0.0.1:26, [::1]:27"), Some(vec![26, 27]));
-        assert_eq!(ports("off"), Some(vec![]));
+        assert_eq!(ports("127.0.0.1:26, [::1]:27"), Some(vec![25, 26, 27]));
+        assert_eq!(ports("off"), None);
         for invalid in ["localhost:25", "127.0.0.1", "127.0.0.1:0", "off 127.0.0.1:25"] {
-            assert_eq!(EndpointOverride::parse(invalid), None, "{invalid}");
+            assert_eq!(NodeProbe::parse(invalid), None, "{invalid}");
         }
     }
 }

@@ -5,27 +5,32 @@
 //! | `mod` | the baseline before a change, and its verification in the trial and in each health check |
 //! | `endpoints` | where to connect |
 //! | `smtp` | the client |
+//! | `certificate` | reads the mail server's certificate |
+//! | `command` | runs the site's own probe command |
 //! | `status` | finds the failing checks for the node's report, with or without a `probe` stanza |
 
+mod certificate;
+mod command;
 mod endpoints;
 mod smtp;
 pub mod status;
 
-use std::net::SocketAddr;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::{FailureStage, NodeFailure, ProbeRules, ReleaseId};
+use ecconfigd_api::{FailureStage, NodeFailure, ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_fleet::probe::{
-    MAX_REPLY_TIMEOUT, ProbeBaseline, ProbeRound, ProbeStrikes, ProbeTarget, ProbeVerdict,
-    ROUND_INTERVAL, targets,
+    CheckResult, MAX_REPLY_TIMEOUT, ProbeBaseline, ProbeRound, ProbeStrikes, ProbeTarget,
+    ProbeVerdict, ROUND_INTERVAL, targets,
 };
 use ecconfigd_worktree::WorkingCopy;
 use serde::{Deserialize, Serialize};
 
 use crate::AgentEvent;
 
-pub use self::endpoints::EndpointOverride;
+use self::command::ProbeCommand;
+use self::endpoints::committed_listeners;
+pub use self::endpoints::{NodeProbe, installed_listeners};
 pub use self::smtp::is_own_address;
 use crate::mail_server::traffic::MailCounters;
 use crate::redaction::redactor;
@@ -44,36 +49,62 @@ pub struct ProbeGuard {
 /// Probes the mail server before it changes from the release `before` to `after`.
 ///
 /// # Errors
-/// If the listeners are needed, and the repositories cannot be read.
+/// If the listeners cannot be found out.
 pub fn take_baseline(
     context: Context<'_>,
     working_copy: &WorkingCopy,
-    (rules, own): (&ProbeRules, &EndpointOverride),
-    (before, after): (ReleaseId, ReleaseId),
+    rules: &ProbeRules,
+    before: ReleaseId,
+    after: ReleaseId,
 ) -> Result<ProbeBaseline, Error> {
-    let endpoints = match own.endpoints(rules) {
-        Some(endpoints) => endpoints.to_vec(),
-        // Removing a listener is deliberate, but losing all of them is not.
-        None => match endpoints::listeners(context, working_copy, after)? {
-            listeners if listeners.is_empty() => {
-                endpoints::listeners(context, working_copy, before)?
-            }
-            listeners => listeners,
-        },
-    };
-    let targets = targets(rules, &endpoints);
+    // A command knows only the installed configuration, so `follow_installed_listeners` runs it again after the reload.
+    let mut listeners = listeners(context, working_copy, after)?;
+    // Removing a listener is deliberate, but losing all of them is not.
+    if listeners.is_empty() {
+        listeners = committed_listeners(context, working_copy, before)?;
+    }
+    let targets = targets(rules, &listeners);
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
-    let failures = round.failures();
+    let mut baseline = ProbeBaseline::new(rules, targets, &round);
+    let failed = round.problems().filter(|result| result.has_failed());
+    let mut failures: Vec<String> = failed.map(ToString::to_string).collect();
+    if let Some(command) = ProbeCommand::of(context) {
+        let problem = command.problem().and_then(|_| command.problem());
+        baseline.has_command = problem.is_none();
+        failures.extend(problem);
+    }
     if !failures.is_empty() {
         context.emit(AgentEvent::ProbeFailedBeforeUpdate(&failures));
     }
-    Ok(ProbeBaseline::new(targets, &round))
+    baseline.follow_listeners(&listeners);
+    Ok(baseline)
+}
+
+/// The listeners that the node's command prints, or else those in the files of `release`.
+fn listeners(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    release: ReleaseId,
+) -> Result<Vec<SmtpListener>, Error> {
+    match installed_listeners(context)? {
+        Some(listeners) => Ok(listeners),
+        None => committed_listeners(context, working_copy, release),
+    }
+}
+
+/// Drops the checks for what the installed configuration no longer has. If that is unknown, all of them remain.
+pub fn follow_installed_listeners(context: Context<'_>, baseline: &mut ProbeBaseline) {
+    match installed_listeners(context) {
+        Ok(listeners) => baseline.follow_listeners(&listeners.unwrap_or_default()),
+        Err(error) => tracing::debug!("{error}"),
+    }
 }
 
 /// Repeats a round that fails quickly, because a transient error would disable a check or be reported.
 fn run_with_retry(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
-    let (start, round) = (Instant::now(), run_round(context, targets, timeout));
-    if round.failures().is_empty() || start.elapsed() >= ROUND_INTERVAL {
+    let start = Instant::now();
+    let round = run_round(context, targets, timeout);
+    if !round.results.iter().any(CheckResult::has_failed) || start.elapsed() >= ROUND_INTERVAL {
         return round;
     }
     sleep(RETRY);
@@ -91,18 +122,40 @@ fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -
     round
 }
 
-/// Runs the baseline's checks, and repeats them while any fails.
+/// Runs all of the baseline's checks on a release that has just been loaded.
 ///
 /// # Errors
 /// The failing checks, once one has failed too often.
-pub fn verify(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
+pub fn verify_all(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
+    verify_sessions(context, baseline)?;
+    let command = ProbeCommand::of(context).filter(|_| baseline.has_command);
+    command.map_or(Ok(()), |command| command.verify())
+}
+
+/// Like [`verify_all`] for the frequent rounds of the bake time, which run the site's command only when it is due.
+pub fn verify_again(
+    context: Context<'_>,
+    baseline: &ProbeBaseline,
+) -> Result<(), Box<NodeFailure>> {
+    if ProbeCommand::of(context).is_some_and(|command| command.is_due()) {
+        verify_all(context, baseline)
+    } else {
+        verify_sessions(context, baseline)
+    }
+}
+
+/// Repeats the rounds while any check fails.
+fn verify_sessions(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
     let mut strikes = ProbeStrikes::default();
     loop {
         let start = Instant::now();
         // A floating address that has moved to another node says nothing about the release.
-        let targets =
-            Vec::from_iter(baseline.targets.iter().filter(|it| smtp::is_local(it)).cloned());
-        match strikes.observe(&run_round(context, &targets, baseline.reply_timeout)) {
+        let targets = Vec::from_iter(
+            baseline.targets.iter().filter(|target| smtp::is_local(target)).cloned(),
+        );
+        let mut round = run_round(context, &targets, baseline.reply_timeout);
+        round.results.retain(|result| baseline.covers(result));
+        match strikes.observe(&round) {
             ProbeVerdict::Passed => return Ok(()),
             ProbeVerdict::Repeat => sleep(ROUND_INTERVAL.saturating_sub(start.elapsed())),
             ProbeVerdict::Failed(output) => {
@@ -122,24 +175,35 @@ pub struct ProbeSurvey {
     pub is_only_silent: bool,
 }
 
-/// Runs one round, and records nothing.
-pub fn survey(context: Context<'_>, rules: &ProbeRules, endpoints: &[SocketAddr]) -> ProbeSurvey {
-    let mut targets = targets(rules, endpoints);
+/// Runs all checks once, and stores no result.
+pub fn survey(context: Context<'_>, rules: &ProbeRules, listeners: &[SmtpListener]) -> ProbeSurvey {
+    let mut targets = targets(rules, listeners);
     targets.retain(smtp::is_local);
     let round = smtp::run_round(&targets, MAX_REPLY_TIMEOUT, &redactor(context));
-    let mut causes = round.results.iter().filter_map(|result| result.failure.as_deref());
-    let is_only_silent = causes.all(|cause| cause == smtp::TIMED_OUT);
-    ProbeSurvey { endpoints: targets.len(), failures: round.failures(), is_only_silent }
+    let mut failures: Vec<String> = round.problems().map(ToString::to_string).collect();
+    let mut is_only_silent = round.problems().all(|result| result.cause() == Some(smtp::TIMED_OUT));
+    if let Some(problem) = ProbeCommand::of(context).and_then(|command| command.problem()) {
+        failures.push(problem);
+        is_only_silent = false;
+    }
+    ProbeSurvey { endpoints: targets.len(), failures, is_only_silent }
 }
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_fleet::probe::{CheckOutcome, ProbeCheck};
+
     use super::*;
 
     #[test]
     fn address_that_has_left_the_node_does_not_fail_the_release() {
-        let targets = targets(&ProbeRules::default(), &[([203, 0, 113, 9], 25).into()]);
-        let baseline = ProbeBaseline { targets, reply_timeout: MAX_REPLY_TIMEOUT };
-        assert_eq!(verify(crate::context::tests::context(), &baseline), Ok(()));
+        let endpoint = ([203, 0, 113, 9], 25).into();
+        let rules = ProbeRules { endpoints: vec![endpoint], ..ProbeRules::default() };
+        let greeted =
+            CheckResult { endpoint, check: ProbeCheck::Greeting, outcome: CheckOutcome::Passed };
+        let round = ProbeRound { results: vec![greeted], ..ProbeRound::default() };
+        let baseline = ProbeBaseline::new(&rules, targets(&rules, &[]), &round);
+        assert_eq!(baseline.targets.len(), 1);
+        assert_eq!(verify_sessions(crate::context::tests::context(), &baseline), Ok(()));
     }
 }

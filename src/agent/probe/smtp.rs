@@ -9,16 +9,21 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use ecconfigd_base::message::shorten;
+use ecconfigd_base::time::unix_now;
 use ecconfigd_client::Redactor;
-use ecconfigd_fleet::probe::{CheckResult, MAX_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget};
-use ecconfigd_settings::is_probe_address;
+use ecconfigd_fleet::probe::{
+    CheckOutcome, CheckResult, MAX_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget,
+    is_about_helo,
+};
+use ecconfigd_settings::{is_helo_name, is_probe_address};
 use nix::errno::Errno;
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrStorage};
+use nix::unistd::gethostname;
 use rustls::{ClientConnection, Stream};
 
-/// The name lets a site exclude the probe from its logs and counters.
-const EHLO: &str = "EHLO eccfg-probe.invalid";
+use super::certificate;
+
 /// Maximum size of a reply with all of its lines.
 const MAX_REPLY: usize = 8 << 10;
 /// Maximum length of a quoted reply.
@@ -27,6 +32,7 @@ const MAX_QUOTED: usize = 120;
 const MAX_SESSION: Duration = Duration::from_secs(40);
 /// The cause of a failure if no reply has arrived in time.
 pub const TIMED_OUT: &str = "timed out";
+const NOT_ADVERTISED: &str = "not advertised";
 
 /// Probes all targets in parallel, and waits up to `timeout` for each reply. Replies are redacted before they are
 /// shortened.
@@ -38,43 +44,147 @@ pub fn run_round(targets: &[ProbeTarget], timeout: Duration, redactor: &Redactor
         };
         let threads: Vec<_> = targets.iter().map(start).collect();
         for (target, thread) in targets.iter().zip(threads) {
-            let part = match thread {
+            round.merge(match thread {
                 Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
                 Err(_) => run(target, timeout, redactor),
-            };
-            round.results.extend(part.results);
-            round.rejections += part.rejections;
-            round.slowest_reply = round.slowest_reply.max(part.slowest_reply);
+            });
         }
     });
     round
 }
 
 fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRound {
-    let mut results = Vec::new();
-    let mut note = |check: &ProbeCheck, failure| {
-        results.push(CheckResult { endpoint: target.endpoint, check: check.clone(), failure });
-    };
-    let mut client = Client::open(target, timeout, redactor);
-    note(&ProbeCheck::Greeting, client.as_ref().err().map(describe));
-    if let Ok(opened) = &mut client
-        && target.checks.contains(&ProbeCheck::StartTls)
-    {
-        let result = opened.start_tls(target.endpoint.ip());
-        note(&ProbeCheck::StartTls, result.as_ref().err().map(describe));
-        // The recipients are separate checks, and a failed handshake leaves the connection unusable.
-        if result.is_err() {
-            opened.hang_up();
-            client = Client::open(target, timeout, redactor);
-        }
+    let run_as =
+        |helo| Session { target, helo, timeout, redactor, round: ProbeRound::default() }.run();
+    let host_name = gethostname().unwrap_or_default().to_string_lossy().into_owned();
+    let name = target.helo.clone().unwrap_or(host_name);
+    // The name is checked again here, because it can come from a server.
+    let named = is_helo_name(&name).then(|| run_as(name)).unwrap_or_default();
+    let is_name_rejected = named.results.iter().filter_map(CheckResult::cause).any(is_about_helo);
+    if !named.results.is_empty() && (target.helo.is_some() || !is_name_rejected) {
+        return named;
     }
-    let (slowest_reply, rejections) = client.map_or((Duration::ZERO, 0), |mut client| {
-        client.check_recipients(target, &mut note);
+    // A host without a name in the DNS identifies itself by its address (RFC 5321, section 4.1.4).
+    let mut round = run_as(match target.source.unwrap_or(target.endpoint.ip()) {
+        IpAddr::V4(address) => format!("[{address}]"),
+        IpAddr::V6(address) => format!("[IPv6:{address}]"),
+    });
+    round.rejections += named.rejections;
+    round
+}
+
+/// The checks of one target.
+struct Session<'a> {
+    target: &'a ProbeTarget,
+    helo: String,
+    timeout: Duration,
+    redactor: &'a Redactor,
+    round: ProbeRound,
+}
+
+impl<'a> Session<'a> {
+    fn run(mut self) -> ProbeRound {
+        let client = match self.open() {
+            Ok(client) => client,
+            Err(error) => {
+                self.note(ProbeCheck::Greeting, CheckOutcome::Failed(describe(&error)));
+                return self.round;
+            }
+        };
+        self.note(ProbeCheck::Greeting, CheckOutcome::Passed);
+        let Some(mut client) = self.check_extensions(client) else { return self.round };
+        self.check_recipients(&mut client);
         // The checks are complete, so the reply does not matter.
         let _ = client.command("QUIT");
-        (client.slowest_reply, client.rejections)
-    });
-    ProbeRound { results, slowest_reply, rejections }
+        self.round.slowest_reply = client.slowest_reply;
+        self.round
+    }
+
+    fn open(&self) -> io::Result<Client<'a>> {
+        Client::open(self.target, &self.helo, self.timeout, self.redactor)
+    }
+
+    fn note(&mut self, check: ProbeCheck, outcome: CheckOutcome) {
+        self.round.results.push(CheckResult { endpoint: self.target.endpoint, check, outcome });
+    }
+
+    fn note_missing(&mut self, check: ProbeCheck) {
+        if self.target.checks.contains(&check) {
+            self.note(check, CheckOutcome::Failed(NOT_ADVERTISED.to_owned()));
+        }
+    }
+
+    /// Checks STARTTLS, the certificate and AUTH. Returns the connection for the recipients.
+    fn check_extensions(&mut self, mut client: Client<'a>) -> Option<Client<'a>> {
+        let has_plain_auth = client.offers("AUTH");
+        if client.tls.is_some() || !client.offers("STARTTLS") {
+            self.note_missing(ProbeCheck::StartTls);
+        } else if let Err(error) = client.start_tls(self.target.endpoint.ip(), &self.helo) {
+            self.note_failed_starttls(&error);
+            // The recipients are separate checks, and a failed handshake leaves the connection unusable.
+            client.hang_up();
+            return self.open().ok();
+        } else {
+            self.note(ProbeCheck::StartTls, CheckOutcome::Passed);
+        }
+        self.check_certificate(&client);
+        if has_plain_auth || client.offers("AUTH") {
+            self.note(ProbeCheck::Auth, CheckOutcome::Passed);
+        } else {
+            self.note_missing(ProbeCheck::Auth);
+        }
+        Some(client)
+    }
+
+    fn note_failed_starttls(&mut self, error: &io::Error) {
+        self.round.rejections += 1;
+        // Other clients may support a protocol version or a key that this one does not.
+        let is_own_limit = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
+        let outcome = if is_own_limit && !self.target.checks.contains(&ProbeCheck::StartTls) {
+            CheckOutcome::NotTested(describe(error))
+        } else {
+            CheckOutcome::Failed(describe(error))
+        };
+        self.note(ProbeCheck::StartTls, outcome);
+    }
+
+    fn check_certificate(&mut self, client: &Client<'_>) {
+        let Some(tls) = &client.tls else { return };
+        let Some(certificate) = tls.peer_certificates().and_then(certificate::describe) else {
+            return self
+                .note(ProbeCheck::Certificate, CheckOutcome::Failed("it is malformed".to_owned()));
+        };
+        let outcome = match certificate.defect(self.target.certificate.as_ref(), unix_now()) {
+            Some(defect) => CheckOutcome::Failed(quotable(defect.as_bytes())),
+            None => CheckOutcome::Passed,
+        };
+        self.note(ProbeCheck::Certificate, outcome);
+        self.round.certificates.insert(self.target.endpoint, certificate);
+    }
+
+    fn check_recipients(&mut self, client: &mut Client<'_>) {
+        let mut sender = None;
+        for check in &self.target.checks {
+            let (ProbeCheck::Accept(to) | ProbeCheck::Reject(to)) = check else { continue };
+            let sender = sender
+                .get_or_insert_with(|| client.envelope("MAIL FROM", self.target.sender.as_deref()));
+            let recipient = matches!(sender, Ok(Reply { code: 200..300, .. }))
+                .then(|| client.envelope("RCPT TO", Some(to)));
+            match recipient.as_ref().unwrap_or(sender) {
+                Ok(reply) => self.note(
+                    check.clone(),
+                    check.outcome(reply.code, &reply.line, recipient.is_some()),
+                ),
+                // Silence does not tell whether the mail server would relay.
+                Err(_) if matches!(check, ProbeCheck::Reject(_)) => {}
+                Err(error) => self.note(check.clone(), CheckOutcome::Failed(describe(error))),
+            }
+        }
+        if sender.is_some() {
+            let _ = client.command("RSET");
+        }
+        self.round.rejections += client.rejections;
+    }
 }
 
 fn describe(error: &io::Error) -> String {
@@ -97,19 +207,23 @@ struct Reply {
     code: u16,
     /// The last line, safe to print.
     line: String,
+    /// The first word of each line but the first, in upper case. After EHLO, these are the extensions.
+    keywords: Vec<Vec<u8>>,
 }
 
 impl Reply {
-    fn require_success(self) -> io::Result<()> {
+    fn require_success(self) -> io::Result<Self> {
         match self.code {
-            200..300 => Ok(()),
+            200..300 => Ok(self),
             _ => Err(io::Error::other(self.line)),
         }
     }
 
     /// Reads single bytes, so that nothing that follows the reply to STARTTLS is taken for encrypted data.
     fn read(stream: &mut dyn Read, redactor: &Redactor) -> io::Result<Self> {
-        let (mut line, mut byte) = (Vec::new(), [0]);
+        let mut line = Vec::new();
+        let mut keywords = Vec::new();
+        let mut byte = [0];
         for _ in 0..MAX_REPLY {
             stream.read_exact(&mut byte)?;
             if byte != *b"\n" {
@@ -118,10 +232,12 @@ impl Reply {
             }
             let code = line.get(..3).and_then(|code| str::from_utf8(code).ok()?.parse().ok());
             let quoted = quotable(&redactor.redact(&line));
+            let mut words = line.get(4..).unwrap_or_default().split(|byte| b" =\r".contains(byte));
+            keywords.extend(words.next().map(<[u8]>::to_ascii_uppercase));
             match (code, line.get(3)) {
                 (Some(200..600), Some(b'-')) => line.clear(),
                 (Some(code @ 200..600), None | Some(b' ' | b'\r')) => {
-                    return Ok(Self { code, line: quoted });
+                    return Ok(Self { code, line: quoted, keywords: keywords.split_off(1) });
                 }
                 _ => return Err(io::Error::other(format!("invalid reply: {quoted}"))),
             }
@@ -134,6 +250,8 @@ struct Client<'a> {
     redactor: &'a Redactor,
     socket: TimedSocket,
     tls: Option<ClientConnection>,
+    /// From the last reply to EHLO.
+    extensions: Vec<Vec<u8>>,
     timeout: Duration,
     end: Instant,
     slowest_reply: Duration,
@@ -142,52 +260,52 @@ struct Client<'a> {
 
 impl<'a> Client<'a> {
     /// Connects, reads the greeting and sends EHLO.
-    fn open(target: &ProbeTarget, timeout: Duration, redactor: &'a Redactor) -> io::Result<Self> {
-        let (stream, now) = (connect(target, timeout)?, Instant::now());
-        let socket = TimedSocket { stream, deadline: now };
-        // postscreen sends the first line at once. Whenever its cache has expired, the last one follows seconds later.
-        socket.stream.set_read_timeout(Some(timeout))?;
-        socket.stream.peek(&mut [0])?;
-        let (slowest_reply, end, tls) = (now.elapsed(), now + MAX_SESSION, None);
-        let mut client = Self { redactor, socket, tls, timeout, end, slowest_reply, rejections: 0 };
-        client.exchange("", timeout.max(MAX_REPLY_TIMEOUT))?.require_success()?;
-        client.command(EHLO)?.require_success()?;
+    fn open(
+        target: &ProbeTarget,
+        helo: &str,
+        timeout: Duration,
+        redactor: &'a Redactor,
+    ) -> io::Result<Self> {
+        let stream = connect(target, timeout)?;
+        let now = Instant::now();
+        let mut tls = None;
+        let mut greeting_timeout = timeout;
+        if target.is_tls {
+            tls = Some(tls_connection(target.endpoint.ip())?);
+        } else {
+            // postscreen sends the first line at once. Whenever its cache has expired, the last one follows seconds later.
+            stream.set_read_timeout(Some(timeout))?;
+            stream.peek(&mut [0])?;
+            greeting_timeout = timeout.max(MAX_REPLY_TIMEOUT);
+        }
+        let mut client = Self {
+            redactor,
+            socket: TimedSocket { stream, deadline: now },
+            tls,
+            extensions: Vec::new(),
+            timeout,
+            end: now + MAX_SESSION,
+            slowest_reply: now.elapsed(),
+            rejections: 0,
+        };
+        client.exchange("", greeting_timeout)?.require_success()?;
+        client.send_ehlo(helo)?;
         Ok(client)
     }
 
-    /// Accepts any certificate, because a certificate rarely names the IP address, and nothing secret is sent.
-    fn start_tls(&mut self, address: IpAddr) -> io::Result<()> {
-        self.command("STARTTLS")?.require_success()?;
-        let config = ecconfigd_tls::trust_any_for_inspection().map_err(io::Error::other)?;
-        let tls = ClientConnection::new(Arc::new(config), address.into());
-        self.tls = Some(tls.map_err(io::Error::other)?);
-        self.command(EHLO)?.require_success()
+    fn send_ehlo(&mut self, helo: &str) -> io::Result<()> {
+        self.extensions = self.command(&format!("EHLO {helo}"))?.require_success()?.keywords;
+        Ok(())
     }
 
-    fn check_recipients(
-        &mut self,
-        target: &ProbeTarget,
-        note: &mut dyn FnMut(&ProbeCheck, Option<String>),
-    ) {
-        let mut sender = None;
-        for check in &target.checks {
-            let (ProbeCheck::Accept(to) | ProbeCheck::Reject(to)) = check else { continue };
-            let sender =
-                sender.get_or_insert_with(|| self.envelope("MAIL FROM", target.sender.as_deref()));
-            let recipient = matches!(sender, Ok(Reply { code: 200..300, .. }))
-                .then(|| self.envelope("RCPT TO", Some(to)));
-            match recipient.as_ref().unwrap_or(sender) {
-                Ok(reply) => {
-                    note(check, (!check.passes_with(reply.code)).then(|| reply.line.clone()))
-                }
-                // Silence does not tell whether the mail server would relay.
-                Err(_) if matches!(check, ProbeCheck::Reject(_)) => {}
-                Err(error) => note(check, Some(describe(error))),
-            }
-        }
-        if sender.is_some() {
-            let _ = self.command("RSET");
-        }
+    fn offers(&self, extension: &str) -> bool {
+        self.extensions.iter().any(|offered| offered == extension.as_bytes())
+    }
+
+    fn start_tls(&mut self, address: IpAddr, helo: &str) -> io::Result<()> {
+        self.command("STARTTLS")?.require_success()?;
+        self.tls = Some(tls_connection(address)?);
+        self.send_ehlo(helo)
     }
 
     /// The address is checked again here, because it comes from a server.
@@ -233,6 +351,12 @@ impl<'a> Client<'a> {
         self.end = Instant::now();
         let _ = self.socket.stream.shutdown(std::net::Shutdown::Both);
     }
+}
+
+/// Accepts any certificate, because that is a separate check, and nothing secret is sent.
+fn tls_connection(address: IpAddr) -> io::Result<ClientConnection> {
+    let config = ecconfigd_tls::trust_any_for_inspection().map_err(io::Error::other)?;
+    ClientConnection::new(Arc::new(config), address.into()).map_err(io::Error::other)
 }
 
 /// A socket with a deadline, which a peer cannot extend by sending slowly.
@@ -314,7 +438,6 @@ mod tests {
     use std::net::TcpListener;
 
     use ecconfigd_api::ProbeRules;
-    use ecconfigd_fleet::probe::targets;
 
     use super::*;
 
@@ -324,7 +447,23 @@ mod tests {
 
     fn rules() -> ProbeRules {
         let (accept, reject) = (vec!["in@example.com".into()], vec!["out@example.net".into()]);
-        ProbeRules { accept, reject, ..ProbeRules::default() }
+        ProbeRules {
+            accept,
+            reject,
+            helo: Some("probe.example.com".into()),
+            ..ProbeRules::default()
+        }
+    }
+
+    const EHLO: &str = "EHLO probe.example.com";
+
+    fn targets(rules: &ProbeRules, endpoints: &[SocketAddr]) -> Vec<ProbeTarget> {
+        let rules = ProbeRules { endpoints: endpoints.to_vec(), ..rules.clone() };
+        ecconfigd_fleet::probe::targets(&rules, &[])
+    }
+
+    fn problems(round: &ProbeRound) -> Vec<String> {
+        round.problems().map(ToString::to_string).collect()
     }
 
     /// Probes a server that sends these replies, one list for each connection. Returns the failures without the
@@ -348,7 +487,7 @@ mod tests {
         thread::scope(|scope| {
             let server = scope.spawn(serve);
             let failures =
-                run_round(&targets, TIMEOUT, &Redactor::new(&[SECRET.into()], &[])).failures();
+                problems(&run_round(&targets, TIMEOUT, &Redactor::new(&[SECRET.into()], &[])));
             let failures = failures.iter().map(|line| line.split_once(": ").unwrap().1.to_owned());
             (failures.collect(), server.join().unwrap())
         })
@@ -374,14 +513,33 @@ mod tests {
         ];
         assert_eq!(failures, expected);
         let (failures, _) = probe(&rules(), &[&["220", "250", "530 sender"]]);
-        assert_eq!(failures, ["recipient in@example.com was not accepted: 530 sender"]);
+        let expected = [
+            "recipient in@example.com was not accepted: 530 sender",
+            "relaying to out@example.net not tested: 530 sender",
+        ];
+        assert_eq!(failures, expected);
+    }
+
+    #[test]
+    fn rejected_host_name_is_replaced_by_the_address_unless_the_stanza_sets_a_name() {
+        let rejection = "450 Helo command rejected";
+        let rejecting = ["220", "250", "250", rejection, rejection, "250", "221"];
+        let (failures, _) = probe(&rules(), &[&rejecting]);
+        assert!(failures[1].starts_with("relaying to out@example.net not tested"), "{failures:?}");
+
+        let relaying = ["220", "250", "250", "250", "250 open", "250", "221"];
+        let (failures, heard) =
+            probe(&ProbeRules { helo: None, ..rules() }, &[&rejecting, &relaying]);
+        assert_eq!(heard[1], format!("EHLO {}", gethostname().unwrap().display()));
+        assert_eq!(heard[8], "EHLO [127.0.0.1]");
+        assert!(failures[0].ends_with("must be rejected: 250 open"), "{failures:?}");
     }
 
     #[test]
     fn recipients_are_checked_although_starttls_fails() {
-        let rules = ProbeRules { starttls: true, ..rules() };
         let plain = ["220", "250", "250", "250", "250 open"];
-        let (failures, _) = probe(&rules, &[&["220", "250", "454 no TLS"], &plain]);
+        let (failures, _) =
+            probe(&rules(), &[&["220", "250-hi\r\n250 starttls", "454 no TLS"], &plain]);
         assert_eq!(failures[0], "STARTTLS failed: 454 no TLS");
         assert!(failures[1].ends_with("250 open"), "{failures:?}");
     }
@@ -416,13 +574,22 @@ mod tests {
         let names = ecconfigd_tls::Names::for_machine("mta1.example.com").unwrap();
         let (pair, _) = ecconfigd_tls::ensure(&prefix, &names, now).unwrap();
         let config = ecconfigd_tls::ServerTls::new(pair).unwrap().config();
-        let round = round_with(&ProbeRules { starttls: true, ..rules() }, TIMEOUT, |mut stream| {
+        let round = round_with(&rules(), TIMEOUT, |mut stream| {
             stream.write_all(b"220\r\n").unwrap();
-            answer(&stream, &["250", "220 ready"]);
+            answer(&stream, &["250-hi\r\n250 STARTTLS", "220 ready"]);
             let mut tls = rustls::ServerConnection::new(config.clone()).unwrap();
-            answer(Stream::new(&mut tls, &mut stream), &["250", "250", "250", "554", "250", "221"]);
+            answer(
+                Stream::new(&mut tls, &mut stream),
+                &["250-hi\r\n250 AUTH PLAIN", "250", "250", "554", "250", "221"],
+            );
         });
-        assert_eq!((round.failures(), round.results.len(), round.rejections), (vec![], 4, 1));
+        assert_eq!((problems(&round), round.rejections), (vec![], 1));
+        let checks = Vec::from_iter(round.results.iter().map(|result| result.check.clone()));
+        assert_eq!(checks[1..4], [ProbeCheck::StartTls, ProbeCheck::Certificate, ProbeCheck::Auth]);
+        let certificate = round.certificates.values().next().unwrap();
+        assert!(
+            certificate.is_self_signed && certificate.names.contains(&"mta1.example.com".into())
+        );
     }
 
     #[test]
@@ -434,7 +601,7 @@ mod tests {
             stream.write_all(b"220\r\n").unwrap();
             answer(stream, &["250", "221"]);
         });
-        assert!(round.failures().is_empty(), "{round:?}");
+        assert!(problems(&round).is_empty(), "{round:?}");
     }
 
     #[test]
@@ -461,12 +628,12 @@ mod tests {
     fn silent_server_times_out_and_another_host_is_not_contacted() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoints = [silent.local_addr().unwrap(), ([203, 0, 113, 9], 25).into()];
-        let failures = run_round(
+        let round = run_round(
             &targets(&rules(), &endpoints),
             Duration::from_millis(20),
             &Redactor::default(),
-        )
-        .failures();
+        );
+        let failures = problems(&round);
         assert!(failures[0].ends_with("timed out"), "{failures:?}");
         assert!(
             failures[1].ends_with("203.0.113.9 is not an address of this node"),

@@ -3,18 +3,17 @@
 //! The checks run after an update has been reported, so they do not delay it.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::path::Path;
 
-use ecconfigd_api::{ProbeRules, ReleaseId};
+use ecconfigd_api::{ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_base::files;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::unix_now;
-use ecconfigd_fleet::probe::{MAX_REPLY_TIMEOUT, MIN_REPLY_TIMEOUT, targets};
+use ecconfigd_fleet::probe::{MAX_REPLY_TIMEOUT, MIN_REPLY_TIMEOUT, ProbeBaseline, targets};
 use serde::{Deserialize, Serialize};
 
-use super::endpoints::{EndpointOverride, listeners};
-use super::run_with_retry;
 use super::smtp::{TIMED_OUT, is_local};
+use super::{NodeProbe, ProbeCommand, listeners, run_with_retry};
 use crate::mail_server::reload;
 use crate::report::{is_node_working_copy, report_status};
 use crate::state::AgentState;
@@ -24,7 +23,9 @@ use crate::{Context, Error, lock};
 const FILE: &str = "probe.json";
 /// The time between probes while a check is failing or the release is unproven.
 const REPEAT_SECONDS: i64 = 30;
-const NO_ENDPOINTS: &str = "nothing to probe; set endpoints in the probe stanza, or ECCFG_PROBE";
+const NO_ENDPOINTS: &str =
+    "nothing to probe; set endpoints in the probe stanza, or ECCFG_LISTENERS";
+const TURNED_OFF: &str = "ECCFG_PROBE=off disables the probe stanza on this node";
 
 #[derive(Serialize, Deserialize)]
 struct ProbeStatus {
@@ -33,6 +34,10 @@ struct ProbeStatus {
     /// When the checks ran, in Unix seconds.
     time: i64,
     failures: Option<String>,
+    /// What has worked with `release`.
+    passed: Option<ProbeBaseline>,
+    /// What had worked with the release before it.
+    expected: Option<ProbeBaseline>,
 }
 
 impl ProbeStatus {
@@ -61,59 +66,87 @@ pub fn refresh(context: Context<'_>) -> bool {
     result.inspect_err(|error| tracing::debug!("cannot run the SMTP probe: {error}")).is_ok()
 }
 
-/// The failures of listeners that nobody has asked to probe. A floating address may be on another node, and a silent
-/// listener may expect TLS or the PROXY protocol, so neither is reported.
-fn listener_failures(context: Context<'_>, listeners: &[SocketAddr]) -> Vec<String> {
-    let mut targets = targets(&ProbeRules::default(), listeners);
-    targets.retain(is_local);
-    let mut round = run_with_retry(context, &targets, MIN_REPLY_TIMEOUT);
-    round.results.retain(|result| result.failure.as_deref() != Some(TIMED_OUT));
-    round.failures()
+/// Runs the checks, and fills in their results.
+fn examine(
+    context: Context<'_>,
+    rules: &ProbeRules,
+    listeners: &[SmtpListener],
+    status: &mut ProbeStatus,
+) {
+    let is_requested = status.rules.is_some() || !rules.endpoints.is_empty();
+    let mut targets = targets(rules, listeners);
+    let mut problems = Vec::new();
+    if is_requested && targets.is_empty() {
+        problems.push(NO_ENDPOINTS.to_owned());
+    }
+    if let Some(expected) = &mut status.expected {
+        expected.follow_listeners(listeners);
+        targets.iter_mut().for_each(|target| expected.expect_at(target));
+    }
+    // If nobody has asked for these listeners, one on a floating address or behind a proxy is not worth a warning.
+    targets.retain(|target| is_requested || is_local(target));
+    let timeout = if is_requested { MAX_REPLY_TIMEOUT } else { MIN_REPLY_TIMEOUT };
+    let round = run_with_retry(context, &targets, timeout);
+    for result in round.problems() {
+        let has_worked = status.expected.as_ref().is_some_and(|expected| expected.covers(result));
+        if is_requested || has_worked || (result.has_failed() && result.cause() != Some(TIMED_OUT))
+        {
+            problems.push(result.to_string());
+        }
+    }
+    problems.extend(ProbeCommand::of(context).and_then(|command| command.problem()));
+    status.failures = (!problems.is_empty()).then(|| problems.join("; "));
+    status.passed = Some(ProbeBaseline::new(rules, targets, &round));
 }
 
 fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     let directory = context.host.working_copy_paths()?.state;
-    let (state, previous) = (AgentState::load(&directory), ProbeStatus::load(&directory));
+    let state = AgentState::load(&directory);
+    let previous = ProbeStatus::load(&directory);
     let Some(release) = state.memory.installed else { return Ok(()) };
     if state.memory.trial.is_some()
         || previous.as_ref().is_some_and(|status| status.is_current(&state, unix_now()))
     {
         return Ok(());
     }
-    let (own, previous) = (EndpointOverride::of(context)?, previous.and_then(|it| it.failures));
-    let is_enabled = !own.is_off() && reload::is_enabled(context)?;
+    let reported = previous.as_ref().and_then(|status| status.failures.clone());
+    let own = NodeProbe::of(context)?;
+    let reloads = reload::is_enabled(context)?;
+    let rules = own.apply(&state.probe_rules.clone().unwrap_or_default()).filter(|_| reloads);
+    let overrides_stanza = own == NodeProbe::Off && state.probe_rules.is_some();
     // A report in the middle of a reload would show that as failed.
-    if is_enabled && state.memory.reload_pending || !is_enabled && previous.is_none() {
+    if (reloads && state.memory.reload_pending)
+        || (rules.is_none() && !overrides_stanza && reported.is_none())
+    {
         return Ok(());
     }
     let mut working_copy = context.host.open_working_copy()?;
     if !is_node_working_copy(context, &working_copy)? {
         return Ok(());
     }
-    let rules = state.probe_rules.clone().unwrap_or_default();
-    let endpoints = match own.endpoints(&rules) {
-        _ if !is_enabled => Vec::new(),
-        Some(endpoints) => endpoints.to_vec(),
-        None => listeners(context, &working_copy, release)?,
+    let mut status = ProbeStatus {
+        release,
+        rules: state.probe_rules.clone(),
+        time: unix_now(),
+        failures: overrides_stanza.then(|| TURNED_OFF.to_owned()),
+        passed: None,
+        expected: previous
+            .and_then(|last| if last.release == release { last.expected } else { last.passed }),
     };
-    let failures = if state.probe_rules.is_none() && own.endpoints(&rules).is_none() {
-        listener_failures(context, &endpoints).join("; ")
-    } else if is_enabled && endpoints.is_empty() {
-        NO_ENDPOINTS.to_owned()
-    } else {
-        run_with_retry(context, &targets(&rules, &endpoints), MAX_REPLY_TIMEOUT)
-            .failures()
-            .join("; ")
-    };
+    if let Some(rules) = &rules {
+        match listeners(context, &working_copy, release) {
+            Ok(listeners) => examine(context, rules, &listeners, &mut status),
+            Err(error) => status.failures = Some(Message::new(&error).one_line()),
+        }
+    }
     // The results may be those of another release.
     if AgentState::load(&directory).memory != state.memory {
         return Ok(());
     }
-    let failures = Some(failures).filter(|text| !text.is_empty());
-    let status = ProbeStatus { release, rules: state.probe_rules, time: unix_now(), failures };
-    let (file, text) = (directory.join(FILE), serde_json::json!(status).to_string());
+    let file = directory.join(FILE);
+    let text = serde_json::json!(status).to_string();
     files::replace(&file, &text, 0o644, None).map_err(Error::file(&file))?;
-    if status.failures != previous {
+    if status.failures != reported {
         lock::refresh(context, &mut working_copy)?;
         report_status(context, &working_copy)?;
     }
@@ -126,22 +159,33 @@ mod tests {
 
     use super::*;
 
+    const RELEASE: ReleaseId = ReleaseId { own: Id::ZERO, global: Id::ZERO };
+
+    fn passed() -> ProbeStatus {
+        ProbeStatus {
+            release: RELEASE,
+            rules: None,
+            time: 0,
+            failures: None,
+            passed: None,
+            expected: None,
+        }
+    }
+
     #[test]
     fn silent_listener_and_floating_address_are_not_reported_without_a_stanza() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let (floating, closed) = (([203, 0, 113, 9], 25).into(), ([127, 0, 0, 1], 1).into());
-        let context = crate::context::tests::context();
-        let failures =
-            listener_failures(context, &[silent.local_addr().unwrap(), floating, closed]);
-        assert_eq!(failures, ["127.0.0.1:1: no SMTP service: connection refused"]);
+        let listeners = format!("{}\n203.0.113.9:25\n127.0.0.1:1", silent.local_addr().unwrap());
+        let listeners = ecconfigd_fleet::probe::parse_listeners(&listeners).unwrap();
+        let mut status = passed();
+        examine(crate::context::tests::context(), &ProbeRules::default(), &listeners, &mut status);
+        assert_eq!(status.failures.unwrap(), "127.0.0.1:1: no SMTP service: connection refused");
     }
 
     #[test]
     fn checks_repeat_only_after_a_change_in_a_bake_or_to_clear_a_failure() {
-        let release = ReleaseId { own: Id::ZERO, global: Id::ZERO };
         let mut state = AgentState::default();
-        (state.memory.installed, state.memory.last_stable) = (Some(release), Some(release));
-        let passed = || ProbeStatus { release, rules: None, time: 0, failures: None };
+        (state.memory.installed, state.memory.last_stable) = (Some(RELEASE), Some(RELEASE));
         assert!(passed().is_current(&state, 86_400));
         let failed = ProbeStatus { failures: Some("refused".into()), ..passed() };
         assert!(failed.is_current(&state, 1) && !failed.is_current(&state, REPEAT_SECONDS));

@@ -21,7 +21,7 @@ use ecconfigd_worktree::{
 };
 
 use super::assignment::{CheckedOutFiles, ServerAssignment, checked_out, commits_of};
-use super::probe::EndpointOverride;
+use super::probe::NodeProbe;
 use super::rejection::{IncomingRevisions, UpdateRejection, reject};
 use super::report::{is_node_working_copy, record_failure};
 use super::state::AgentState;
@@ -48,7 +48,7 @@ struct NodeCommands<'a> {
     /// `None` if updates do not reload a mail server.
     mail_server: Option<MailServer<'a>>,
     hook: Option<String>,
-    probe: EndpointOverride,
+    probe: NodeProbe,
 }
 
 impl<'a> NodeCommands<'a> {
@@ -57,7 +57,7 @@ impl<'a> NodeCommands<'a> {
             check: TreeCheck::of(update.context, working_copy)?,
             mail_server: MailServer::of(update.context)?.filter(|_| update.reloads()),
             hook: update.context.variable(reload::HOOK)?,
-            probe: EndpointOverride::of(update.context)?,
+            probe: NodeProbe::of(update.context)?,
         })
     }
 

@@ -1,24 +1,25 @@
 //! The steps of a run that take, verify and store the baseline of the SMTP probe.
 
-use ecconfigd_api::{NodeFailure, ReleaseId};
+use ecconfigd_api::{NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_fleet::probe::ProbeBaseline;
 
 use super::Execution;
 use crate::Error;
 use crate::assignment::CheckedOutFiles;
-use crate::probe::{ProbeGuard, take_baseline, verify};
+use crate::probe::{ProbeGuard, follow_installed_listeners, take_baseline, verify_again};
 
 /// The baseline for a trial of `release`. `None` without a `probe` stanza.
 pub(super) fn baseline(
     run: &Execution<'_>,
     release: ReleaseId,
 ) -> Result<Option<ProbeBaseline>, Error> {
-    let (context, own) = (run.update.context, &run.commands.probe);
-    let Some(rules) = run.state.probe_rules.as_ref().filter(|_| !own.is_off()) else {
-        return Ok(None);
-    };
+    let Some(rules) = own_rules(run) else { return Ok(None) };
     let loaded = run.state.memory.installed.unwrap_or(run.current);
-    take_baseline(context, run.working_copy, (rules, own), (loaded, release)).map(Some)
+    take_baseline(run.update.context, run.working_copy, &rules, loaded, release).map(Some)
+}
+
+fn own_rules(run: &Execution<'_>) -> Option<ProbeRules> {
+    run.commands.probe.apply(run.state.probe_rules.as_ref()?)
 }
 
 /// Keeps the baseline of the release that has just been installed, if it has a bake ahead of it.
@@ -26,6 +27,9 @@ pub(super) fn start_guard(run: &mut Execution<'_>, baseline: Option<ProbeBaselin
     run.state.probe_guard =
         baseline.map(|baseline| Box::new(ProbeGuard { release: run.current, baseline }));
     update_guard(run);
+    if let Some(guard) = &mut run.state.probe_guard {
+        follow_installed_listeners(run.update.context, &mut guard.baseline);
+    }
 }
 
 /// Applies the current assignment and settings to the stored baseline.
@@ -37,8 +41,8 @@ pub(super) fn update_guard(run: &mut Execution<'_>) {
     let guard = run.state.probe_guard.take().filter(|guard| {
         !run.response.is_derived && run.state.memory.is_watched(assignment, &files, guard.release)
     });
-    run.state.probe_guard = guard.zip(rules).map(|(mut guard, rules)| {
-        guard.baseline.restrict(rules, run.commands.probe.endpoints(rules));
+    run.state.probe_guard = guard.zip(own_rules(run)).map(|(mut guard, rules)| {
+        guard.baseline.follow_rules(&rules);
         guard
     });
 }
@@ -47,5 +51,5 @@ pub(super) fn update_guard(run: &mut Execution<'_>) {
 pub(super) fn verify_guard(run: &Execution<'_>) -> Result<(), Box<NodeFailure>> {
     let guard = run.state.probe_guard.as_ref();
     let guard = guard.filter(|guard| run.state.memory.installed == Some(guard.release));
-    guard.map_or(Ok(()), |guard| verify(run.update.context, &guard.baseline))
+    guard.map_or(Ok(()), |guard| verify_again(run.update.context, &guard.baseline))
 }

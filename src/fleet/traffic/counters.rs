@@ -191,11 +191,6 @@ impl CounterReading {
         }
     }
 
-    /// Whether the rejections include those of the SMTP probe, which Momentum cannot tell from others.
-    pub(super) fn includes_probe(&self) -> bool {
-        self.format != CounterFormat::Plain
-    }
-
     /// Whether deferrals have to be estimated from the growth of the delayed queue.
     pub(super) fn estimates_deferrals(&self) -> bool {
         self.totals.deferred.is_none() && self.delayed.is_some()

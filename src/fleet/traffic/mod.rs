@@ -134,9 +134,7 @@ impl TrafficHistory {
                 // Reports have whole seconds. The next interval includes these messages.
                 Some(_) if length < SECOND => return,
                 Some(mut counts) => {
-                    if let Some(rejected) =
-                        counts.rejected.as_mut().filter(|_| earlier.includes_probe())
-                    {
+                    if let Some(rejected) = &mut counts.rejected {
                         self.probe.subtract_from(rejected);
                     }
                     self.spans.push(Span { start: *start, end: now, counts, queue: reading.queue });
@@ -151,7 +149,7 @@ impl TrafficHistory {
     /// Records the rejections of one round of the SMTP probe. It runs mostly on updated nodes, so they would count
     /// against the release.
     pub fn exclude_probe(&mut self, rejections: u64) {
-        if self.last.as_ref().is_some_and(|(_, reading)| reading.includes_probe()) {
+        if self.last.is_some() {
             let pending = self.probe.pending.saturating_add(rejections);
             self.probe = ProbeRejections { pending, last_round: rejections };
         }

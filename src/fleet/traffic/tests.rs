@@ -67,7 +67,7 @@ fn stats_summary_has_real_deferrals() {
     let reading = parse(text).unwrap();
     let totals = TrafficCounts { deferred: Some(9), ..parse(SUMMARY).unwrap().totals };
     assert_eq!((reading.totals, reading.queue, reading.age), (totals, Some(12), Some(30)));
-    assert!(!reading.estimates_deferrals() && reading.includes_probe());
+    assert!(!reading.estimates_deferrals());
     assert_eq!(parse("{}"), Err(CounterError::Empty));
     assert_eq!(parse("{ <html>"), Err(CounterError::InvalidJson));
     let negative = parse(r#"{ "FailedMessages": -1 }"#);
@@ -100,7 +100,7 @@ fn deferrals_are_estimated_from_the_delayed_queue() {
 }
 
 #[test]
-fn rejections_of_the_probe_are_subtracted_only_from_a_summary() {
+fn rejections_of_the_probe_are_subtracted() {
     // Each step has the number of rounds with two rejections, and then the counter.
     let rejected = |name: &str, steps: &[(usize, u64)]| {
         let mut history = TrafficHistory::default();
@@ -113,7 +113,7 @@ fn rejections_of_the_probe_are_subtracted_only_from_a_summary() {
     };
     let summary = |steps| rejected("Rejected Messages", steps);
     assert_eq!(summary(&[(5, 10), (10, 33), (0, 37)]), [3, 4]);
-    assert_eq!(rejected("rejected", &[(5, 10), (10, 33), (0, 37)]), [23, 4]);
+    assert_eq!(rejected("rejected", &[(5, 10), (10, 33), (0, 37)]), [3, 4]);
     assert_eq!(summary(&[(0, 0), (10, 18), (10, 40)]), [0, 0], "a round overlaps with a reading");
     assert_eq!(summary(&[(0, 0), (10, 0), (10, 0), (0, 50)]), [0, 0, 48], "they are not counted");
     assert_eq!(summary(&[(0, 90), (10, 0), (0, 5)]), [5], "a reset");

@@ -42,7 +42,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let report = &row.received.report;
     for (heading, text) in [
         ("Restart needed", &report.restart),
-        ("SMTP probe is failing", &report.probe),
+        ("SMTP probe has found a problem", &report.probe),
         ("Warning", &report.warning),
         ("Edits were set aside", &report.set_aside),
     ] {

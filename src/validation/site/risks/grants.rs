@@ -125,7 +125,7 @@ pub(super) const DOMAIN_LISTS: [DomainList; 3] = [
     },
 ];
 
-fn is_on(chain: &Chain<'_>, option: &str) -> bool {
+pub(super) fn is_on(chain: &Chain<'_>, option: &str) -> bool {
     chain.resolve(option).as_bool() == Some(true)
 }
 
@@ -138,7 +138,7 @@ pub(super) fn items<'c>(setting: Setting<'c>) -> impl Iterator<Item = &'c str> {
 }
 
 /// Whether an item of the option starts with this word.
-fn has_item(chain: &Chain<'_>, option: &str, word: &str) -> bool {
+pub(super) fn has_item(chain: &Chain<'_>, option: &str, word: &str) -> bool {
     let mut all = chain.resolve(option).setting().into_iter().flat_map(items);
     all.any(|item| item.split(' ').next().is_some_and(|first| first.eq_ignore_ascii_case(word)))
 }

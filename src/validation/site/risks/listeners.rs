@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use ecconfigd_api::SmtpListener;
 use ecconfigd_evaluate::options::OptionScope;
 use ecconfigd_evaluate::options::OptionScope::*;
 use ecconfigd_evaluate::{
@@ -11,6 +12,7 @@ use ecconfigd_evaluate::{
 use ecconfigd_momentum::config::Code;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
+use super::grants::{has_item, is_on};
 use super::{Risk, label, openings, turned_off};
 
 /// Maximum number of stanzas and list items to visit. Endpoints, peers and nodes multiply.
@@ -117,13 +119,31 @@ pub(super) fn enabled(listener: MergedStanza<'_>, listen: MergedStanza<'_>) -> N
     &(listen.nodes() - &turned_off(listen, "enable")) - &inherited
 }
 
-/// The enabled ESMTP listeners of the known nodes, except for sockets and host names.
-pub fn smtp_listeners(configuration: &Configuration) -> Vec<SocketAddr> {
+/// The enabled ESMTP listeners of the first known node, with what they offer to a client on that node. Sockets, host
+/// names and listeners that expect the PROXY protocol are left out.
+pub fn smtp_listeners<'c>(configuration: &'c Configuration) -> Vec<SmtpListener> {
+    let resolver = Resolver::new(configuration);
     let endpoints = configuration.root().children_in(EsmtpListener).flat_map(|listener| {
         listener.children_in(Listen).filter_map(move |listen| Endpoint::new(listener, listen))
     });
-    let enabled = endpoints.filter(|it| it.nodes.intersects(&configuration.nodes().known()));
-    enabled.filter_map(|it| Some(SocketAddr::new(it.address?, it.port.parse().ok()?))).collect()
+    let describe = |endpoint: Endpoint<'c>| {
+        let node = (&endpoint.nodes & &configuration.nodes().known()).first()?;
+        let address = endpoint.address?;
+        let client = match address {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+            address => address,
+        };
+        let chain = resolver.inbound(endpoint.listen, &client.to_string(), node);
+        let listener = SmtpListener {
+            endpoint: SocketAddr::new(address, endpoint.port.parse().ok()?),
+            is_tls: false,
+            has_starttls: has_item(&chain, "smtp_extensions", "starttls"),
+            has_auth: has_item(&chain, "smtp_extensions", "auth"),
+        };
+        (!is_on(&chain, "proxy_protocol")).then_some(listener)
+    };
+    endpoints.filter_map(describe).collect()
 }
 
 pub(super) fn is_private(network: IpNet) -> bool {

@@ -1,0 +1,167 @@
+//! What worked before a change, and is still meant to work after it.
+
+use std::time::Duration;
+
+use ecconfigd_api::{ProbeRules, SmtpListener};
+use serde::{Deserialize, Serialize};
+
+use super::target::{listener_at, reachable};
+use super::{CheckOutcome, CheckResult, MIN_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget};
+
+/// A reply may take this many times as long as the slowest one of the baseline.
+const SLOWDOWN: u32 = 3;
+
+/// The checks that passed before a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProbeBaseline {
+    /// The sessions, with only those checks.
+    pub targets: Vec<ProbeTarget>,
+    /// How long to wait for each reply.
+    pub reply_timeout: Duration,
+    /// Whether the site's own probe command passed.
+    pub has_command: bool,
+    /// What they name is checked even if the new configuration drops it.
+    rules: ProbeRules,
+}
+
+impl ProbeBaseline {
+    /// Keeps the checks that passed in `round`, and the relay checks that were not tested, which can still find an open
+    /// relay later.
+    pub fn new(rules: &ProbeRules, mut targets: Vec<ProbeTarget>, round: &ProbeRound) -> Self {
+        let is_kept = |result: &&CheckResult| match result.outcome {
+            CheckOutcome::Passed => true,
+            CheckOutcome::NotTested(_) => matches!(result.check, ProbeCheck::Reject(_)),
+            CheckOutcome::Failed(_) => false,
+        };
+        for target in &mut targets {
+            let results = round.results.iter().filter(|result| result.endpoint == target.endpoint);
+            target.checks = results.filter(is_kept).map(|result| result.check.clone()).collect();
+            let is_valid = target.checks.contains(&ProbeCheck::Certificate);
+            target.certificate =
+                round.certificates.get(&target.endpoint).filter(|_| is_valid).cloned();
+        }
+        targets.retain(|target| target.checks.contains(&ProbeCheck::Greeting));
+        let reply_timeout = (round.slowest_reply * SLOWDOWN).max(MIN_REPLY_TIMEOUT);
+        Self { targets, reply_timeout, has_command: false, rules: rules.clone() }
+    }
+
+    /// Whether this check is part of the baseline.
+    pub fn covers(&self, result: &CheckResult) -> bool {
+        let mut targets = self.targets.iter();
+        targets.any(|target| {
+            target.endpoint == result.endpoint && target.checks.contains(&result.check)
+        })
+    }
+
+    /// Drops the checks that have been removed from the settings since. New checks, and a new source, name or sender,
+    /// have no baseline, and so apply from the next change.
+    pub fn follow_rules(&mut self, rules: &ProbeRules) {
+        if !rules.endpoints.is_empty() {
+            let endpoints = Vec::from_iter(rules.endpoints.iter().copied().map(reachable));
+            self.targets.retain(|target| endpoints.contains(&target.endpoint));
+        }
+        for target in &mut self.targets {
+            target.checks.retain(|check| match check {
+                ProbeCheck::Accept(to) => rules.accept.contains(to),
+                ProbeCheck::Reject(to) => rules.reject.contains(to),
+                _ => true,
+            });
+        }
+    }
+
+    /// Drops the listeners and the extensions that the new configuration no longer has.
+    pub fn follow_listeners(&mut self, listeners: &[SmtpListener]) {
+        // Removing a listener is deliberate, but losing all of them is not.
+        if self.rules.endpoints.is_empty() && !listeners.is_empty() {
+            self.targets.retain(|target| listener_at(listeners, target.endpoint).is_some());
+        }
+        for target in &mut self.targets {
+            let Some(listener) = listener_at(listeners, target.endpoint) else { continue };
+            target.checks.retain(|check| match check {
+                ProbeCheck::StartTls => listener.has_starttls || self.rules.starttls,
+                ProbeCheck::Auth => listener.has_auth,
+                _ => true,
+            });
+        }
+    }
+
+    /// Makes `target` expect the extensions and the certificate that its endpoint has in this baseline.
+    pub fn expect_at(&self, target: &mut ProbeTarget) {
+        let mut targets = self.targets.iter();
+        let Some(before) = targets.find(|own| own.endpoint == target.endpoint) else { return };
+        let extensions = [ProbeCheck::StartTls, ProbeCheck::Auth].into_iter();
+        target.checks.extend(extensions.filter(|check| before.checks.contains(check)));
+        target.certificate.clone_from(&before.certificate);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ProbeCheck::{Accept, Auth, Greeting, Reject, StartTls};
+    use super::*;
+    use crate::probe::tests::{round, rules};
+    use crate::probe::{parse_listeners, targets};
+
+    fn baseline(options: &str, round: &ProbeRound) -> ProbeBaseline {
+        let listeners = parse_listeners("0.0.0.0:25\n127.0.0.1:587").unwrap();
+        ProbeBaseline::new(&rules(options), targets(&rules(options), &listeners), round)
+    }
+
+    fn checks(baseline: &ProbeBaseline) -> Vec<ProbeCheck> {
+        baseline.targets.iter().flat_map(|target| target.checks.clone()).collect()
+    }
+
+    #[test]
+    fn baseline_has_only_what_passed_and_is_still_wanted() {
+        let kept = Accept("a@b".into());
+        let removed = Accept("c@d".into());
+        let round = round(&[
+            (Greeting, true),
+            (StartTls, false),
+            (kept.clone(), true),
+            (removed.clone(), true),
+        ]);
+        let options = r#"starttls = yes accept = ( "a@b" "c@d" ) reject = ( "not@reached" )"#;
+        let mut baseline = baseline(options, &round);
+        assert_eq!(checks(&baseline), [Greeting, kept.clone(), removed]);
+        baseline.follow_rules(&rules(r#"accept = ( "a@b" "new@b" )"#));
+        assert_eq!(checks(&baseline), [Greeting, kept]);
+        baseline.follow_rules(&rules(r#"endpoints = ( "127.0.0.1:587" )"#));
+        assert_eq!(baseline.targets, []);
+    }
+
+    #[test]
+    fn relay_check_that_was_not_tested_can_still_fail() {
+        let mut before = round(&[(Greeting, true), (Reject("a@b".into()), true)]);
+        before.results[1].outcome = CheckOutcome::NotTested("550 sender".into());
+        assert!(baseline(r#"reject = ( "a@b" )"#, &before).covers(&before.results[1]));
+    }
+
+    #[test]
+    fn what_the_new_configuration_no_longer_has_is_checked_only_if_the_stanza_names_it() {
+        let after = |options, listeners| {
+            let mut baseline =
+                baseline(options, &round(&[(Greeting, true), (StartTls, true), (Auth, true)]));
+            baseline.follow_listeners(&parse_listeners(listeners).unwrap());
+            checks(&baseline)
+        };
+        assert_eq!(after("", "0.0.0.0:25 starttls auth"), [Greeting, StartTls, Auth]);
+        assert_eq!(after("", "0.0.0.0:25"), [Greeting]);
+        assert_eq!(after("starttls = yes", "0.0.0.0:25"), [Greeting, StartTls]);
+        assert_eq!(after("", "0.0.0.0:587"), []);
+        assert_eq!(
+            after(r#"endpoints = ( "127.0.0.1:25" )"#, "0.0.0.0:587"),
+            [Greeting, StartTls, Auth]
+        );
+        assert_eq!(after("", ""), [Greeting, StartTls, Auth]);
+    }
+
+    #[test]
+    fn slow_mail_server_gets_a_longer_timeout() {
+        let timeout = |millis| {
+            let round = ProbeRound { slowest_reply: Duration::from_millis(millis), ..round(&[]) };
+            baseline("", &round).reply_timeout.as_millis()
+        };
+        assert_eq!([2, 6000].map(timeout), [1500, 18_000]);
+    }
+}

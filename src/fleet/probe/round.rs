@@ -1,0 +1,176 @@
+//! The results of the probe's sessions.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{ProbeCheck, ServerCertificate};
+
+/// How a check has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CheckOutcome {
+    /// It works.
+    Passed,
+    /// Holds the reply or the error.
+    Failed(String),
+    /// The probe could not find out. Holds the reply or the error that was in the way.
+    NotTested(String),
+}
+
+impl ProbeCheck {
+    /// The outcome for a recipient, from the reply to RCPT, or else from the reply that has rejected MAIL.
+    pub fn outcome(&self, code: u16, reply: &str, has_reached_rcpt: bool) -> CheckOutcome {
+        let is_accepted = (200..300).contains(&code);
+        match self {
+            Self::Reject(_) if is_accepted => CheckOutcome::Failed(reply.to_owned()),
+            // Another client may get past these, and then relay.
+            Self::Reject(_) if !has_reached_rcpt || is_about_helo(reply) => {
+                CheckOutcome::NotTested(reply.to_owned())
+            }
+            // A temporary error is not an open relay.
+            Self::Reject(_) => CheckOutcome::Passed,
+            _ if is_accepted => CheckOutcome::Passed,
+            _ => CheckOutcome::Failed(reply.to_owned()),
+        }
+    }
+}
+
+/// Whether a rejection is for the name in EHLO. Postfix delays that until RCPT, and has no status code for it.
+pub fn is_about_helo(reply: &str) -> bool {
+    let mut words = reply.split([' ', '/', ':', ',']);
+    words.any(|word| word.eq_ignore_ascii_case("helo") || word.eq_ignore_ascii_case("ehlo"))
+}
+
+/// The result of one check. A check that was not reached has none. Displays as one line that names the endpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckResult {
+    /// Where it ran.
+    pub endpoint: SocketAddr,
+    /// What was checked.
+    pub check: ProbeCheck,
+    /// How that has ended.
+    pub outcome: CheckOutcome,
+}
+
+impl CheckResult {
+    /// False also for a check that was not tested.
+    pub fn has_failed(&self) -> bool {
+        matches!(self.outcome, CheckOutcome::Failed(_))
+    }
+
+    /// The reply or the error, unless the check has passed.
+    pub fn cause(&self) -> Option<&str> {
+        match &self.outcome {
+            CheckOutcome::Passed => None,
+            CheckOutcome::Failed(cause) | CheckOutcome::NotTested(cause) => Some(cause),
+        }
+    }
+}
+
+impl fmt::Display for CheckResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: ", self.endpoint)?;
+        let Some(cause) = self.cause() else { return f.write_str("passed") };
+        match &self.check {
+            ProbeCheck::Greeting => write!(f, "no SMTP service"),
+            ProbeCheck::StartTls if self.has_failed() => write!(f, "STARTTLS failed"),
+            ProbeCheck::StartTls => write!(f, "STARTTLS not tested"),
+            ProbeCheck::Certificate => write!(f, "invalid certificate"),
+            ProbeCheck::Auth => write!(f, "AUTH failed"),
+            ProbeCheck::Accept(to) => write!(f, "recipient {to} was not accepted"),
+            ProbeCheck::Reject(to) if self.has_failed() => {
+                write!(f, "recipient {to} was accepted, but must be rejected")
+            }
+            ProbeCheck::Reject(to) => write!(f, "relaying to {to} not tested"),
+        }?;
+        write!(f, ": {cause}")?;
+        let lowercase = cause.to_ascii_lowercase();
+        let limit_words = ["too many", "too much", "limit", "throttl"];
+        if cause.starts_with('4') && limit_words.iter().any(|word| lowercase.contains(word)) {
+            f.write_str(" (is the probe exempt from rate limits?)")?;
+        } else if is_about_helo(cause) {
+            f.write_str(" (to use another name, set helo in the probe stanza)")?;
+        }
+        Ok(())
+    }
+}
+
+/// The results of one session with each target.
+#[derive(Clone, Debug, Default)]
+pub struct ProbeRound {
+    /// In the order of the targets and their checks.
+    pub results: Vec<CheckResult>,
+    /// The certificate that each endpoint has presented.
+    pub certificates: BTreeMap<SocketAddr, ServerCertificate>,
+    /// The longest wait for a reply that arrived.
+    pub slowest_reply: Duration,
+    /// How many senders, recipients and TLS handshakes the mail server has refused.
+    pub rejections: u64,
+}
+
+impl ProbeRound {
+    /// Adds the results of another session.
+    pub fn merge(&mut self, other: Self) {
+        self.results.extend(other.results);
+        self.certificates.extend(other.certificates);
+        self.slowest_reply = self.slowest_reply.max(other.slowest_reply);
+        self.rejections += other.rejections;
+    }
+
+    /// The checks that have failed or were not tested, as far as an administrator should look at them.
+    ///
+    /// A recipient that some endpoint accepts is left out, because a submission port accepts none without a login.
+    pub fn problems(&self) -> impl Iterator<Item = &CheckResult> {
+        let has_passed_somewhere = |check: &ProbeCheck| {
+            self.results.iter().any(|result| result.check == *check && result.cause().is_none())
+        };
+        self.results.iter().filter(move |result| match result.check {
+            ProbeCheck::Accept(_) => !has_passed_somewhere(&result.check),
+            _ => result.cause().is_some(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::CheckOutcome::{Failed, NotTested, Passed};
+    use super::ProbeCheck::{Accept, Greeting, Reject};
+    use super::*;
+    use crate::probe::tests::round;
+
+    #[test]
+    fn temporary_error_is_neither_an_open_relay_nor_an_acceptance() {
+        let passes = |check: ProbeCheck| {
+            [250, 251, 450, 554].map(|code| check.outcome(code, "text", true) == Passed)
+        };
+        assert_eq!(passes(Accept("a@b".into())), [true, true, false, false]);
+        assert_eq!(passes(Reject("a@b".into())), [false, false, true, true]);
+    }
+
+    #[test]
+    fn relay_is_not_tested_if_the_sender_or_the_helo_name_is_rejected() {
+        let relay = Reject("helo@example.net".into());
+        let helo = "450 4.7.1 <mta1>: Helo command rejected: Host not found";
+        assert_eq!(relay.outcome(450, helo, true), NotTested(helo.into()));
+        assert_eq!(relay.outcome(550, "550 no", false), NotTested("550 no".into()));
+        assert_eq!(relay.outcome(554, "554 <helo@example.net>: Relay access denied", true), Passed);
+    }
+
+    #[test]
+    fn rate_limit_is_pointed_out() {
+        let mut result = round(&[(Greeting, false)]).results.remove(0);
+        result.outcome = Failed("421 4.7.0 mta1 Error: too many connections".into());
+        assert!(
+            result.to_string().ends_with("connections (is the probe exempt from rate limits?)")
+        );
+    }
+
+    #[test]
+    fn recipient_is_a_problem_only_if_no_endpoint_accepts_it() {
+        let mut both = round(&[(Accept("a@b".into()), false)]);
+        assert_eq!(both.problems().count(), 1);
+        both.merge(round(&[(Accept("a@b".into()), true)]));
+        assert_eq!(both.problems().count(), 0);
+    }
+}

@@ -1,0 +1,89 @@
+//! When repeated failures revert a change.
+
+use super::{CheckResult, ProbeRound};
+
+/// How many failures in a row of one check fail a release.
+pub const STRIKES: u32 = 3;
+
+/// What to do after a round of the baseline's checks.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ProbeVerdict {
+    /// No check is failing.
+    Passed,
+    /// Run another round.
+    Repeat,
+    /// The release has failed. Holds one line for each failing check.
+    Failed(Vec<String>),
+}
+
+/// Counts each check's failures in a row.
+#[derive(Debug, Default)]
+pub struct ProbeStrikes {
+    failing: Vec<(CheckResult, u32)>,
+    rounds: u32,
+}
+
+impl ProbeStrikes {
+    /// Checks that fail in turns would otherwise repeat forever.
+    const MAX_ROUNDS: u32 = 3 * STRIKES;
+
+    /// Decides what follows a round. A check that was not reached keeps its count.
+    pub fn observe(&mut self, round: &ProbeRound) -> ProbeVerdict {
+        self.rounds += 1;
+        for result in &round.results {
+            let is_same = |(other, _): &mut (CheckResult, u32)| {
+                other.endpoint == result.endpoint && other.check == result.check
+            };
+            let earlier: u32 = self.failing.extract_if(.., is_same).map(|(_, count)| count).sum();
+            if result.has_failed() {
+                self.failing.push((result.clone(), earlier + 1));
+            }
+        }
+        if self.failing.iter().any(|(_, count)| *count >= STRIKES) {
+            let failures = round.results.iter().filter(|result| result.has_failed());
+            ProbeVerdict::Failed(failures.map(ToString::to_string).collect())
+        } else if self.failing.is_empty() || self.rounds >= Self::MAX_ROUNDS {
+            ProbeVerdict::Passed
+        } else {
+            ProbeVerdict::Repeat
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ProbeVerdict::{Failed, Passed, Repeat};
+    use super::*;
+    use crate::probe::ProbeCheck::{Accept, Greeting, Reject, StartTls};
+    use crate::probe::tests::round;
+
+    #[test]
+    fn only_three_failures_in_a_row_fail_the_release() {
+        let mut strikes = ProbeStrikes::default();
+        let verdicts = [false, false, true, false, false, false]
+            .map(|passes| strikes.observe(&round(&[(Greeting, passes)])));
+        let failed = Failed(vec!["127.0.0.1:25: no SMTP service: 554 no".into()]);
+        assert_eq!(verdicts, [Repeat, Repeat, Passed, Repeat, Repeat, failed]);
+    }
+
+    #[test]
+    fn lost_connection_does_not_reset_the_count_of_a_recipient() {
+        let open = round(&[(Greeting, true), (Reject("a@b".into()), false)]);
+        let mut strikes = ProbeStrikes::default();
+        for round in [&open, &round(&[(Greeting, false)]), &open] {
+            assert_eq!(strikes.observe(round), Repeat);
+        }
+        assert!(matches!(strikes.observe(&open), Failed(_)));
+    }
+
+    #[test]
+    fn checks_that_fail_in_turns_do_not_repeat_forever() {
+        let mut strikes = ProbeStrikes::default();
+        let turn = |number: u32| {
+            let is_even = number.is_multiple_of(2);
+            round(&[(StartTls, is_even), (Accept("a@b".into()), !is_even)])
+        };
+        let mut verdicts = (0..20).map(|number| strikes.observe(&turn(number)));
+        assert_eq!(verdicts.find(|verdict| *verdict != Repeat), Some(Passed));
+    }
+}
