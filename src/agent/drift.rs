@@ -1,8 +1,10 @@
 //! Drift: differences between a node and its revision. Detects uncommitted changes and changed running options,
 //! uploads the patch, and reverts the changes if the settings say so.
 
+use std::fs;
 use std::time::Duration;
 
+use ecconfigd_base::files;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_client::{RedactedFile, Remote};
@@ -15,6 +17,7 @@ use git2::{ObjectType, Oid, TreeEntry};
 use super::redaction::load_redactor;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
+use crate::mail_server::console::record_path;
 use crate::mail_server::reload::set_pending;
 use crate::node::profile::{ignored_variables, own_profile};
 use crate::{AgentEvent, Context, Error, lock};
@@ -25,12 +28,50 @@ const SCAN_INTERVAL_SECONDS: i64 = 300;
 /// Maximum number of paths or options listed in a report.
 const MAX_LISTED: usize = 3;
 
-/// Summarizes the changed paths, ignoring untracked files. A new change can take five minutes to be detected, but a
-/// reverted one disappears from the next report.
+/// Holds the paths that the last health check has printed as drift, in the state directory.
+const INSTALLED_FILE: &str = "installed-drift";
+/// Starts a line with such a path.
+const INSTALLED_PREFIX: &[u8] = b"drift: ";
+
+/// Records the edited files that a health check has printed. A reload command that installs the files elsewhere knows
+/// about edits to these copies, which no scan of the working copy finds.
+pub fn record_installed_edits(context: Context<'_>, output: &[u8]) {
+    let Some(file) = record_path(context, INSTALLED_FILE) else { return };
+    let lines = output.split(|byte| *byte == b'\n');
+    let paths: Vec<Vec<u8>> =
+        lines.filter_map(|line| line.strip_prefix(INSTALLED_PREFIX)).map(<[u8]>::to_vec).collect();
+    let summary = printable_truncated_list(&paths, MAX_LISTED);
+    if fs::read_to_string(&file).unwrap_or_default() == summary {
+        return;
+    }
+    // Deleting needs no disk space.
+    let result = if paths.is_empty() {
+        fs::remove_file(&file)
+    } else {
+        files::replace(&file, &summary, 0o644, None)
+    };
+    if let Err(error) = result {
+        tracing::debug!("cannot update {}: {error}", file.display());
+    }
+}
+
+/// Summarizes the changed paths in the working copy and among the installed copies.
 ///
 /// # Errors
 /// If the tree or a repository cannot be read.
 pub fn local_edits(
+    working_copy: &WorkingCopy,
+    record: &AgentState,
+) -> Result<Option<String>, Error> {
+    let installed = fs::read_to_string(working_copy.paths.state.join(INSTALLED_FILE)).ok();
+    let summaries =
+        Vec::from_iter(working_copy_edits(working_copy, record)?.into_iter().chain(installed));
+    Ok((!summaries.is_empty()).then(|| summaries.join(", ")))
+}
+
+/// Summarizes the changed paths, ignoring untracked files. A new change can take five minutes to be detected, but a
+/// reverted one disappears from the next report.
+fn working_copy_edits(
     working_copy: &WorkingCopy,
     record: &AgentState,
 ) -> Result<Option<String>, Error> {

@@ -174,6 +174,16 @@ fn node_reports_that_it_ignores_the_stanza() {
 }
 
 #[test]
+fn edit_that_the_health_check_prints_is_drift_until_it_is_gone() {
+    let site = Site::new("");
+    site.update("250 551", &[("ECCFG_HEALTH", "echo drift: /etc/a.cf")]);
+    let details = site.node.node_details();
+    assert!(details.contains(" drift\n") && details.contains("/etc/a.cf"), "{details}");
+    site.update("250 552", &[("ECCFG_HEALTH", "true")]);
+    assert!(!site.node.node_details().contains("/etc/a.cf"));
+}
+
+#[test]
 fn later_breakage_is_reverted_by_a_new_agent_without_a_server() {
     let mut site = Site::new(&format!("{PROBE}\nrollout {{ waves = ( \"50%\" ) bake = 600 }}"));
     let pull = || site.eccfg(&["pull", "--auto"]).output().unwrap();

@@ -24,6 +24,7 @@ use super::loaded::PendingLoad;
 use super::reload::reload_command;
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
+use crate::drift::record_installed_edits;
 use crate::probe::{follow_installed_listeners, verify_all};
 use crate::rejection::reject;
 use crate::{AgentEvent, Context, Error};
@@ -239,14 +240,18 @@ impl<'a> MailServer<'a> {
         }
         let result = match &self.health {
             Some(line) => self.run_health_command(line, time_limit),
-            None => self.ask_version(time_limit),
+            None => {
+                record_installed_edits(self.context, b"");
+                self.ask_version(time_limit)
+            }
         };
         result.map_err(|failure| failure.at_stage(FailureStage::Health))
     }
 
     fn run_health_command(&self, line: &str, time_limit: Duration) -> Result<(), CommandFailure> {
-        ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) }
+        let output = ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) }
             .run(has_succeeded)?;
+        record_installed_edits(self.context, &output.stdout);
         // Only the console can tell the cluster manager from a mail server. It has no say in the health here.
         if console::known_product(self.context).is_none() || self.loaded_at().is_some() {
             let _ = self.ask_version(IDENTIFICATION_TIMEOUT);

@@ -133,7 +133,7 @@ fn presentable(context: Context<'_>, answer: &str) -> String {
 }
 
 /// A file in the state directory of the node's own working copy. A user's checkout has no mail server.
-pub(super) fn record_path(context: Context<'_>, name: &str) -> Option<PathBuf> {
+pub(crate) fn record_path(context: Context<'_>, name: &str) -> Option<PathBuf> {
     let paths = WorkingCopyPaths::of(&context.layout.working_copy()).ok()?;
     context.is_node().then(|| paths.state.join(name))
 }
