@@ -1,16 +1,41 @@
-# Adds the new lines of Postfix's log to the saved counters, and prints the next state on one line:
+# Adds the new lines of Postfix's log to the counters in the file `saved`, and prints the next content of that file:
+# a line "log SOURCE POSITION", and then the output of ECCFG_METRICS.
 #
-#   SOURCE POSITION EPOCH RECEIVED REJECTED DELIVERED DEFERRED FAILED
-#
-# `saved` is the last six of these, or empty to start again. For a file, `position` and `size` are byte offsets. For the
-# journal, `position` is a cursor.
+# For a log file, `position` and `size` are byte offsets. For the journal, `position` is a cursor.
 
 BEGIN {
-    if (split(saved, counter, " ") != 6) {
-        srand()
-        counter[1] = srand() "-" source
-    }
-    RECEIVED = 2; REJECTED = 3; DELIVERED = 4; DEFERRED = 5; FAILED = 6
+    srand()
+    counter["epoch"] = srand() "-" source
+    while ((getline < saved) > 0) counter[$1] = $2
+}
+
+# Remembers the most frequent reply for a gate, without the addresses that would make each one unique.
+function quote(gate, reply) {
+    gsub(/[^ <>(=]+@/, "*@", reply)
+    if (++frequency[gate, reply] > frequency[gate, typical[gate]]) typical[gate] = reply
+}
+
+# The part of the line that follows a pattern, up to the envelope.
+function after(pattern,    rest) {
+    rest = match(text, pattern) ? substr(text, RSTART + RLENGTH) : text
+    sub(/; from=<.*/, "", rest)
+    return rest
+}
+
+function receive() {
+    if (!(id in received)) counter["received"]++
+    received[id]
+}
+
+function forget() {
+    delete received[id]
+    delete done[id]
+    delete probes[id]
+}
+
+function reject() {
+    counter["rejected"]++
+    refused[process]
 }
 
 source == "journal" && /^-- cursor: / {
@@ -24,27 +49,72 @@ source != "journal" {
     position += length($0) + 1
 }
 
-# Clients choose parts of a line, such as addresses, so each pattern starts at the program's name.
-match($0, / [^ ]+\[[0-9]+\]: /) && index(substr($0, RSTART + 1), syslog_name "/") == 1 {
+# Clients choose parts of a line, such as addresses, so each pattern starts at the program's name. A service in
+# master.cf can have a name of its own, such as postfix/submission or postfix-slow.
+match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-]" {
+    process = substr($0, RSTART + 1, RLENGTH - 3)
     text = substr($0, RSTART + RLENGTH)
-    if (text ~ /^[0-9A-Za-z]+: message-id=/) {
-        counter[RECEIVED]++
+    id = substr(text, 1, index(text, ":") - 1)
+    # Postfix soon reuses a short queue ID.
+    if (text ~ /^[0-9A-Za-z]+: (client|uid)=|^[0-9A-Za-z]+: removed$/) forget()
+    is_cleanup = process ~ /\/cleanup\[/
+    if (id in probes || text ~ /^[0-9A-Za-z]+: message-id=<eccfg-probe\./) {
+        # The mail of a probe command would hide that a node gets no other.
+        probes[id]
+    } else if (text ~ /^[0-9A-Za-z]+: message-id=/) {
+        receive()
     } else if (text ~ /^[0-9A-Za-z]+: (milter-)?reject: /) {
-        if (text !~ / helo=<eccfg-probe\.invalid>$/) counter[REJECTED]++
+        # The content is rejected after the message has been logged.
+        if (is_cleanup && (id in received)) counter["received"]--
+        if (is_cleanup) delete received[id]
+        reject()
+        if (text !~ /; from=<> / && !index(text, " helo=<" host ">")) quote("rejected", after("\\]: "))
+    } else if (text ~ /^[0-9A-Za-z]+: (milter-)?discard: /) {
+        if (id == "NOQUEUE") discarding[process]
+        else receive()
+        quote("unaccounted", "discard: " after("\\]: "))
+    } else if (text ~ /^[0-9A-Za-z]+: client=/ && process in discarding) {
+        # This is the last line about a message that is discarded for its envelope.
+        receive()
+        delete discarding[process]
+    } else if (text ~ /^[0-9A-Za-z]+: (milter-)?hold: /) {
+        quote("backlog", "hold: " after("\\]: "))
     } else if (text ~ /^warning: (Connection|Message delivery request|Recipient address) [a-z]+ limit exceeded/) {
-        counter[REJECTED]++
+        reject()
+        quote("rejected", substr(text, 10, index(substr(text, 10), ":") - 1))
+    } else if (text ~ /^warning: [^ ]+ SASL [^ ]+ authentication failed/) {
+        reject()
+        sub(/, sasl_username=.*/, "", text)
+        quote("rejected", after("\\]: "))
+    } else if (text ~ /^SSL_accept error /) {
+        reject()
+        quote("rejected", "TLS handshake failed")
+    } else if (text ~ /^disconnect from /) {
+        # Postfix logs some refusals only in the session's statistics, such as STARTTLS without a key.
+        if (!(process in refused) && match(text, / (starttls|auth|mail)=0\//)) {
+            reject()
+            quote("rejected", "the command " toupper(substr(text, RSTART + 1, RLENGTH - 4)) " was refused")
+        }
+        delete refused[process]
+        delete discarding[process]
     } else if (text ~ /^[0-9A-Za-z]+: from=<[^>]*>, status=expired/) {
-        counter[FAILED]++
-    } else if (text ~ /^[0-9A-Za-z]+: to=</ && match(text, /, dsn=[0-9.]+, status=[a-z]+ /)) {
+        counter["failed"]++
+    } else if (text ~ /^[0-9A-Za-z]+: to=</ && match(text, /, dsn=[0-9.]+, status=(sent|deferred|bounced) /)) {
         status = substr(text, RSTART, RLENGTH)
-        if (status ~ /=sent $/) counter[DELIVERED]++
-        if (status ~ /=deferred $/) counter[DEFERRED]++
-        if (status ~ /=bounced $/) counter[FAILED]++
+        gate = status ~ /deferred/ ? "deferred" : status ~ /bounced/ ? "failed" : "delivered"
+        # This transport claims to have sent the mail.
+        if (gate == "delivered" && process ~ /\/discard\[/) gate = "unaccounted"
+        counter[gate]++
+        if (gate != "delivered") quote(gate, after("status=[a-z]+ "))
+        # Each further recipient is received when it is done, so that both sides count the same unit.
+        if (gate != "deferred" && done[id]++) counter["received"]++
     }
 }
 
 END {
-    printf "%s %s %s", source, source == "journal" ? position : sprintf("%.0f", position), counter[1]
-    for (i = RECEIVED; i <= FAILED; i++) printf " %.0f", counter[i]
-    print ""
+    printf "log %s %s\n", source, source == "journal" ? position : sprintf("%.0f", position)
+    print "epoch", counter["epoch"]
+    count = split("received rejected delivered deferred failed", names, " ")
+    for (i = 1; i <= count; i++) printf "%s %.0f\n", names[i], counter[names[i]]
+    for (gate in typical) if (typical[gate] != "") print gate "_reply", substr(typical[gate], 1, 200)
 }

@@ -22,6 +22,16 @@ RECEIVER_PORT, POLICY_PORT, CLOSED_PORT = 2600, 2601, 2602
 TIMEOUT = 60
 
 MAIN_CF = f"""
+compatibility_level = 2
+myhostname = mx.example.test
+inet_interfaces = loopback-only
+inet_protocols = ipv4
+mydestination = localhost
+mynetworks = {HOST}/32
+alias_maps =
+alias_database =
+in_flow_delay = 0
+transport_maps = hash:$config_directory/transport
 relayhost = [{HOST}]:{RECEIVER_PORT}
 relay_domains = example.com
 smtp_dns_support_level = disabled
@@ -75,6 +85,7 @@ def spawn(name, *args):
 
 
 def append(path, text):
+    path.parent.mkdir(parents=True, exist_ok=True)
     with open(path, "a") as file:
         file.write(text + "\n")
 
@@ -86,14 +97,14 @@ class Node:
         self.name, self.port = f"mta{number}", 2500 + number
         self.root, self.instance = ROOT / self.name, ROOT / f"postfix{number}"
         self.sender, self.earlier_reloads = None, 0
+        self.environment = []
+        run(EXAMPLE / "create-instance", self.instance, self.port)
 
     def start(self, bootstrap, rate):
-        run(EXAMPLE / "create-instance", self.instance, self.port)
         command = f"{EXAMPLE}/eccfg-postfix -c {self.instance}/etc -w {self.root / ETC}/conf"
-        (self.root / ETC).mkdir(parents=True)
-        for action in "check", "reload", "health", "metrics":
+        for action in "check", "reload", "health", "metrics", "listeners":
             append(self.root / ETC / "environment", f'ECCFG_{action.upper()}="{command} {action}"')
-        append(self.root / ETC / "environment", f"ECCFG_PROBE={HOST}:{self.port}")
+        append(self.root / ETC / "environment", "\n".join(self.environment))
         bootstrap(self.name)
         run(*command.split(), "reload")
         self.sender = Sender(self.name, self.port, rate)
@@ -121,35 +132,50 @@ class Fleet:
     """The subcluster `mail`. Its waves are mta1, then mta2 and mta3, then the rest."""
 
     bake = 40
+    size = 5
 
     def __init__(self):
         os.umask(0o022)
+        # As systemd sets it. With the kernel's default, postlogd can block on its own warnings while it starts.
+        Path("/proc/sys/net/unix/max_dgram_qlen").write_text("512")
         ROOT.mkdir()
-        self.nodes = [Node(number) for number in range(1, 6)]
-        self.canary, self.figures, self.committed = self.nodes[0], [], None
+        shutil.copytree(PROJECT / "examples/postfix", EXAMPLE)
+        self.nodes = [Node(number) for number in range(1, self.size + 1)]
+        self.canary, self.figures, self.committed = next(iter(self.nodes), None), [], None
         self.receiver = Receiver(RECEIVER_PORT)
         self.conf = ROOT / "desk" / ETC / "conf"
         self.files = self.conf / "default/postfix"
 
     def start(self, gates="enforce", waves='"canary" "second" "100%"', baseline=20, canary_rate=2):
         """Returns once all nodes have had two messages per second for `baseline` seconds."""
-        shutil.copytree(PROJECT / "examples/postfix", EXAMPLE)
-        self._start_server()
-        self._bootstrap("manager", "default")
-        self._at("manager", "subcluster", "create", "--no-templates", "mail")
-        self._bootstrap("desk")
-        # It does not pull by itself, so it would stop the last wave.
-        self.eccfg("nodes", "hold", "desk")
-        shutil.copytree(EXAMPLE / "config", self.files)
-        append(self.files / "main.cf", MAIN_CF)
+        self.connect()
+        self.write_files()
         append(self.conf / "global/ecconfigd.conf",
                SETTINGS.format(waves=waves, bake=self.bake, gates=gates, source=OUTSIDE))
         self.eccfg("commit", "--add-all", "--now", "--message", "Add Postfix")
         for node in self.nodes:
-            node.start(self._bootstrap, canary_rate if node is self.canary else 2)
+            node.start(self.bootstrap, canary_rate if node is self.canary else 2)
         until("all nodes accept mail", lambda: all(len(node.sender.accepted()) >= 2 for node in self.nodes))
         until("all nodes are healthy", lambda: all(report["state"] == "ok" for report in self._reports()))
         time.sleep(baseline)
+
+    def connect(self):
+        """Starts the server, and creates the subcluster and the administrator's working copy."""
+        self._start_server()
+        self.bootstrap("manager", "default")
+        self.at("manager", "subcluster", "create", "--no-templates", "mail")
+        self.bootstrap("desk")
+        # It does not pull by itself, so it would stop the last wave.
+        self.eccfg("nodes", "hold", "desk")
+
+    def write_files(self):
+        """Writes the first configuration into the administrator's working copy."""
+        append(self.files / "main.cf", MAIN_CF)
+        append(self.files / "transport", "")
+
+    def clients(self):
+        """Everything that sends mail."""
+        return [node.sender for node in self.nodes]
 
     def _start_server(self):
         state = ROOT / "server/var/ecconfigd"
@@ -158,27 +184,27 @@ class Fleet:
               lambda: not run("curl", "--silent", "--fail", "--insecure", "--noproxy", "*", f"https://{SERVER}/livez",
                               check=False).returncode)
         passwords = dict(line.split() for line in (state / "initial-passwords").read_text().splitlines())
-        self._login = ["--username", "admin", "--password", passwords["admin"]]
+        self.login = ["--username", "admin", "--password", passwords["admin"]]
         certificate = ssl.PEM_cert_to_DER_cert((state / "apache/server.crt").read_text())
         self._fingerprint = f"SHA256:{hashlib.sha256(certificate).hexdigest()}"
 
-    def _bootstrap(self, name, subcluster="mail"):
-        self._at(name, "bootstrap", "--node-name", name, "--clustername", subcluster,
+    def bootstrap(self, name, subcluster="mail"):
+        self.at(name, "bootstrap", "--node-name", name, "--clustername", subcluster,
                  "--fingerprint", self._fingerprint, SERVER)
 
-    def _at(self, machine, *args, **options):
-        return run(PROGRAMS / "eccfg", "--root", ROOT / machine, *self._login, *args, **options)
+    def at(self, machine, *args, **options):
+        return run(PROGRAMS / "eccfg", "--root", ROOT / machine, *self.login, *args, **options)
 
     def _reports(self):
         reports = {report["node"]: report for report in self.json("nodes", "mail")}
         return [reports[node.name] for node in self.nodes]
 
     def eccfg(self, *args):
-        return self._at("desk", *args).stdout
+        return self.at("desk", *args).stdout
 
     def json(self, *args):
         # The exit status of these commands describes the nodes or the rollout.
-        return json.loads(self._at("desk", *args, "--format", "json", check=False).stdout)
+        return json.loads(self.at("desk", *args, "--format", "json", check=False).stdout)
 
     def revisions(self):
         """The revisions that the nodes report."""
@@ -192,27 +218,28 @@ class Fleet:
         for node in self.nodes:
             node.earlier_reloads += node.reloads()
         self.committed = time.monotonic()
-        self.eccfg("commit", "--message", "Change Postfix")
+        self.eccfg("commit", "--add-all", "--message", "Change Postfix")
 
     def wait(self):
         """Waits for the end of the rollout. Returns the exit status of `eccfg rollout wait`, and the status."""
         limit = 4 * self.bake + TIMEOUT
-        code = self._at("desk", "rollout", "wait", "--timeout", limit, check=False, timeout=limit + TIMEOUT).returncode
+        code = self.at("desk", "rollout", "wait", "--timeout", limit, check=False, timeout=limit + TIMEOUT).returncode
         self.figure(f"`eccfg rollout wait` exited with status {code} after {time.monotonic() - self.committed:.1f} s")
         return code, self.json("rollout", "status")
 
     def drain(self):
         """Stops the senders and empties the queues. Returns the accepted subjects and the refused attempts."""
-        for node in self.nodes:
-            node.sender.stop()
+        for client in self.clients():
+            client.stop()
 
         def is_empty(node):
+            run("postsuper", "-c", node.instance / "etc", "-H", "ALL")
             run("postqueue", "-c", node.instance / "etc", "-f")
             return not run("postqueue", "-c", node.instance / "etc", "-j").stdout
 
         until("the queues are empty", lambda: all([is_empty(node) for node in self.nodes]))
-        return ([attempt.subject for node in self.nodes for attempt in node.sender.accepted()],
-                [attempt for node in self.nodes for attempt in node.sender.refused()])
+        return ([attempt.subject for client in self.clients() for attempt in client.accepted()],
+                [attempt for client in self.clients() for attempt in client.refused()])
 
     def figure(self, text):
         self.figures.append(text)
@@ -220,8 +247,8 @@ class Fleet:
     def save_logs(self, name):
         """Copies the logs and the final status out of /run, and returns their directory."""
         if self.conf.exists():
-            for args in ["rollout"], ["rollout", "history"], ["nodes", "mail"], ["nodes", self.canary.name]:
-                self._at("desk", *args, check=False)
+            for args in ["rollout"], ["rollout", "history"], ["nodes", "mail"], ["nodes", "mta1"]:
+                self.at("desk", *args, check=False)
         target = PROJECT / "target/postfix" / name
         shutil.rmtree(target, ignore_errors=True)
         target.mkdir(parents=True)

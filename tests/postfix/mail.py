@@ -7,6 +7,7 @@ import itertools
 import smtplib
 import socket
 import socketserver
+import ssl
 import threading
 import time
 from collections import Counter
@@ -18,6 +19,13 @@ HOST = "127.0.0.1"
 OUTSIDE = "127.0.0.2"
 # A change adds this word to the SMTP greeting, so that each client sees which configuration served it.
 MARK = "changed"
+MAIL_HOST = "mail.example.com"
+# The name has no realm, so the mail server's default applies.
+USER, PASSWORD = "app", "correct-horse"
+
+
+def message(subject):
+    return f"From: <app@example.com>\r\nSubject: {subject}\r\n\r\nHello\r\n"
 
 
 class Service(socketserver.ThreadingTCPServer):
@@ -42,7 +50,7 @@ class Receiver(Service):
     """The next hop of all mail. While `is_down`, it turns every client away with a temporary error."""
 
     def __init__(self, port):
-        self.is_down, self.delivered = False, []
+        self.is_down, self.delivered, self.unsigned = False, [], []
         super().__init__(port)
 
     def converse(self, lines, send):
@@ -57,6 +65,8 @@ class Receiver(Service):
                     send("354 Go ahead\r\n")
                     message = HeaderParser().parsestr("\n".join(itertools.takewhile(lambda line: line != ".", lines)))
                     self.delivered.append(message["Subject"])
+                    if not message["DKIM-Signature"]:
+                        self.unsigned.append(message["Subject"])
                 send("250 OK\r\n")
         send("421 4.3.2 Service not available\r\n")
 
@@ -132,7 +142,24 @@ class Sender(Client):
 
     def transact(self, smtp, number, subject):
         recipient = "user@example.org" if number % 4 == 3 else "user@example.com"
-        smtp.sendmail("app@example.com", recipient, f"Subject: {subject}\r\n\r\nHello\r\n")
+        smtp.sendmail("app@example.com", recipient, message(subject))
+
+
+class Submitter(Client):
+    """A mail program that verifies the certificate and logs in."""
+
+    source = OUTSIDE
+
+    def __init__(self, name, port, rate, authority):
+        self.tls = ssl.create_default_context(cafile=authority)
+        super().__init__(name, port, rate)
+
+    def transact(self, smtp, _number, subject):
+        # smtplib takes the name to verify from its constructor.
+        smtp._host = MAIL_HOST
+        smtp.starttls(context=self.tls)
+        smtp.login(USER, PASSWORD)
+        smtp.sendmail("app@example.com", "user@example.org", message(subject))
 
 
 class Spammer(Client):

@@ -11,7 +11,7 @@ packaging() (
 )
 check "the package scripts pass shellcheck" packaging
 check "the Postfix example passes shellcheck" \
-    shellcheck "$top"/examples/postfix/{create-instance,eccfg-postfix,helper} "$top/tests/postfix-example"
+    shellcheck "$top"/examples/postfix/{create-instance,eccfg-postfix,probe-*} "$top/tests/postfix-example"
 check "the CI and mirror examples pass shellcheck" \
     shellcheck "$top"/examples/{ci/eccfg-ci,mirror/ecconfigd-mirror}
 check "the CI scripts pass shellcheck" shellcheck -x -P SCRIPTDIR "$top"/.ci/{run,extended}

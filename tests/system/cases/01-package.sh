@@ -55,15 +55,12 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rwxr-xr-x /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror
 -rw-r--r-- /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror.service
 -rw-r--r-- /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror.timer
--rw-r--r-- /usr/share/ecconfigd/examples/postfix/config/main.cf
--rw-r--r-- /usr/share/ecconfigd/examples/postfix/config/transport
 -rw-r--r-- /usr/share/ecconfigd/examples/postfix/count.awk
 -rw-r--r-- /usr/share/ecconfigd/examples/postfix/environment
--rw-r--r-- /usr/share/ecconfigd/examples/postfix/parameters
--rw-r--r-- /usr/share/ecconfigd/examples/postfix/render.awk
 -rwxr-xr-x /usr/share/ecconfigd/examples/postfix/create-instance
 -rwxr-xr-x /usr/share/ecconfigd/examples/postfix/eccfg-postfix
--rwxr-xr-x /usr/share/ecconfigd/examples/postfix/helper
+-rwxr-xr-x /usr/share/ecconfigd/examples/postfix/probe-dkim
+-rwxr-xr-x /usr/share/ecconfigd/examples/postfix/probe-login
 -rw-r--r-- /usr/share/ecconfigd/monitoring/alerts.yml
 -rw-r--r-- /usr/share/ecconfigd/monitoring/dashboard.json
 -rw-r--r-- /usr/share/doc/ecconfigd/changelog.gz

@@ -58,7 +58,7 @@ trap 'code=$?; : >"$WORK/stop"; report_host $code; host_remove' EXIT
 
 check "postfix.md: create a subcluster" guide 1
 check "postfix.md: set up the node" guide 2
-check "postfix.md: commit the configuration" guide 3
+check "postfix.md: adopt the configuration" guide 3
 check "postfix.md: protect the mail" guide 4
 agent=/proc/$(unit MainPID eccfg-watch.service)
 check_equal ecuser "$(in_host stat --format %U "$agent")" "the agent runs as ecuser"
