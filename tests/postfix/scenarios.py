@@ -1,11 +1,14 @@
 """The scenarios. With a name as its argument, this script runs one. Without, it lists them. Start it with ./run."""
 
+import socket
 import sys
 import time
 import traceback
 
-from fleet import CLOSED_PORT, POLICY_PORT, Fleet, until
+from adoption import Adoption
+from fleet import CLOSED_PORT, POLICY_PORT, Fleet, append, until
 from mail import HOST, ExpiringPolicy, Spammer
+from submission import SubmissionFleet
 
 # The promised time from a breakage that the probe can see until the previous configuration serves mail again.
 REVERT_LIMIT = 5
@@ -13,8 +16,16 @@ REVERT_LIMIT = 5
 SCENARIOS = {}
 
 
-def scenario(function):
-    SCENARIOS[function.__name__.replace("_", "-")] = function
+def scenario(function, fleet=Fleet):
+    SCENARIOS[function.__name__.replace("_", "-")] = function, fleet
+
+
+def submission_scenario(function):
+    scenario(function, SubmissionFleet)
+
+
+def adoption_scenario(function):
+    scenario(function, Adoption)
 
 
 def defer_a_quarter(fleet):
@@ -81,6 +92,52 @@ def assert_no_failed_gate(fleet):
     return verdict
 
 
+def assert_is_harmless(fleet):
+    assert_completes(fleet)
+    assert_no_failed_gate(fleet)
+    assert_all_delivered(fleet)
+
+
+def assert_submission_recovers(fleet):
+    canary, *others = fleet.submitters
+    until("the canary accepts submissions again", lambda: not canary.attempts[-1].error)
+    assert not any(other.refused() for other in others), "another node has refused a submission"
+    assert_all_delivered(fleet, may_refuse=True)
+
+
+def change_header_checks(fleet, action):
+    """Applies an action to half of the mail, but not to that of the probe command."""
+    append(fleet.files / "header_checks", f"/^Subject: mta.*[02468]$/ {action}")
+    fleet.change("header_checks = regexp:$config_directory/header_checks")
+
+
+@submission_scenario
+def renewal(fleet):
+    fleet.start()
+    fleet.issue_certificate()
+    fleet.change()
+    assert_is_harmless(fleet)
+
+
+@submission_scenario
+def throttled_transport(fleet):
+    """The limit is above the volume."""
+    fleet.start()
+    fleet.change("relay_destination_concurrency_limit = 1", "relay_destination_recipient_limit = 5",
+                 "smtp_destination_concurrency_limit = 2")
+    assert_is_harmless(fleet)
+
+
+@submission_scenario
+def helo_rule(fleet):
+    """The rule rejects the host name, with which the probe greets."""
+    fleet.start()
+    append(fleet.files / "helo", f"{socket.gethostname()} REJECT You are not me")
+    fleet.change("smtpd_helo_required = yes", "smtpd_helo_restrictions = permit_mynetworks reject_invalid_helo_hostname"
+                 " reject_non_fqdn_helo_hostname check_helo_access hash:$config_directory/helo")
+    assert_is_harmless(fleet)
+
+
 @scenario
 def outage(fleet):
     """The receiving side fails just as the canary loads a good change, and stays down during all waves."""
@@ -133,6 +190,44 @@ def deferrals(fleet):
     assert_all_delivered(fleet)
 
 
+@submission_scenario
+def discard(fleet):
+    fleet.start()
+    change_header_checks(fleet, "DISCARD test rule")
+    assert "test rule" in assert_stops_in_first_wave(fleet, ["unaccounted: "])["reason"]
+    accepted, _ = fleet.drain()
+    lost = set(accepted) - set(fleet.receiver.delivered)
+    fleet.figure(f"{len(lost)} messages were destroyed")
+    assert all(subject.startswith(fleet.canary.name) for subject in lost)
+
+
+@submission_scenario
+def hold(fleet):
+    fleet.start()
+    change_header_checks(fleet, "HOLD")
+    assert_stops_in_first_wave(fleet, ["backlog: "])
+    fleet.figure(f"{fleet.canary.count(': hold: ')} messages were held")
+    assert_all_delivered(fleet)
+
+
+@submission_scenario
+def rate_delay(fleet):
+    fleet.start()
+    fleet.change("relay_destination_rate_delay = 2s", "smtp_destination_rate_delay = 2s")
+    assert_stops_in_first_wave(fleet, ["backlog: "])
+    assert_all_delivered(fleet)
+
+
+@submission_scenario
+def wrong_realm_without_command(fleet):
+    """The mail server still advertises AUTH, so only the gates can see this change."""
+    fleet.has_probe_commands = False
+    fleet.start()
+    fleet.change("smtpd_sasl_local_domain = example.net")
+    assert "authentication failed" in assert_stops_in_first_wave(fleet, ["rejected: "])["reason"]
+    assert_submission_recovers(fleet)
+
+
 @scenario
 def late(fleet):
     """A policy service works for 20 seconds, and then rejects everything."""
@@ -153,6 +248,56 @@ def rate_limit(fleet):
                  "smtpd_client_event_limit_exceptions =")
     assert_stops_in_first_wave(fleet, ["probe", "rejected: ", "received: ", "delivered: "])
     assert_all_delivered(fleet, may_refuse=True)
+
+
+@submission_scenario
+def wrong_realm(fleet):
+    fleet.start(baseline=0, canary_rate=5)
+    fleet.change("smtpd_sasl_local_domain = example.net")
+    assert_stops_in_first_wave(fleet, ["cannot log in"])
+    assert_submission_recovers(fleet)
+
+
+@submission_scenario
+def certificate_without_key(fleet):
+    fleet.start(baseline=0, canary_rate=5)
+    fleet.issue_certificate(with_key=False)
+    fleet.change()
+    assert_stops_in_first_wave(fleet, ["STARTTLS failed"])
+    assert_submission_recovers(fleet)
+
+
+@submission_scenario
+def expired_certificate(fleet):
+    fleet.start(baseline=0, canary_rate=5)
+    fleet.issue_certificate(days=-1)
+    fleet.change()
+    assert_stops_in_first_wave(fleet, ["it expired on"])
+    assert_submission_recovers(fleet)
+
+
+@submission_scenario
+def dead_milter(fleet):
+    fleet.start(baseline=0, canary_rate=10)
+    fleet.change(f"smtpd_milters = inet:{HOST}:{CLOSED_PORT}")
+    assert_stops_in_first_wave(fleet, ["cannot connect to the milter"])
+    fleet.figure(f"{len(fleet.receiver.unsigned)} messages were not signed")
+    assert_submission_recovers(fleet)
+
+
+@submission_scenario
+def wrong_signing_domain(fleet):
+    """OpenDKIM keeps running, but signs nothing."""
+    fleet.start(baseline=0, canary_rate=5)
+    for node in fleet.nodes:
+        file = fleet.conf / node.name / "opendkim.conf"
+        file.write_text(file.read_text().replace("Domain example.com", "Domain example.net"))
+    fleet.change()
+    assert_stops_in_first_wave(fleet, ["no DKIM signature"])
+    assert_submission_recovers(fleet)
+    unsigned = fleet.receiver.unsigned
+    fleet.figure(f"{len(unsigned)} messages were not signed")
+    assert fleet.canary.sender.accepted()[-1].subject not in unsigned, "the revert has not restored the signatures"
 
 
 @scenario
@@ -176,10 +321,26 @@ def reject_all(fleet):
     assert_all_delivered(fleet, may_refuse=True)
 
 
+@adoption_scenario
+def adopt_debian(fleet):
+    fleet.adopt_and_deploy("debian", ["0.0.0.0:25 starttls"])
+
+
+@adoption_scenario
+def adopt_docker_mailserver(fleet):
+    fleet.adopt_and_deploy("docker-mailserver", ["0.0.0.0:25 starttls", "0.0.0.0:587 starttls", "0.0.0.0:465 tls"])
+
+
+@adoption_scenario
+def adopt_iredmail(fleet):
+    fleet.adopt_and_deploy("iredmail", ["0.0.0.0:25 starttls", "0.0.0.0:587 starttls", "127.0.0.1:10025"])
+
+
 def main(name):
-    began, fleet, failure = time.monotonic(), Fleet(), ""
+    function, new_fleet = SCENARIOS[name]
+    began, fleet, failure = time.monotonic(), new_fleet(), ""
     try:
-        SCENARIOS[name](fleet)
+        function(fleet)
     except Exception:
         failure = traceback.format_exc()
     logs = fleet.save_logs(name)

@@ -1,0 +1,83 @@
+"""Adopts the /etc of one host, and deploys it to a fresh one. Both use the default paths, one after the other."""
+
+import re
+import shutil
+import smtplib
+from pathlib import Path
+
+from fleet import ETC, EXAMPLE, PROGRAMS, ROOT, Fleet, append, run
+from mail import HOST
+
+SITES = Path(__file__).with_name("sites")
+POSTFIX = Path("/etc/postfix")
+
+
+class Adoption(Fleet):
+    """The server and the administrator's working copy, without instances."""
+
+    size = 0
+
+    def install_host(self):
+        """Starts Postfix as its package leaves it. The changes to the host end with the scenario."""
+        for directory in map(Path, ["/etc", "/var/spool/postfix", "/var/lib/postfix"]):
+            copy = ROOT / "host" / directory.relative_to("/")
+            if copy.exists():
+                run("umount", "--lazy", directory)
+                shutil.rmtree(copy)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            run("cp", "-a", directory, copy)
+            run("mount", "--bind", copy, directory)
+        shutil.copy("/usr/share/postfix/master.cf.dist", POSTFIX / "master.cf")
+        (POSTFIX / "main.cf").write_text("compatibility_level = 2\ninet_protocols = ipv4\nmyhostname = fresh.example.test\n"
+                                         "alias_maps =\nalways_bcc = root\n")
+        run("install", "-d", "-o", "opendkim", "/run/opendkim")
+        (ROOT / "domains.sqlite").touch()
+
+    def configure_host(self, site):
+        """Sets up the host by hand. A site's `services` replace the listener in the package's master.cf."""
+        shutil.copytree(SITES / site, "/etc", dirs_exist_ok=True)
+        if (services := POSTFIX / "services").exists():
+            master = re.sub(r"(?m)^smtp +inet.*$", "", (POSTFIX / "master.cf").read_text())
+            (POSTFIX / "master.cf").write_text(master + services.read_text())
+            services.unlink()
+        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=mx.example.com",
+            "-keyout", POSTFIX / "mail.key", "-out", POSTFIX / "mail.crt")
+        if Path("/etc/opendkim/KeyTable").exists():
+            shutil.copy(POSTFIX / "mail.key", "/etc/opendkim")
+        for table in POSTFIX.glob("sql/*"):
+            table.chmod(0o640)
+
+    def adopt_and_deploy(self, site, listeners):
+        self.connect()
+        self.install_host()
+        self.configure_host(site)
+        expected = [run("postconf", option).stdout for option in ("-n", "-M")]
+        login = dict(zip(["ECCFG_USERNAME", "ECCFG_PASSWORD"], self.login[1::2]))
+        adopted = run("env", *map("=".join, login.items()), f"PATH={PROGRAMS}", EXAMPLE / "eccfg-postfix",
+                      "-w", self.conf, "adopt").stdout
+        assert "default/postfix/mail.key (secret)" in adopted and "postfix-script" not in adopted, adopted
+        append(self.conf / "global/ecconfigd.conf", 'probe "mail" { accept = ( "postmaster@example.com" ) }')
+
+        self.install_host()
+        run("postfix", "start")
+        node = ROOT / "fresh"
+        command = f"{EXAMPLE}/eccfg-postfix -w {node / ETC}/conf"
+        for action in "check", "reload", "health", "listeners":
+            append(node / ETC / "environment", f'ECCFG_{action.upper()}="{command} {action}"')
+        self.bootstrap("fresh")
+        self.eccfg("commit", "--add-all", "--message", f"Adopt {site}")
+        self.at("fresh", "pull")
+
+        assert [run("postconf", option).stdout for option in ("-n", "-M")] == expected, "the settings differ"
+        self.figure(f"{len(expected[0].splitlines())} parameters and {len(expected[1].splitlines())} services are equal")
+        assert run(*command.split(), "listeners").stdout.splitlines() == listeners
+        report = self.json("nodes", "fresh")[0]
+        assert (report["state"], report.get("probe")) == ("ok", None), report
+        with smtplib.SMTP(HOST, timeout=20) as smtp:
+            smtp.starttls()
+            smtp.sendmail("", "postmaster@example.com", "Subject: test\r\n\r\n")
+
+        run("postconf", "-e", "relayhost = [emergency.example.com]")
+        self.at("fresh", "pull", "--auto")
+        report = self.json("nodes", "fresh")[0]
+        assert (report["state"], report["uncommitted"]) == ("drift", "/etc/postfix/main.cf"), report
