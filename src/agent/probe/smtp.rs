@@ -87,7 +87,9 @@ impl<'a> Session<'a> {
         let client = match self.open() {
             Ok(client) => client,
             Err(error) => {
-                self.note(ProbeCheck::Greeting, CheckOutcome::Failed(describe(&error)));
+                let cause = describe(&error);
+                self.round.rejections += u64::from(is_about_helo(&cause));
+                self.note(ProbeCheck::Greeting, CheckOutcome::Failed(cause));
                 return self.round;
             }
         };
@@ -590,6 +592,15 @@ mod tests {
         assert!(
             certificate.is_self_signed && certificate.names.contains(&"mta1.example.com".into())
         );
+    }
+
+    #[test]
+    fn rejected_ehlo_is_counted() {
+        let round = round_with(&rules(), TIMEOUT, |mut stream| {
+            stream.write_all(b"220\r\n").unwrap();
+            answer(stream, &["504 Helo command rejected"]);
+        });
+        assert_eq!(round.rejections, 1);
     }
 
     #[test]

@@ -105,7 +105,7 @@ pub struct ProbeRound {
     pub certificates: BTreeMap<SocketAddr, ServerCertificate>,
     /// The longest wait for a reply that arrived.
     pub slowest_reply: Duration,
-    /// How many senders, recipients and TLS handshakes the mail server has refused.
+    /// How many names, senders, recipients and TLS handshakes the mail server has refused.
     pub rejections: u64,
 }
 
