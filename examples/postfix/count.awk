@@ -15,11 +15,20 @@ function quote(gate, reply) {
     if (++frequency[gate, reply] > frequency[gate, typical[gate]]) typical[gate] = reply
 }
 
-# The part of the line that follows a pattern, up to the envelope.
+# The part of the line that follows a pattern, without the envelope and without parentheses around it.
 function after(pattern,    rest) {
     rest = match(text, pattern) ? substr(text, RSTART + RLENGTH) : text
     sub(/; from=<.*/, "", rest)
-    return rest
+    return rest ~ /^\(.*\)$/ ? substr(rest, 2, length(rest) - 2) : rest
+}
+
+# Why a rule has rejected, held or discarded a message. A check of the content logs that content, which is private.
+function reason(    words, rest) {
+    split(text, words, " ")
+    if (words[3] !~ /^(header|body)$/) return after("\\]: ")
+    rest = text
+    if (!sub(/.* helo=<[^>]*>: /, ": ", rest)) rest = ""
+    return words[2] " " words[3] "_checks" rest
 }
 
 function receive() {
@@ -68,17 +77,17 @@ match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-
         if (is_cleanup && (id in received)) counter["received"]--
         if (is_cleanup) delete received[id]
         reject()
-        if (text !~ /; from=<> / && !index(text, " helo=<" host ">")) quote("rejected", after("\\]: "))
+        if (text !~ /; from=<> / && !index(text, " helo=<" host ">")) quote("rejected", reason())
     } else if (text ~ /^[0-9A-Za-z]+: (milter-)?discard: /) {
         if (id == "NOQUEUE") discarding[process]
         else receive()
-        quote("unaccounted", "discard: " after("\\]: "))
+        quote("unaccounted", reason())
     } else if (text ~ /^[0-9A-Za-z]+: client=/ && process in discarding) {
         # This is the last line about a message that is discarded for its envelope.
         receive()
         delete discarding[process]
     } else if (text ~ /^[0-9A-Za-z]+: (milter-)?hold: /) {
-        quote("backlog", "hold: " after("\\]: "))
+        quote("backlog", reason())
     } else if (text ~ /^warning: (Connection|Message delivery request|Recipient address) [a-z]+ limit exceeded/) {
         reject()
         quote("rejected", substr(text, 10, index(substr(text, 10), ":") - 1))
