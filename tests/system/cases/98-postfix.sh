@@ -46,8 +46,23 @@ shows_traffic() {
     as_reader 'eccfg nodes --format json || true' | grep -qE '"delivered": [1-9]'
 }
 
-host_create "$(layer_with postfix : postfix)"
+sign_mail() {
+    in_host opendkim-genkey --directory /etc/dkimkeys --selector mail &&
+        sh_in_host 'chown opendkim /etc/dkimkeys/mail.private && printf "%s\n" "Domain example.com" "Selector mail" \
+            "KeyFile /etc/dkimkeys/mail.private" "Socket inet:8891@localhost" >>/etc/opendkim.conf &&
+            sed -i "/^Socket.*local:/d" /etc/opendkim.conf' &&
+        in_host postconf -e 'smtpd_milters = inet:127.0.0.1:8891' &&
+        in_host systemctl restart opendkim postfix@-
+}
+# The guide's command, without its half that needs a login.
+add_probe_command() {
+    sed -n '/^ECCFG_PROBE_COMMAND=/ s,\./probe-login [^&]*&& ,,p' ../../docs/postfix.md |
+        sh_in_host 'cat >>/opt/msys/ecelerity/etc/environment' && in_host systemctl restart eccfg-watch
+}
+
+host_create "$(layer_with postfix-dkim : postfix opendkim opendkim-tools curl openssl)"
 host_boot
+check "the host signs mail" sign_mail
 check "the package installs" dpkg_install "$(package)"
 check "the server starts" in_host systemctl enable --now ecconfigd
 check_within 10 "the server responds" live
@@ -74,6 +89,15 @@ check "a good change rolls out" as_reader '
 check_equal 20000000 "$(in_host postconf -h message_size_limit)" "the agent has installed it through the helper"
 check_equal 0 "$(count refused)" "no mail was refused so far"
 check_within 90 "the node reports its traffic" shows_traffic
+
+check "postfix.md: check signatures" add_probe_command
+# shellcheck disable=SC2016 # the host's shell expands it
+check_output 'no DKIM signature' "a change that stops OpenDKIM from signing is reverted" as_reader '
+    eccfg cat default/opendkim.conf | sed s/example.com/example.net/ >/tmp/bad
+    eccfg put /tmp/bad default/opendkim.conf
+    eccfg rollout wait 2>&1 || eccfg revert-revision --yes HEAD
+    eccfg rollout wait'
+check "OpenDKIM has its previous file" in_host grep -qx 'Domain example.com' /etc/opendkim.conf
 
 check "postfix.md: try a bad change" guide 5
 check_output 'probe' "the probe has stopped the rollout" as_reader 'eccfg rollout || true'
