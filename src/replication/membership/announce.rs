@@ -140,7 +140,8 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
             (*newest.log_id(), known.collect::<Vec<_>>())
         });
         let mut learned = Vec::new();
-        if state.is_member() {
+        // With a leader, this log is the better source. A member that lags would bring back a server that was just removed.
+        if state.is_member() && !health::has_leader(&local) {
             for member in local.machine.peers.others(&known) {
                 learned.extend(announce_to(&local, member).await.unwrap_or_default());
             }
