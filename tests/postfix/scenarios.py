@@ -313,6 +313,17 @@ def open_relay(fleet):
 
 
 @scenario
+def new_open_relay(fleet):
+    fleet.start(baseline=0, canary_rate=5)
+    services = (fleet.canary.instance / "etc/master.cf").read_text()
+    append(fleet.conf / fleet.canary.name / "postfix/master.cf",
+           f"{services}{HOST}:{CLOSED_PORT} inet n - n - - smtpd -o mynetworks=0.0.0.0/0")
+    fleet.change()
+    assert_stops_in_first_wave(fleet, ["must be rejected"])
+    assert_all_delivered(fleet)
+
+
+@scenario
 def reject_all(fleet):
     fleet.start(baseline=0, canary_rate=5)
     fleet.change("smtpd_recipient_restrictions = reject")

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ecconfigd_api::{ProbeRules, SmtpListener};
 use serde::{Deserialize, Serialize};
 
-use super::target::{listener_at, reachable};
+use super::target::{listener_at, reachable, targets};
 use super::{CheckOutcome, CheckResult, MIN_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget};
 
 /// A reply may take this many times as long as the slowest one of the baseline.
@@ -69,7 +69,7 @@ impl ProbeBaseline {
         }
     }
 
-    /// Drops the listeners and the extensions that the new configuration no longer has.
+    /// Drops the listeners and the extensions that the new configuration no longer has, and adds its new listeners.
     pub fn follow_listeners(&mut self, listeners: &[SmtpListener]) {
         // Removing a listener is deliberate, but losing all of them is not.
         if self.rules.endpoints.is_empty() && !listeners.is_empty() {
@@ -82,6 +82,22 @@ impl ProbeBaseline {
                 ProbeCheck::Auth => listener.has_auth,
                 _ => true,
             });
+        }
+        self.guard_new_listeners(listeners);
+    }
+
+    /// A port that was closed did not relay, so it must not begin to.
+    fn guard_new_listeners(&mut self, listeners: &[SmtpListener]) {
+        for mut new in targets(&self.rules, listeners) {
+            new.checks.retain(|check| {
+                matches!(check, ProbeCheck::Reject(_))
+                    && self.targets.iter().any(|known| known.checks.contains(check))
+            });
+            if !new.checks.is_empty()
+                && self.targets.iter().all(|known| known.endpoint != new.endpoint)
+            {
+                self.targets.push(new);
+            }
         }
     }
 
@@ -99,8 +115,8 @@ impl ProbeBaseline {
 mod tests {
     use super::ProbeCheck::{Accept, Auth, Greeting, Reject, StartTls};
     use super::*;
+    use crate::probe::parse_listeners;
     use crate::probe::tests::{round, rules};
-    use crate::probe::{parse_listeners, targets};
 
     fn baseline(options: &str, round: &ProbeRound) -> ProbeBaseline {
         let listeners = parse_listeners("0.0.0.0:25\n127.0.0.1:587").unwrap();
@@ -154,6 +170,19 @@ mod tests {
             [Greeting, StartTls, Auth]
         );
         assert_eq!(after("", ""), [Greeting, StartTls, Auth]);
+    }
+
+    #[test]
+    fn new_listener_must_not_relay() {
+        let relay = Reject("a@b".into());
+        let after = |has_passed| {
+            let before = round(&[(Greeting, true), (relay.clone(), has_passed)]);
+            let mut baseline = baseline(r#"accept = ( "c@d" ) reject = ( "a@b" )"#, &before);
+            baseline.follow_listeners(&parse_listeners("0.0.0.0:25\n0.0.0.0:2525").unwrap());
+            checks(&baseline)
+        };
+        assert_eq!(after(true), [Greeting, relay.clone(), relay.clone()]);
+        assert_eq!(after(false), [Greeting], "the source may relay anyway");
     }
 
     #[test]
