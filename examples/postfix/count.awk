@@ -39,7 +39,12 @@ function receive() {
 function forget() {
     delete received[id]
     delete done[id]
-    delete probes[id]
+    delete ignored[id]
+}
+
+function take_back() {
+    if (id in received) counter["received"]--
+    delete received[id]
 }
 
 function reject() {
@@ -66,16 +71,19 @@ match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-
     id = substr(text, 1, index(text, ":") - 1)
     # Postfix soon reuses a short queue ID.
     if (text ~ /^[0-9A-Za-z]+: (client|uid)=|^[0-9A-Za-z]+: removed$/) forget()
-    is_cleanup = process ~ /\/cleanup\[/
-    if (id in probes || text ~ /^[0-9A-Za-z]+: message-id=<eccfg-probe\./) {
-        # The mail of a probe command would hide that a node gets no other.
-        probes[id]
+    if (text ~ /^[0-9A-Za-z]+: client=/) session[id] = process
+    if (id in ignored || text ~ /^[0-9A-Za-z]+: (message-id=<eccfg-probe\.|from=<double-bounce@)/) {
+        # The mail of a probe command, and Postfix's notices about errors, would hide that a node gets no other.
+        take_back()
+        ignored[id]
     } else if (text ~ /^[0-9A-Za-z]+: message-id=/) {
         receive()
     } else if (text ~ /^[0-9A-Za-z]+: (milter-)?reject: /) {
-        # The content is rejected after the message has been logged.
-        if (is_cleanup && (id in received)) counter["received"]--
-        if (is_cleanup) delete received[id]
+        # The content is rejected by another program, after the message has been logged.
+        if (process ~ /\/cleanup\[/) {
+            take_back()
+            refused[session[id]]
+        }
         reject()
         if (text !~ /; from=<> / && !index(text, " helo=<" host ">")) quote("rejected", reason())
     } else if (text ~ /^[0-9A-Za-z]+: (milter-)?discard: /) {
@@ -99,10 +107,12 @@ match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-
         reject()
         quote("rejected", "TLS handshake failed")
     } else if (text ~ /^disconnect from /) {
-        # Postfix logs some refusals only in the session's statistics, such as STARTTLS without a key.
-        if (!(process in refused) && match(text, / (starttls|auth|mail)=0\//)) {
-            reject()
-            quote("rejected", "the command " toupper(substr(text, RSTART + 1, RLENGTH - 4)) " was refused")
+        # Postfix logs some refusals only in the session's statistics, such as STARTTLS without a key, or a
+        # message that it cannot queue.
+        if (!(process in refused) && match(text, / ((starttls|auth)=0|(mail|data|bdat)=[0-9]+)\/[0-9]+/)) {
+            split(substr(text, RSTART + 1, RLENGTH - 1), statistic, /[=\/]/)
+            counter["rejected"] += statistic[3] - statistic[2]
+            quote("rejected", "the command " toupper(statistic[1]) " has failed")
         }
         delete refused[process]
         delete discarding[process]
@@ -113,10 +123,14 @@ match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-
         gate = status ~ /deferred/ ? "deferred" : status ~ /bounced/ ? "failed" : "delivered"
         # This transport claims to have sent the mail.
         if (gate == "delivered" && process ~ /\/discard\[/) gate = "unaccounted"
-        counter[gate]++
         if (gate != "delivered") quote(gate, after("status=[a-z]+ "))
-        # Each further recipient is received when it is done, so that both sides count the same unit.
-        if (gate != "deferred" && done[id]++) counter["received"]++
+        # Like the queue, these count messages, so that a mailing list does not outweigh all other mail.
+        if (!index(done[id], gate)) {
+            counter[gate]++
+            # A message with two outcomes counts as two.
+            if (gate != "deferred" && done[id] ~ /delivered|failed|unaccounted/) counter["received"]++
+            done[id] = done[id] gate
+        }
     }
 }
 

@@ -53,6 +53,13 @@ class Receiver(Service):
         self.is_down, self.delivered, self.unsigned = False, [], []
         super().__init__(port)
 
+    def _record(self, message):
+        # Postfix tells the postmaster about its errors.
+        if not message["Subject"].startswith("Postfix SMTP server"):
+            self.delivered.append(message["Subject"])
+            if not message["DKIM-Signature"]:
+                self.unsigned.append(message["Subject"])
+
     def converse(self, lines, send):
         if not self.is_down:
             send("220 receiver.example.net ESMTP\r\n")
@@ -64,9 +71,7 @@ class Receiver(Service):
                 if line == "DATA":
                     send("354 Go ahead\r\n")
                     message = HeaderParser().parsestr("\n".join(itertools.takewhile(lambda line: line != ".", lines)))
-                    self.delivered.append(message["Subject"])
-                    if not message["DKIM-Signature"]:
-                        self.unsigned.append(message["Subject"])
+                    self._record(message)
                 send("250 OK\r\n")
         send("421 4.3.2 Service not available\r\n")
 

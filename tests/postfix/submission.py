@@ -19,7 +19,6 @@ smtpd_milters = unix:milter/opendkim
 milter_default_action = accept
 mail_spool_directory = $queue_directory/../mail
 biff = no
-notify_classes =
 """
 
 SUBMISSION = """{host}:{port} inet n - n - - smtpd
