@@ -45,6 +45,8 @@ rollout "mail" {{
   waves = ( {waves} )
   bake = {bake}
   gates = {gates}
+  gate_rejected = 2
+  gate_failed = 2
 }}
 probe "mail" {{
   source = "{source}"

@@ -189,6 +189,8 @@ fn verdict(verdict: GateVerdict, is_enforced: bool, deferred: u64) -> WaveVerdic
         result(GateMetric::Failed, GateVerdict::Passed, [5, 89]),
         result(GateMetric::Received, GateVerdict::Passed, [1192, 22_065]),
         result(GateMetric::Delivered, GateVerdict::Passed, [1199 - deferred, 21_752]),
+        result(GateMetric::Backlog, GateVerdict::Passed, [0, 0]),
+        result(GateMetric::Unaccounted, GateVerdict::Passed, [0, 0]),
     ];
     WaveVerdict { wave: 1, verdict, is_enforced, nodes: nodes("mta1 mta2"), results }
 }
@@ -207,7 +209,11 @@ fn guide_shows_the_real_verdicts_of_gates() {
     baking.plan[1].state = WaveState::Baking;
     let open = WaveVerdict { wave: 2, ..verdict(GateVerdict::Inconclusive, true, 77) };
     baking.gates = vec![verdict(GateVerdict::Passed, true, 25), open];
-    let failed = |is_enforced| verdict(GateVerdict::Failed, is_enforced, 258);
+    let failed = |is_enforced| {
+        let mut failed = verdict(GateVerdict::Failed, is_enforced, 258);
+        failed.results[1].reply = Some("451 4.7.1 Try again later".to_owned());
+        failed
+    };
     let record = |own, outcome, reason, gates| RolloutRecord {
         release: release(own, 3),
         started: NOW - (14 - own) * 86_400,

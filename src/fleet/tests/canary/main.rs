@@ -17,6 +17,7 @@ mod rollout;
 
 use std::ops::RangeInclusive;
 
+use ecconfigd_fleet::canary::GateThresholds;
 use mail::Damage;
 use rollout::{Experiment, SimulatedRollout};
 
@@ -29,7 +30,10 @@ const GOOD: Experiment = Experiment {
     usual_deferrals: 0.02,
     is_trial: false,
     max_nodes: 200.0,
+    thresholds: GateThresholds::DEFAULT,
 };
+/// The thresholds in `docs/postfix.md`.
+const STRICT: GateThresholds = GateThresholds { rejected: 2, failed: 2, ..GateThresholds::DEFAULT };
 const TRIAL: Experiment = Experiment { is_trial: true, ..GOOD };
 const DEFERS: Experiment = defers(0.02, 0.2);
 
@@ -44,8 +48,14 @@ const fn defers(before: f64, after: f64) -> Experiment {
 /// Each scenario, its number of rollouts, and the percentage that may be stopped. The widest ranges only show a limit.
 ///
 /// The closer a rate lies to its bound, the more rollouts its row needs, so that it does not fail by chance.
-const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 21] = [
+const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 22] = [
     ("good", GOOD, 4000, 0.0..=1.9),
+    (
+        "good, thresholds of the Postfix guide",
+        Experiment { thresholds: STRICT, ..GOOD },
+        1000,
+        0.0..=100.0,
+    ),
     ("good, bursts every 10 minutes", Experiment { burst_gap: 600.0, ..GOOD }, 250, 0.0..=100.0),
     ("good, total outage", Experiment { outage: Some(1.0), ..GOOD }, 1000, 0.0..=2.8),
     (

@@ -27,6 +27,7 @@ pub(crate) struct Experiment {
     /// Five nodes with two messages per second, no deferrals, a baseline of 5 to 60 s and a bake time of 40 s.
     pub is_trial: bool,
     pub max_nodes: f64,
+    pub thresholds: GateThresholds,
 }
 
 /// How a rollout has ended.
@@ -181,12 +182,8 @@ pub fn run(scenario: &Experiment, seed: u64) -> SimulatedRollout {
             }
             let series = |nodes| Vec::from_iter(<[Node]>::iter(nodes).map(|node| node.series(now)));
             let others = series(if end < count { &nodes[end..] } else { &nodes[..first] });
-            let results = analyze(
-                &series(&nodes[first..end]),
-                &others,
-                &GateThresholds::DEFAULT,
-                bake as u32,
-            );
+            let results =
+                analyze(&series(&nodes[first..end]), &others, &scenario.thresholds, bake as u32);
             match overall_verdict(&results) {
                 GateVerdict::Failed => {
                     return SimulatedRollout { stop: Some((wave, now - began)), ..outcome };
