@@ -59,7 +59,7 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
     let host_name = gethostname().unwrap_or_default().to_string_lossy().into_owned();
     let name = target.helo.clone().unwrap_or(host_name);
     // The name is checked again here, because it can come from a server.
-    let named = is_helo_name(&name).then(|| run_as(name)).unwrap_or_default();
+    let named = if is_helo_name(&name) { run_as(name) } else { ProbeRound::default() };
     let is_name_rejected = named.results.iter().filter_map(CheckResult::cause).any(is_about_helo);
     if !named.results.is_empty() && (target.helo.is_some() || !is_name_rejected) {
         return named;
