@@ -60,10 +60,22 @@ pub fn targets(rules: &ProbeRules, listeners: &[SmtpListener]) -> Vec<ProbeTarge
     // The stanza and the node can each list the maximum.
     for endpoint in endpoints.into_iter().map(reachable).take(2 * MAX_PROBE_ENDPOINTS) {
         if !targets.iter().any(|target| target.endpoint == endpoint) {
-            targets.push(ProbeTarget::new(endpoint, rules, listener_at(listeners, endpoint)));
+            let listener = listener_at(listeners, endpoint);
+            let mut target = ProbeTarget::new(endpoint, rules, listener);
+            if rules.endpoints.is_empty() && listener.is_some_and(|own| is_internal(own, listeners))
+            {
+                target.checks.retain(|check| !matches!(check, ProbeCheck::Reject(_)));
+            }
+            targets.push(target);
         }
     }
     targets
+}
+
+/// Whether other hosts can reach the mail server, but not this listener. It is meant to relay, as for a content filter.
+fn is_internal(listener: &SmtpListener, listeners: &[SmtpListener]) -> bool {
+    let is_loopback = |listener: &SmtpListener| listener.endpoint.ip().is_loopback();
+    is_loopback(listener) && !listeners.iter().all(is_loopback)
 }
 
 /// A node can have hundreds of addresses with the same few ports.
@@ -181,6 +193,16 @@ mod tests {
         let options = r#"endpoints = ( "10.0.0.1:2465" "10.0.0.1:465" "[::1]:465" )"#;
         let found = targets_of(options, "0.0.0.0:2465 tls\n0.0.0.0:465 starttls");
         assert_eq!(Vec::from_iter(found.iter().map(|target| target.is_tls)), [true, false, true]);
+    }
+
+    #[test]
+    fn port_for_a_content_filter_may_relay() {
+        let tests_relay = |listeners| {
+            let found = targets_of(r#"reject = ( "a@b" )"#, listeners);
+            Vec::from_iter(found.iter().map(|target| !target.checks.is_empty()))
+        };
+        assert_eq!(tests_relay("0.0.0.0:25\n127.0.0.1:10025"), [true, false]);
+        assert_eq!(tests_relay("127.0.0.1:25\n127.0.0.1:10025"), [true, true]);
     }
 
     #[test]
