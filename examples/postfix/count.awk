@@ -7,6 +7,8 @@ BEGIN {
     srand()
     counter["epoch"] = srand() "-" source
     while ((getline < saved) > 0) counter[$1] = $2
+    split("delivered deferred failed unaccounted", outcomes, " ")
+    for (i in outcomes) counter[outcomes[i]] += counter[outcomes[i] "_fraction"]
 }
 
 # Remembers the most frequent reply for a gate, without the addresses that would make each one unique.
@@ -36,9 +38,21 @@ function receive() {
     received[id]
 }
 
+# Each message counts once, like in the queue, so that a mailing list does not outweigh all other mail. Its recipients
+# share that one, so that a dead address does not hide the failure of the rest.
+function settle(message,    i, total) {
+    total = attempts[message] > recipients[message] ? attempts[message] : recipients[message]
+    for (i in outcomes) {
+        if (total) counter[outcomes[i]] += results[message, outcomes[i]] / total
+        delete results[message, outcomes[i]]
+    }
+}
+
 function forget() {
+    settle(id)
+    delete attempts[id]
+    delete recipients[id]
     delete received[id]
-    delete done[id]
     delete ignored[id]
 }
 
@@ -124,20 +138,23 @@ match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-
         # This transport claims to have sent the mail.
         if (gate == "delivered" && process ~ /\/discard\[/) gate = "unaccounted"
         if (gate != "delivered") quote(gate, after("status=[a-z]+ "))
-        # Like the queue, these count messages, so that a mailing list does not outweigh all other mail.
-        if (!index(done[id], gate)) {
-            counter[gate]++
-            # A message with two outcomes counts as two.
-            if (gate != "deferred" && done[id] ~ /delivered|failed|unaccounted/) counter["received"]++
-            done[id] = done[id] gate
-        }
+        attempts[id]++
+        results[id, gate]++
+    } else if (text ~ /^[0-9A-Za-z]+: from=</ && match(text, /, nrcpt=[0-9]+ \(queue active\)$/)) {
+        recipients[id] = substr(text, RSTART + 8) + 0
     }
 }
 
 END {
     printf "log %s %s\n", source, source == "journal" ? position : sprintf("%.0f", position)
     print "epoch", counter["epoch"]
+    for (id in attempts) settle(id)
     count = split("received rejected delivered deferred failed", names, " ")
-    for (i = 1; i <= count; i++) printf "%s %.0f\n", names[i], counter[names[i]]
+    for (i = 1; i <= count; i++) {
+        whole = int(counter[names[i]] + 0.0001)
+        printf "%s %.0f\n", names[i], whole
+        fractions = fractions sprintf("%s_fraction %.6f\n", names[i], counter[names[i]] - whole)
+    }
+    printf "%s", fractions
     for (gate in typical) if (typical[gate] != "") print gate "_reply", substr(typical[gate], 1, 200)
 }
