@@ -87,9 +87,12 @@ class SubmissionFleet(Fleet):
         run("install", "-d", "-o", "opendkim", node.instance / "queue/milter")
         run("install", "-d", "-m", "1777", node.instance / "mail")
         if self.has_probe_commands:
-            login = f"{EXAMPLE}/probe-login smtp://{HOST}:{submission_port(node)} {node.root / ETC}/conf/default/probe.netrc"
-            dkim = f"{EXAMPLE}/probe-dkim smtp://{HOST}:{node.port} probe@example.com nobody@localhost {node.instance}/mail/nobody"
-            node.environment.append(f"ECCFG_PROBE_COMMAND='{login} && {dkim}'")
+            submission, netrc = f"smtp://{HOST}:{submission_port(node)}", node.root / ETC / "conf/default/probe.netrc"
+            message = f"probe@example.com nobody@localhost {node.instance}/mail/nobody"
+            commands = [f"{EXAMPLE}/probe-login {submission} {netrc}",
+                        f"{EXAMPLE}/probe-dkim {submission} {message} --ssl-reqd -k --netrc-file {netrc}",
+                        f"{EXAMPLE}/probe-dkim smtp://{HOST}:{node.port} {message}"]
+            node.environment.append(f"ECCFG_PROBE_COMMAND='{' && '.join(commands)}'")
 
     def add_secret(self, source, path):
         (self.conf / path).parent.mkdir(parents=True, exist_ok=True)

@@ -54,9 +54,11 @@ sign_mail() {
         in_host postconf -e 'smtpd_milters = inet:127.0.0.1:8891' &&
         in_host systemctl restart opendkim postfix@-
 }
-# The guide's command, without its half that needs a login.
+# The guide's script, without the lines for a submission port.
 add_probe_command() {
-    sed -n '/^ECCFG_PROBE_COMMAND=/ s,\./probe-login [^&]*&& ,,p' ../../docs/postfix.md |
+    sed -n '\,^cd /usr/share/ecconfigd/,p; \,^\./probe-.*:25 ,p' ../../docs/postfix.md |
+        sh_in_host 'cat >/usr/local/bin/probe-mail' &&
+        grep -o "ECCFG_PROBE_COMMAND='[^']*'" ../../docs/postfix.md |
         sh_in_host 'cat >>/opt/msys/ecelerity/etc/environment' && in_host systemctl restart eccfg-watch
 }
 
