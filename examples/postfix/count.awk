@@ -1,14 +1,17 @@
 # Adds the new lines of Postfix's log to the counters in the file `saved`, and prints the next content of that file:
-# a line "log SOURCE POSITION", and then the output of ECCFG_METRICS.
+# a line "log SOURCE POSITION", and then the output of ECCFG_METRICS. Lines that begin with _ are only for the next run.
 #
 # For a log file, `position` and `size` are byte offsets. For the journal, `position` is a cursor.
 
 BEGIN {
     srand()
     counter["epoch"] = srand() "-" source
-    while ((getline < saved) > 0) counter[$1] = $2
+    while ((getline < saved) > 0) {
+        if ($1 == "_recipients") recipients[$2] = $3 + 0
+        else counter[$1] = $2
+    }
     split("delivered deferred failed unaccounted", outcomes, " ")
-    for (i in outcomes) counter[outcomes[i]] += counter[outcomes[i] "_fraction"]
+    for (i in outcomes) counter[outcomes[i]] += counter["_" outcomes[i]]
 }
 
 # Remembers the most frequent reply for a gate, without the addresses that would make each one unique.
@@ -46,6 +49,7 @@ function settle(message,    i, total) {
         if (total) counter[outcomes[i]] += results[message, outcomes[i]] / total
         delete results[message, outcomes[i]]
     }
+    attempts[message] = 0
 }
 
 function forget() {
@@ -131,7 +135,9 @@ match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-
         delete refused[process]
         delete discarding[process]
     } else if (text ~ /^[0-9A-Za-z]+: from=<[^>]*>, status=expired/) {
-        counter["failed"]++
+        # These are the recipients that have just been deferred for the last time.
+        results[id, "failed"] += results[id, "deferred"]
+        results[id, "deferred"] = 0
     } else if (text ~ /^[0-9A-Za-z]+: to=</ && match(text, /, dsn=[0-9.]+, status=(sent|deferred|bounced) /)) {
         status = substr(text, RSTART, RLENGTH)
         gate = status ~ /deferred/ ? "deferred" : status ~ /bounced/ ? "failed" : "delivered"
@@ -141,6 +147,7 @@ match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-
         attempts[id]++
         results[id, gate]++
     } else if (text ~ /^[0-9A-Za-z]+: from=</ && match(text, /, nrcpt=[0-9]+ \(queue active\)$/)) {
+        settle(id)
         recipients[id] = substr(text, RSTART + 8) + 0
     }
 }
@@ -153,8 +160,9 @@ END {
     for (i = 1; i <= count; i++) {
         whole = int(counter[names[i]] + 0.0001)
         printf "%s %.0f\n", names[i], whole
-        fractions = fractions sprintf("%s_fraction %.6f\n", names[i], counter[names[i]] - whole)
+        fractions = fractions sprintf("_%s %.6f\n", names[i], counter[names[i]] - whole)
     }
     printf "%s", fractions
+    for (id in recipients) if (recipients[id] > 1 && kept++ < 10000) print "_recipients", id, recipients[id]
     for (gate in typical) if (typical[gate] != "") print gate "_reply", substr(typical[gate], 1, 200)
 }
