@@ -38,7 +38,7 @@ pub(crate) async fn run(app: Arc<App>) {
 fn expire(app: &App, now: i64) -> Result<(), Error> {
     let active = active_settings(&app.store)?;
     // A file that cannot be used may ask for a longer time than the settings that stand in for it.
-    let audit_days = active.problem.is_none().then_some(active.settings.cluster.audit_days);
+    let audit_days = active.problem.is_none().then_some(active.settings.cluster.audit_days());
     let command = Command::Expire { now, audit_days };
     if has_effect(&app.log.state(), &command) {
         app.log.submit_blocking(Submission::by_server(), command)?;

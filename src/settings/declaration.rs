@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ecconfigd_base::time::{format_duration, parse_duration};
 use ecconfigd_momentum::config::{Code, Diagnostic, OptionAssignment, Span, Value};
 
 /// Declares a struct whose fields are the options of a stanza, each as `"option" => field: Type = form`. The doc
@@ -137,6 +138,37 @@ impl ValueForm for Integer {
 
     fn describe(&self) -> [String; 2] {
         [format!("{} to {}", self.from, self.to), self.default.to_string()]
+    }
+}
+
+/// A duration in an inclusive range. The value and all fields are in seconds.
+pub(crate) struct Seconds {
+    pub from: u32,
+    pub to: u32,
+    pub default: u32,
+}
+
+impl ValueForm for Seconds {
+    type Value = u32;
+
+    fn default_value(&self) -> u32 {
+        self.default
+    }
+
+    fn read(&self, option: &OptionAssignment<'_>) -> Result<u32, Diagnostic> {
+        let limits = self.from.into()..=self.to.into();
+        let seconds = text(&option.value).and_then(|text| parse_duration(text, limits).ok());
+        seconds.and_then(|seconds| seconds.try_into().ok()).ok_or_else(|| {
+            let [range, default] = self.describe();
+            expected(option, &format!("a duration from {range}"))
+                .with_help(format!("for example, `{} = {default}`", option.name.text))
+        })
+    }
+
+    fn describe(&self) -> [String; 2] {
+        let from = format_duration(self.from.into());
+        let to = format_duration(self.to.into());
+        [format!("{from} to {to}"), format_duration(self.default.into())]
     }
 }
 

@@ -496,7 +496,7 @@ mod tests {
         for value in ["0", "601", "soon", "( 1 )", "99999999999999999999999"] {
             assert_eq!(
                 error(&format!("nodes {{ confirm = {value} }}")),
-                "line 1, column 19: confirm must be a number from 1 to 600; for example, `confirm = 60`"
+                "line 1, column 19: confirm must be a duration from 1s to 10m; for example, `confirm = 1m`"
             );
         }
     }

@@ -16,15 +16,16 @@ use ssh_key::public::KeyData;
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 use crate::declaration::{
-    Declared, Integer, ListOf, OneOf, OptionDeclaration, StanzaDeclaration, StringOf, ValueForm,
-    stanza,
+    Declared, Integer, ListOf, OneOf, OptionDeclaration, Seconds, StanzaDeclaration, StringOf,
+    ValueForm, stanza,
 };
 use crate::pattern::EVERY_SUBCLUSTER;
 use crate::rule_warnings::RuleSource;
 use crate::window::{MaintenanceWindow, is_zone_name};
 
+const DAY: u32 = ecconfigd_base::time::DAY as u32;
 /// Maximum bake time of a wave, in seconds.
-pub const MAX_BAKE: u32 = 86_400;
+pub const MAX_BAKE: u32 = DAY;
 /// Maximum number of endpoints that a node probes.
 pub const MAX_PROBE_ENDPOINTS: usize = 16;
 /// Maximum length of `accept` and of `reject`. Mail servers slow down a client after about ten rejections.
@@ -149,8 +150,15 @@ stanza! {
         "signatures" => requires_signatures: bool = OneOf(&[("required", true), ("optional", false)], false),
         /// The default for `drift` in the `nodes` stanza.
         "drift" => restores_drift: bool = DRIFT,
-        /// How many days the records of the [audit log](audit.md) are kept.
-        "audit_days" => audit_days: u32 = Integer { from: 30, to: 36_500, default: 400 },
+        /// How long the records of the [audit log](audit.md) are kept.
+        "audit_retention" => audit_retention: u32 = Seconds { from: 30 * DAY, to: 36_500 * DAY, default: 400 * DAY },
+    }
+}
+
+impl ClusterSettings {
+    /// `audit_retention` in days, rounded up so that no record is deleted early.
+    pub fn audit_days(&self) -> u32 {
+        self.audit_retention.div_ceil(DAY)
     }
 }
 
@@ -223,15 +231,15 @@ impl ValidationSettings {
 stanza! {
     /// `nodes ["SUBCLUSTER"] { ... }` controls how [nodes](nodes.md) apply a revision.
     "nodes" => NodeSettings {
-        /// Seconds to wait for the mail server to reload a new revision, and again for it to become healthy, before the
+        /// How long to wait for the mail server to reload a new revision, and again for it to become healthy, before the
         /// node reverts it.
-        "confirm" => confirm: u32 = Integer { from: 1, to: 600, default: 60 },
+        "confirm" => confirm: u32 = Seconds { from: 1, to: 600, default: 60 },
         /// How a node handles uncommitted changes. `report` shows them in `eccfg nodes`. `restore` also restores the
         /// committed files at the next automatic update, saves each changed file as `FILE.mine` and reloads the mail
         /// server. Untracked files are not removed.
         "drift" => restores_drift: bool = DRIFT,
-        /// Seconds to wait after the last local edit before restoring the committed files.
-        "restore_after" => restore_after: u32 = Integer { from: 0, to: 86_400, default: 300 },
+        /// How long to wait after the last local edit before restoring the committed files.
+        "restore_after" => restore_after: u32 = Seconds { from: 0, to: DAY, default: 300 },
     }
 }
 
@@ -252,8 +260,8 @@ stanza! {
     "rollout" => RolloutSettings {
         /// The waves, in order. The remaining nodes update last. Without waves, all nodes update together.
         "waves" => waves: Arc<[String]> = texts("group names and percentages, such as \"10%\""),
-        /// The bake time: seconds to monitor a wave's health after all of its nodes have applied the release.
-        "bake" => bake: u32 = Integer { from: 0, to: MAX_BAKE, default: 300 },
+        /// The bake time: how long to monitor a wave's health after all of its nodes have applied the release.
+        "bake" => bake: u32 = Seconds { from: 0, to: MAX_BAKE, default: 300 },
         /// How many nodes may fail before the rollout stops.
         "max_failed" => max_failed: u32 = Integer { from: 0, to: 20_000, default: 0 },
         /// How many nodes of a wave may update at the same time.
@@ -286,8 +294,8 @@ stanza! {
         "gate_failed" => gate_failed: u32 = Integer { from: 1, to: 100, default: 5 },
         /// How many messages the updated nodes of a wave must handle before a gate can pass.
         "gate_min_messages" => gate_min_messages: u32 = Integer { from: 1, to: 100_000_000, default: 50 },
-        /// Seconds by which the bake time is extended at most while enforced gates are inconclusive.
-        "gate_wait" => gate_wait: u32 = Integer { from: 0, to: MAX_BAKE, default: 300 },
+        /// The longest extension of the bake time while enforced gates are inconclusive.
+        "gate_wait" => gate_wait: u32 = Seconds { from: 0, to: MAX_BAKE, default: 300 },
         /// What the rollout does if enforced gates are still inconclusive after `gate_wait`.
         "on_inconclusive" => on_inconclusive: InconclusivePolicy = OneOf(
             &[

@@ -2,6 +2,7 @@
 //! `-o retry=…` and `-o at=…`.
 
 use ecconfigd_api::ChangeSelector;
+use ecconfigd_base::time::{parse_duration, parse_exact};
 use ecconfigd_changes::proposals::option_list;
 use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::{
@@ -143,7 +144,7 @@ impl PushOptions {
 
 /// The server does not know the client's time zone, so the offset is required.
 fn time(text: &str) -> Result<i64, String> {
-    text.parse().map(jiff::Timestamp::as_second).map_err(|_| {
+    parse_exact(text).map(|time| time.as_second()).ok_or_else(|| {
         format!(
             "{AT} requires a date and time with an offset, in the form {AT}=YYYY-MM-DDTHH:MM:SS+HH:MM\n\
              hint: to print one, run `date -Iseconds -d 'tomorrow 02:00'`"
@@ -198,15 +199,16 @@ fn waves(text: &str) -> Result<Vec<String>, String> {
 }
 
 fn bake(text: &str) -> Result<u32, String> {
-    let seconds = text.parse().ok().filter(|seconds| *seconds <= MAX_BAKE);
-    seconds.ok_or_else(|| format!("{BAKE} must be a number of seconds from 0 to {MAX_BAKE}"))
+    let seconds = parse_duration(text, 0..=MAX_BAKE.into());
+    let seconds = seconds.map_err(|problem| format!("invalid value for {BAKE}: {problem}"))?;
+    Ok(u32::try_from(seconds).unwrap_or(MAX_BAKE))
 }
 
 fn unknown(name: &str) -> String {
     let name: String = name.chars().take(40).collect();
     format!(
         "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, {NOW}, \
-         {WAVES}=LIST, {BAKE}=SECONDS, {INCLUDE}=ID, {RETRY}=ID, {AT}=TIME)\n\
+         {WAVES}=LIST, {BAKE}=DURATION, {INCLUDE}=ID, {RETRY}=ID, {AT}=TIME)\n\
          "
     )
 }

@@ -85,7 +85,7 @@ pub(crate) enum HostCommand {
         #[arg(long, alias = "clustername", value_name = "NAME")]
         subcluster: Option<String>,
         /// How long the token is valid, such as 30m, 1h or 2d [default: 1h, at most 30d].
-        #[arg(long, alias = "ttl", value_name = "TIME")]
+        #[arg(long, alias = "ttl", value_name = "DURATION")]
         #[arg(value_parser = |text: &str| parse_lifetime(text, MAX_JOIN_TOKEN_DAYS))]
         expires: Option<u64>,
     },

@@ -7,7 +7,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_base::{json, print};
 
 use crate::Error;
-use crate::history::parse_date;
+use crate::cli::time::TimeFilter;
 use crate::login::LoginAs;
 use crate::session::Session;
 
@@ -17,12 +17,8 @@ const DEFAULT_COUNT: usize = 100;
 /// The filters, except for `--subcluster`, which is a global option of eccfg.
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
 pub struct AuditOptions {
-    /// Show only records from this time on, such as 2026-12-01, '2026-12-01 03:00 UTC' or '2 hours ago'.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    since: Option<i64>,
-    /// Show only records up to this time.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    until: Option<i64>,
+    #[command(flatten)]
+    time: TimeFilter,
     /// Show only what this account and its tokens did, or this Unix user on a server.
     #[arg(long, value_name = "NAME")]
     account: Option<String>,
@@ -32,10 +28,6 @@ pub struct AuditOptions {
     /// Show only the last N records [default: 100, or all with --since].
     #[arg(long, value_name = "N")]
     count: Option<usize>,
-}
-
-fn parse_time(text: &str) -> Result<i64, &'static str> {
-    parse_date(text).map_err(|_| "expected a time such as 2026-12-31, yesterday or '2 weeks ago'")
 }
 
 impl AuditOptions {
@@ -48,14 +40,17 @@ impl AuditOptions {
         subcluster: Option<String>,
         mut fetch: impl FnMut(AuditQuery) -> Result<AuditPage, E>,
     ) -> Result<(), E> {
-        let wanted =
-            self.count.unwrap_or(if self.since.is_some() { usize::MAX } else { DEFAULT_COUNT });
+        let wanted = self.count.unwrap_or(if self.time.since.is_some() {
+            usize::MAX
+        } else {
+            DEFAULT_COUNT
+        });
         let mut all = AuditPage::default();
         while all.records.len() < wanted {
             let count = (wanted - all.records.len()).min(MAX_AUDIT_PAGE);
             let page = fetch(AuditQuery {
-                since: self.since,
-                until: self.until,
+                since: self.time.since,
+                until: self.time.until,
                 account: self.account.clone(),
                 subcluster: subcluster.clone(),
                 action: self.action,

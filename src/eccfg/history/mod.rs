@@ -14,8 +14,9 @@ use encoding_rs::{Encoding, UTF_8};
 use git2::{Commit, Oid, Repository};
 
 pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
-pub use self::range::{RevisionRange, is_revision, parse_date};
+pub use self::range::{RevisionRange, is_revision};
 use crate::Error;
+use crate::cli::time::past_period;
 
 pub struct Revision<'r> {
     /// Starts at 1.
@@ -84,7 +85,9 @@ impl<'r> History<'r> {
             "BASE" => Some(self.checked_out),
             "PREV" => Some(self.checked_out + 1),
             _ => match name.strip_prefix('{').and_then(|time| time.strip_suffix('}')) {
-                Some(time) => self.position_at(parse_date(time)?)?,
+                Some(time) => self.position_at(
+                    past_period(time).map_err(|problem| Error::usage(problem, []))?.first,
+                )?,
                 None => self.position_of(name),
             },
         };

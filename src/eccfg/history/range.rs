@@ -1,10 +1,4 @@
-//! Parses revision ranges and dates from the command line.
-
-use std::time::{SystemTime, UNIX_EPOCH};
-
-use parse_datetime::parse_datetime;
-
-use crate::Error;
+//! Parses revision ranges from the command line.
 
 /// A single revision or a range, not yet resolved.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,30 +56,6 @@ pub fn split_steps(text: &str) -> (&str, usize) {
     }
 }
 
-/// Parses a date such as `2026-12-01`, `yesterday` or `2 weeks ago` into Unix time. As in git, `2.weeks` also means a
-/// time in the past.
-///
-/// # Errors
-/// [`Error::Usage`] if the date is invalid.
-pub fn parse_date(text: &str) -> Result<i64, Error> {
-    let words = match text.contains(|c: char| c.is_ascii_alphabetic()) {
-        true => text.replace('.', " "),
-        false => text.to_owned(),
-    };
-    let parse =
-        |text: &str| parse_datetime(text).ok().map(|timestamp| timestamp.unix_epoch_second());
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let is_past =
-        |timestamp: &i64| u64::try_from(*timestamp).is_ok_and(|timestamp| timestamp <= now);
-    let past = parse(&words).filter(is_past).or_else(|| parse(&format!("{words} ago")));
-    past.or_else(|| parse(&words)).ok_or_else(|| {
-        Error::usage(
-            format!("invalid date {text:?}"),
-            ["use a form such as 2026-12-31, yesterday or '2 weeks ago'"],
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -114,18 +84,5 @@ mod tests {
         for text in ["default", "a.conf", "r", "..", "../x", "3:x", "mta1", "default/3"] {
             assert!(!is_revision(text), "{text}");
         }
-    }
-
-    #[test]
-    fn parses_dates_like_git() {
-        let now = parse_date("now").unwrap();
-        for (text, days) in [("2 weeks ago", 14), ("2.weeks", 14), ("3 days", 3), ("yesterday", 1)]
-        {
-            let ago = now - parse_date(text).unwrap();
-            assert!((ago - days * 86400).abs() <= 7200, "{text} is {ago} s ago");
-        }
-        assert_eq!(parse_date("2026-12-01 UTC").unwrap(), 1_796_083_200);
-        assert!(parse_date("2999-01-01").unwrap() > now);
-        assert!(parse_date("nonsense").is_err());
     }
 }

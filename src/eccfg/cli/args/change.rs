@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, INCLUDE, NOW, RETRY, WAVES};
 
+use crate::cli::time::{parse_bake, parse_timeout};
+
 #[derive(Debug, Args)]
 pub struct CommitOptions {
     /// Add all untracked files without prompting.
@@ -40,7 +42,7 @@ pub struct SubmitOptions {
     #[arg(short = 'n', long, alias = "preview", conflicts_with = "wait")]
     pub dry_run: bool,
     /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
-    /// 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg changes`.
+    /// 'saturday 02:00', 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg changes`.
     #[arg(long, value_name = "TIME", alias = "schedule", conflicts_with_all = ["wait", "retry"])]
     pub at: Option<String>,
     #[command(flatten)]
@@ -60,9 +62,9 @@ pub struct DeployOptions {
     /// Roll out in these waves: groups or percentages of nodes, such as canary,10%,50%. The override is recorded.
     #[arg(long, value_name = "LIST")]
     pub waves: Option<String>,
-    /// Monitor each wave for this long before starting the next. The override is recorded.
-    #[arg(long, value_name = "SECONDS")]
-    pub bake: Option<u32>,
+    /// Monitor each wave for this long, such as 10m, before starting the next. The override is recorded.
+    #[arg(long, value_name = "DURATION", value_parser = parse_bake)]
+    pub bake: Option<u64>,
     /// Let --now, --waves and --bake also cover the waiting changes up to this one, which --dry-run shows.
     #[arg(long, value_name = "ID")]
     pub include: Option<String>,
@@ -76,8 +78,8 @@ pub struct CommitWaitOptions {
     /// Wait until all nodes run the change. Exit with status 1 if its rollout stops, a node fails, or time runs out.
     #[arg(long)]
     pub wait: bool,
-    /// Maximum time to wait.
-    #[arg(long, value_name = "SECONDS", default_value_t = 3600, requires = "wait")]
+    /// Maximum time to wait, such as 90s or 10m.
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout, default_value = "1h", requires = "wait")]
     pub timeout: u64,
 }
 

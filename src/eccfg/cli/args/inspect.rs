@@ -6,6 +6,8 @@ use clap::Args;
 pub use ecconfigd_base::print::OutputFormat;
 use ecconfigd_validation::ReportFormat;
 
+use crate::cli::time::TimeFilter;
+
 #[derive(Debug, Args)]
 pub struct DiffOptions {
     /// Compare a revision with the working copy, or two revisions with each other.
@@ -119,12 +121,8 @@ pub struct LogOptions {
     /// Show only revisions whose message contains TEXT.
     #[arg(long, alias = "search", value_name = "TEXT")]
     pub grep: Option<String>,
-    /// Show only revisions since TIME, such as 2026-12-31, yesterday or '2 weeks ago'.
-    #[arg(long, alias = "after", value_name = "TIME")]
-    pub since: Option<String>,
-    /// Show only revisions up to TIME.
-    #[arg(long, alias = "before", value_name = "TIME")]
-    pub until: Option<String>,
+    #[command(flatten)]
+    pub time: TimeFilter,
     // Accepted for git users and ignored: this is the default behavior.
     #[arg(long, aliases = ["graph", "decorate", "all"], hide = true)]
     pub follow: bool,
@@ -139,8 +137,8 @@ pub struct LogOptions {
 impl LogOptions {
     /// Whether revisions are filtered by anything other than their paths.
     pub fn has_filters(&self) -> bool {
-        let texts = [&self.revision, &self.author, &self.grep, &self.since, &self.until];
-        texts.into_iter().any(Option::is_some)
+        let texts = [&self.revision, &self.author, &self.grep];
+        texts.into_iter().any(Option::is_some) || self.time.is_set()
     }
 }
 

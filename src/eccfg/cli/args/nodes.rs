@@ -6,6 +6,7 @@ use ecconfigd_base::help::examples;
 use ecconfigd_base::time::parse_lifetime;
 
 use super::OutputFormat;
+use crate::cli::time::parse_timeout;
 
 #[derive(Debug, Args)]
 pub struct NodesOptions {
@@ -29,7 +30,7 @@ pub enum NodesCommand {
     ///
     /// A later revision also counts. Offline and held nodes are skipped. Exits with status 1 as soon as a node rejects
     /// the revision, or on timeout, and lists the nodes that are not running it.
-    #[command(after_help = examples(&["eccfg nodes wait", "eccfg nodes wait 47 west --timeout 300"]))]
+    #[command(after_help = examples(&["eccfg nodes wait", "eccfg nodes wait 47 west --timeout 5m"]))]
     Wait(WaitOptions),
     /// Remove a decommissioned node and revoke its key and tokens.
     ///
@@ -49,7 +50,7 @@ pub enum NodesCommand {
         #[arg(short = 'm', long, alias = "message", value_name = "TEXT")]
         reason: Option<String>,
         /// End the hold after this time, such as 2h or 7d [default: never].
-        #[arg(long, value_name = "TIME")]
+        #[arg(long, value_name = "DURATION")]
         #[arg(value_parser = |text: &str| parse_lifetime(text, NodeHold::MAX_DAYS))]
         expires: Option<u64>,
         /// Name of the node.
@@ -78,8 +79,8 @@ pub enum NodesCommand {
 
 #[derive(Debug, Args)]
 pub struct WaitOptions {
-    /// Maximum time to wait.
-    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    /// Maximum time to wait, such as 90s or 10m.
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout, default_value = "2m")]
     pub timeout: u64,
     /// Revision number, or HEAD [default: HEAD].
     pub revision: Option<String>,

@@ -3,6 +3,8 @@
 use clap::{Args, Subcommand};
 use ecconfigd_base::help::examples;
 
+use crate::cli::time::parse_timeout;
+
 #[derive(Debug, Args)]
 pub struct RolloutOptions {
     /// Subcluster to act on [default: the working copy's].
@@ -27,10 +29,10 @@ pub enum RolloutCommand {
     ///
     /// A later release that contains the change also counts. Held and offline nodes are skipped. Exits with status 1
     /// if the change is stopped, held back by a stop or undone, if a node fails, or on timeout.
-    #[command(after_help = examples(&["eccfg rollout wait", "eccfg rollout wait 47 --timeout 600"]))]
+    #[command(after_help = examples(&["eccfg rollout wait", "eccfg rollout wait 47 --timeout 10m"]))]
     Wait {
-        /// Maximum time to wait.
-        #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
+        /// Maximum time to wait, such as 90s or 10m.
+        #[arg(long, value_name = "DURATION", value_parser = parse_timeout, default_value = "1h")]
         timeout: u64,
         /// Revision number, or HEAD [default: the latest revisions of the subcluster and of global].
         revision: Option<String>,

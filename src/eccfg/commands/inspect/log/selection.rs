@@ -5,7 +5,7 @@ use git2::Commit;
 
 use crate::Error;
 use crate::cli::args::LogOptions;
-use crate::history::{FollowedPath, History, RevisionRange, decode, parse_date};
+use crate::history::{FollowedPath, History, RevisionRange, decode};
 
 pub struct SelectedRevision {
     pub number: usize,
@@ -90,12 +90,12 @@ struct Filter {
 
 impl Filter {
     fn new(options: &LogOptions) -> Result<Self, Error> {
-        let timestamp = |text: &Option<String>| text.as_deref().map(parse_date).transpose();
+        options.time.ensure_possible()?;
         Ok(Self {
             author: options.author.as_ref().map(|text| text.to_lowercase()),
             message: options.grep.as_ref().map(|text| text.to_lowercase()),
-            since: timestamp(&options.since)?,
-            until: timestamp(&options.until)?,
+            since: options.time.since,
+            until: options.time.until,
         })
     }
 

@@ -1,10 +1,16 @@
-//! Wall-clock time in Unix seconds, and its formatting.
+//! Wall-clock time in Unix seconds, its formatting, and the only parsers of the dates and durations that users write.
+
+mod dates;
+mod durations;
 
 use std::fmt::Display;
 use std::time::Instant;
 
 use jiff::Timestamp;
 pub use jiff::tz::TimeZone;
+
+pub use self::dates::{Period, TimeError, parse_exact, parse_future, parse_past};
+pub use self::durations::{DAY, DurationError, format_duration, parse_duration, parse_lifetime};
 
 /// The current time in Unix seconds.
 pub fn unix_now() -> i64 {
@@ -17,6 +23,18 @@ pub fn time_zone(name: &str) -> Option<TimeZone> {
     match name {
         "UTC" => Some(TimeZone::UTC),
         _ => TimeZone::get(name).ok().filter(|zone| !zone.is_unknown()),
+    }
+}
+
+/// The zone of the user who runs this process. Like the C library, it is UTC on a host without one.
+///
+/// # Errors
+/// If TZ is mistyped, which would otherwise shift every time that the user enters.
+pub fn local_zone() -> Result<TimeZone, TimeError> {
+    match TimeZone::try_system() {
+        Ok(zone) => Ok(zone),
+        Err(_) if std::env::var_os("TZ").is_none() => Ok(TimeZone::UTC),
+        Err(_) => Err(TimeError::UnknownLocalZone),
     }
 }
 
@@ -52,29 +70,6 @@ pub fn duration(seconds: u64) -> String {
     }
 }
 
-/// Parses a lifetime such as `30m`, `12h`, `90d` or `1y` into seconds.
-///
-/// # Errors
-/// A message for the user, if the text is malformed or the lifetime is zero or longer than `max_days`.
-pub fn parse_lifetime(text: &str, max_days: u64) -> Result<u64, String> {
-    const DAY: u64 = 24 * 60 * 60;
-    let usage = || "expected a number followed by s, m, h or d, such as 30m or 1h".to_owned();
-    let (number, unit) = text.split_at_checked(text.len().saturating_sub(1)).ok_or_else(usage)?;
-    let unit = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 60 * 60,
-        "d" => DAY,
-        "y" => 365 * DAY,
-        _ => return Err(usage()),
-    };
-    let seconds = u64::from(number.parse::<u32>().map_err(|_| usage())?) * unit;
-    match (1..=max_days * DAY).contains(&seconds) {
-        true => Ok(seconds),
-        false => Err(format!("must be between 1s and {max_days}d")),
-    }
-}
-
 /// Runs `work` and logs its duration.
 pub fn timed<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
     let start = Instant::now();
@@ -86,16 +81,6 @@ pub fn timed<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn lifetime_needs_a_unit_and_is_limited() {
-        assert_eq!(parse_lifetime("90s", 30), Ok(90));
-        assert_eq!(parse_lifetime("1h", 30), Ok(3600));
-        assert_eq!(parse_lifetime("30d", 30), Ok(30 * 86400));
-        for invalid in ["", "h", "1", "1w", "1y", "-1h", "0m", "31d", "1é", "99999999999d"] {
-            assert!(parse_lifetime(invalid, 30).is_err(), "{invalid}");
-        }
-    }
 
     #[test]
     fn any_number_of_seconds_can_be_formatted() {
