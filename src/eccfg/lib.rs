@@ -144,12 +144,12 @@ fn print_failure(error: &Error) {
     }
 }
 
-fn run(command_line: CommandLine, matches: &ArgMatches) -> Result<(), Error> {
+fn run(mut command_line: CommandLine, matches: &ArgMatches) -> Result<(), Error> {
     ecconfigd_git::libgit2::configure()?;
     ecconfigd_git::libgit2::sync_everything()?;
     output::logging::init(&command_line.options);
-    let (mut options, mut command) = (command_line.options, command_line.command);
-    command.share_options(&mut options);
+    command_line.apply_global_options(matches)?;
+    let CommandLine { options, command } = command_line;
     let session = session::for_command(options, command.requirement())?;
     credentials::run_on_host_if_root(&session, matches)?;
     let result = commands::run(&session, command);

@@ -52,7 +52,7 @@ fn commands_report_what_they_changed() {
         (format!("--node-name mta2 {}", machine.server), "node mta1, not mta2"),
         ("192.0.2.1".to_owned(), "not 192.0.2.1"),
     ] {
-        let failed = eccfg(&machine, 1, &format!("{bootstrap} {other}"));
+        let failed = eccfg(&machine, 1, &format!("bootstrap --if-missing {other}"));
         assert!(failed["error"]["detail"].as_str().unwrap().contains(difference), "{failed}");
     }
     assert_eq!(eccfg(&machine, 0, "register --if-missing")["changed"], false);

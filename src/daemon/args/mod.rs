@@ -109,6 +109,10 @@ impl Args {
         json::start(&matches).map_err(|error| {
             Failure::system(format!("cannot redirect standard output: {error}")).report()
         })?;
+        if own.command.is_some() && (own.witness || own.read_replica) {
+            let message = "--witness and --read-replica apply only to the server, not to a command";
+            return Err(Failure::usage(message).report());
+        }
         let args = ExtraArgs::from_environment().and_then(|extra| own.with_extra(extra));
         args.map_err(|failure| failure.report())
     }

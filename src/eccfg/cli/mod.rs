@@ -3,6 +3,7 @@
 pub mod args;
 pub mod caller_files;
 pub mod completion;
+pub mod global_options;
 pub mod help;
 pub mod normalize;
 pub mod paths;

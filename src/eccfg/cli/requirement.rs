@@ -1,9 +1,6 @@
 //! What each command needs in order to run.
 
-use super::args::{
-    ChangesCommand, EccfgCommand, GlobalOptions, LoginOptions, LogoutOptions, PullOptions,
-    PutOptions, SecretCommand,
-};
+use super::args::{ChangesCommand, EccfgCommand, PullOptions, PutOptions, SecretCommand};
 use super::selection::SubclusterPair;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,21 +16,6 @@ pub enum Requirement {
 }
 
 impl EccfgCommand {
-    /// Makes `--server` and `--subcluster` agree with the command's own arguments of the same meaning.
-    pub fn share_options(&mut self, global: &mut GlobalOptions) {
-        let subcluster = match self {
-            Self::Login(LoginOptions { url, .. }) | Self::Logout(LogoutOptions { url, .. }) => {
-                global.server_url = url.take().or(global.server_url.take());
-                return;
-            }
-            Self::Bootstrap(options) if !options.singlenode => &mut options.clustername,
-            Self::Nodes { command: None, options } => &mut options.wanted,
-            Self::Drift { wanted, .. } => wanted,
-            _ => return,
-        };
-        *subcluster = subcluster.take().or(global.subcluster.take());
-    }
-
     pub fn requirement(&self) -> Requirement {
         use Requirement::{History, Node, Server, User, WorkingCopy};
         use SecretCommand::{DestroyKey, Keys, Recipient};

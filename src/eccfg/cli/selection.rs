@@ -68,6 +68,17 @@ pub fn take_revisions(working_copy: &WorkingCopy, files: &mut Vec<PathBuf>) -> O
     (!revisions.is_empty()).then(|| revisions.join(":"))
 }
 
+/// The revision of `-r`, or the one among the file arguments.
+///
+/// # Errors
+/// [`Error::Usage`] if there are both.
+pub fn only_revision<T>(option: Option<T>, argument: Option<T>) -> Result<Option<T>, Error> {
+    if option.is_some() && argument.is_some() {
+        return Err(Error::usage("the revision was given twice, with -r and as an argument", []));
+    }
+    Ok(option.or(argument))
+}
+
 /// Splits `3:FILE` and `FILE@3` into the revision and the file.
 pub fn split_revision(file: &Path) -> Option<(&str, &Path)> {
     let text = file.to_str()?;

@@ -89,8 +89,8 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     warn_about_current_directory(session);
     match command.requirement() {
         Requirement::History => checkout::create_temporary_if_needed(session)?,
-        Requirement::WorkingCopy | Requirement::Node(_) => ensure_own_subcluster(session)?,
-        Requirement::User | Requirement::Server => {}
+        Requirement::WorkingCopy => ensure_own_subcluster(session)?,
+        Requirement::Node(_) | Requirement::User | Requirement::Server => {}
     }
     match command {
         EccfgCommand::Login(options) => login::log_in(session, &options, files),

@@ -222,7 +222,7 @@ pub fn find(
 }
 
 /// Splits `NAME` or `SUBCLUSTER/NAME`. It also accepts the branch name that git users see.
-pub(super) fn split_name(wanted: &str) -> (Option<&str>, &str) {
+pub fn split_name(wanted: &str) -> (Option<&str>, &str) {
     let wanted = wanted.strip_prefix("proposals/").unwrap_or(wanted);
     wanted.split_once('/').map_or((None, wanted), |(only, name)| (Some(only), name))
 }

@@ -21,6 +21,7 @@ mod mv;
 mod nodes;
 mod nodes_edited;
 mod nodes_wait;
+mod nothing_ignored;
 mod options;
 mod parallel;
 mod passwd;

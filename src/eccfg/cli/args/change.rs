@@ -200,7 +200,7 @@ pub struct CopyDirectoryOptions {
 pub struct PutOptions {
     /// Command that prints the running configuration [default: $ECCFG_RUNNING, or
     /// ec_console /tmp/2025 config showrecurse].
-    #[arg(long, value_name = "COMMAND")]
+    #[arg(long, value_name = "COMMAND", conflicts_with = "destination")]
     pub running_command: Option<String>,
     #[command(flatten)]
     pub submit: SubmitOptions,

@@ -110,7 +110,7 @@ pub struct GlobalOptions {
     #[arg(long = "server", global = true, value_name = "HOST[:PORT]")]
     pub server_url: Option<String>,
 
-    /// Subcluster to act on, for commands that need no working copy [default: the working copy's].
+    /// Subcluster to act on [default: the working copy's, or all for a command that covers several].
     #[arg(long, global = true, value_name = "NAME")]
     pub subcluster: Option<String>,
 

@@ -78,13 +78,17 @@ pub struct EnrollmentOptions {
     pub verification: VerificationOptions,
 }
 
+/// The arguments that only the conversion uses.
+const OF_CONVERSION: [&str; 6] =
+    ["live_dir", "node_name", "token", "fingerprint", "ca_file", "server"];
+
 #[derive(Debug, Args)]
 pub struct NodeTakeoverOptions {
     /// Return the working copy to Subversion at the revision of the takeover, and restore the original programs.
-    #[arg(long, conflicts_with = "finish")]
+    #[arg(long, conflicts_with = "finish", conflicts_with_all = OF_CONVERSION)]
     pub undo: bool,
     /// Make the takeover permanent by deleting the files saved for --undo.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = OF_CONVERSION)]
     pub finish: bool,
     /// Permanently stop the original server on this node. Use this if its repositories are only replicas.
     #[arg(long)]

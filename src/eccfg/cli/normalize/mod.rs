@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, ArgAction, Command, CommandFactory};
 
 use self::aliases::AliasTarget;
 use super::args::CommandLine;
@@ -31,16 +31,23 @@ const CHECKOUT_OF_NODE: &str = "checkout does not set up a node\n\
 /// command aliases. Short options, option values and everything after `--` are left unchanged.
 ///
 /// # Errors
-/// [`Error::Usage`] with a hint for a Subversion or git command that has no direct equivalent.
+/// [`Error::Usage`] with a hint for a Subversion or git command that has no direct equivalent, and for a repeated
+/// option.
 pub fn normalize(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
     let eccfg = build_named_commands(&arguments);
     let has_separator = arguments.iter().any(|argument| argument == "--");
     let next = NextArgument::Any;
-    let mut reader =
-        ArgumentReader { command: &eccfg, next, has_separator, normalized: Vec::new() };
+    let mut reader = ArgumentReader {
+        command: &eccfg,
+        next,
+        has_separator,
+        given: Vec::new(),
+        normalized: Vec::new(),
+    };
     let mut arguments = arguments.into_iter();
     reader.normalized.extend(arguments.next());
     arguments.try_for_each(|argument| reader.read(argument))?;
+    ensure_no_value_is_lost(&reader.given)?;
     let last = reader.normalized.last();
     if reader.command.get_name() == "status" && last.is_some_and(|argument| argument == "-u") {
         return Err(Error::usage(
@@ -49,6 +56,21 @@ pub fn normalize(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
         ));
     }
     Ok(reader.normalized)
+}
+
+/// Rejects `--author A --author B`, of which clap would keep only the last value. The options of an alias, such as
+/// `--username`, may be overridden.
+fn ensure_no_value_is_lost(given: &[&Arg]) -> Result<(), Error> {
+    for (index, option) in given.iter().enumerate() {
+        let has_one_value = matches!(option.get_action(), ArgAction::Set);
+        let may_be_overridden = option.is_global_set() && option.get_id() != "subcluster";
+        let is_repeated = given[index + 1..].iter().any(|later| later.get_id() == option.get_id());
+        if has_one_value && is_repeated && !may_be_overridden {
+            let name = option.get_long().unwrap_or_default();
+            return Err(Error::usage(format!("--{name} can be given only once"), []));
+        }
+    }
+    Ok(())
 }
 
 /// Builds eccfg's definition with only the commands that an argument names, directly or by an alias. Building copies
@@ -92,6 +114,8 @@ struct ArgumentReader<'c> {
     next: NextArgument,
     /// Whether the arguments include `--`.
     has_separator: bool,
+    /// The options so far, of all levels of the command.
+    given: Vec<&'c Arg>,
     normalized: Vec<OsString>,
 }
 
@@ -140,6 +164,7 @@ impl ArgumentReader<'_> {
         }
         let options: Vec<&Arg> = self.command.get_arguments().collect();
         let option = long_options::find(&options, name)?;
+        self.given.push(option);
         self.next = match option.get_action().takes_values() && value.is_none() {
             true => NextArgument::Value,
             false => NextArgument::Any,
@@ -190,15 +215,17 @@ impl ArgumentReader<'_> {
     }
 
     /// In a group of short options (`-am`), the first that takes a value consumes the rest, or else the next argument.
-    fn after_short_options(&self, letters: &[u8]) -> NextArgument {
-        let takes_value = |letter: &u8| {
-            let mut options = self.command.get_arguments().filter(|o| has_short_name(o, *letter));
-            options.any(|option| option.get_action().takes_values())
-        };
-        match letters.iter().position(takes_value) {
-            Some(position) if position + 1 == letters.len() => NextArgument::Value,
-            _ => NextArgument::Any,
+    fn after_short_options(&mut self, letters: &[u8]) -> NextArgument {
+        for (index, letter) in letters.iter().enumerate() {
+            let option =
+                self.command.get_arguments().find(|option| has_short_name(option, *letter));
+            if let Some(option) = option.filter(|option| option.get_action().takes_values()) {
+                self.given.push(option);
+                let is_last = index + 1 == letters.len();
+                return if is_last { NextArgument::Value } else { NextArgument::Any };
+            }
         }
+        NextArgument::Any
     }
 
     fn has_option(&self, name: &str) -> bool {

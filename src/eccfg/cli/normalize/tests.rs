@@ -40,7 +40,8 @@ fn short_options_and_values_are_unchanged() {
         "delete -- -clustername",
         "pull --mine",
         "put - x",
-        "commit -m -debug -p -quiet --message -mine",
+        "commit -m -debug -p -quiet",
+        "commit --message -mine",
         "status update",
     ] {
         assert_eq!(normalized(words), words);

@@ -6,7 +6,7 @@ use ecconfigd_base::print::printable;
 
 use crate::Error;
 use crate::cli::paths::resolve;
-use crate::cli::selection::split_revision;
+use crate::cli::selection::{only_revision, split_revision};
 use crate::history::History;
 use crate::session::Session;
 
@@ -16,7 +16,7 @@ pub fn run(session: &Session, revision: Option<&str>, file: &Path) -> Result<(),
     let mut revision = revision;
     if let Some((named, path)) = split_revision(file).filter(|_| !working_copy.exists(&tree_path)) {
         tree_path = resolve(&working_copy, path)?;
-        revision = revision.or(Some(named));
+        revision = only_revision(revision, Some(named))?;
     }
     let (checkout, path) = working_copy.locate(&tree_path);
     let commit = match revision {

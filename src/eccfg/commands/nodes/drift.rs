@@ -26,9 +26,7 @@ use crate::session::Session;
 pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
-    if let Some(wanted) = wanted {
-        retain_named(&mut list, wanted, &subclusters)?;
-    }
+    retain_named(session, &mut list, wanted, &subclusters)?;
     let mut rows = list.rows;
     let total = rows.len();
     rows.retain(|row| row.uncommitted.is_some() || row.drift.is_some());

@@ -33,10 +33,7 @@ pub use ecconfigd_base::time::duration;
 pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
-    let is_one_node = match &options.wanted {
-        Some(wanted) => retain_named(&mut list, wanted, &subclusters)?,
-        None => false,
-    };
+    let is_one_node = retain_named(session, &mut list, options.wanted.as_deref(), &subclusters)?;
     let is_filtered = options.failed || options.behind;
     let lacks_newest = |row: &NodeStatus| (row.own.is_behind || row.global.is_behind) && !row.held;
     let is_selected = |row: &NodeStatus| {
@@ -87,21 +84,36 @@ fn details_hint(node: &NodeStatus) -> String {
 
 const LIST_HINT: &str = "to list all nodes, run `eccfg nodes`";
 
-/// Keeps only the rows for the named subcluster or, failing that, the named node. Returns whether the name matched a
-/// node.
+/// Keeps only the rows of `--subcluster`, and of the named subcluster or, failing that, the named node. Returns whether
+/// the name matched a node.
 fn retain_named(
+    session: &Session,
     list: &mut NodeList,
-    wanted: &str,
+    wanted: Option<&str>,
     subclusters: &[SubclusterHead],
 ) -> Result<bool, Error> {
-    let is_subcluster = subclusters.iter().any(|subcluster| subcluster.name == wanted);
-    list.rows.retain(|row| {
-        if is_subcluster { row.pulls(wanted) } else { row.node.eq_ignore_ascii_case(wanted) }
-    });
-    match list.rows.is_empty() && !is_subcluster {
-        false => Ok(!is_subcluster),
-        true => Err(Error::refused(format!("unknown node or subcluster {wanted:?}"), [LIST_HINT])),
+    let is_subcluster = |name: &str| subclusters.iter().any(|subcluster| subcluster.name == name);
+    let limit = session.options.subcluster.as_deref();
+    if let Some(limit) = limit {
+        if !is_subcluster(limit) {
+            return Err(super::subcluster::unknown_subcluster(limit));
+        }
+        list.rows.retain(|row| row.pulls(limit));
     }
+    let Some(wanted) = wanted else { return Ok(false) };
+    if is_subcluster(wanted) && limit.is_none_or(|limit| limit == wanted) {
+        list.rows.retain(|row| row.pulls(wanted));
+        return Ok(false);
+    }
+    list.rows.retain(|row| row.node.eq_ignore_ascii_case(wanted));
+    if list.rows.is_empty() {
+        let message = match limit {
+            Some(limit) => format!("subcluster {limit} has no node {wanted:?}"),
+            None => format!("unknown node or subcluster {wanted:?}"),
+        };
+        return Err(Error::refused(message, [LIST_HINT]));
+    }
+    Ok(true)
 }
 
 /// Warns that the members in `silent` have not contributed to a list of nodes.

@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::user::{BOOTSTRAP_HINT, checkout, is_node, server_address};
 
 pub fn run(session: &Session, options: &CheckoutOptions) -> Result<(), Error> {
-    let name = options.name.as_deref().or(session.options.subcluster.as_deref());
+    let name = options.name.as_deref();
     let Some(user) = &session.user else { return Err(not_logged_in(name)) };
     let (mut remote, heads) = session.connect_to_any(LoginAs::Reader)?;
     let name = existing(name, &heads)?;

@@ -13,17 +13,24 @@ use self::selection::{SelectedRevision, select};
 use crate::Error;
 use crate::cli::args::{LogOptions, OutputFormat};
 use crate::cli::paths::{resolve, versioned_path};
-use crate::cli::selection::{split_revision, take_revisions};
+use crate::cli::selection::{only_revision, split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
 use crate::history::History;
 use crate::session::Session;
 
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
+    if options.format == OutputFormat::Json && (options.patch || options.stat) {
+        return Err(Error::usage(
+            "--patch and --stat cannot be combined with --format json",
+            ["to get the changes of a revision, run `eccfg diff --format json -c REVISION`"],
+        ));
+    }
     let working_copy = session.working_copy()?;
     if let Some(range) = take_revisions(&working_copy, &mut options.files) {
         // As in git, a single revision means that revision and all earlier ones.
         let is_range = range.contains(':') || range.contains("..");
-        options.revision = Some(if is_range { range } else { format!("{range}:1") });
+        let range = if is_range { range } else { format!("{range}:1") };
+        options.revision = only_revision(options.revision, Some(range))?;
     }
     if let [file] = &options.files[..]
         && let Some((revision, path)) = split_revision(file)

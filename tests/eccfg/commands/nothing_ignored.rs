@@ -1,0 +1,99 @@
+//! No option is ignored, and a name that matches nothing is an error.
+
+use ecconfigd_base::help::{EXAMPLES, section};
+
+use crate::fixture::{Server, text};
+use crate::machine::Machine;
+
+/// The global options that may be part of an alias, each with a value if it takes one.
+const ACCEPTED_EVERYWHERE: [&str; 8] = [
+    "--quiet",
+    "--debug",
+    "--username=admin",
+    "--password=secret",
+    "--password-file=/dev/null",
+    "--no-auth-cache",
+    "--wc=.",
+    "--root=.",
+];
+
+/// The other global options, each with a value that does not exist. Whether a command uses the option or rejects it, it
+/// has to fail and name the one or the other.
+const SELECTING: [(&str, &str); 3] =
+    [("--subcluster", "nowhere"), ("--server", "localhost:1"), ("--signing-key", "/no/key")];
+
+/// A command line for each command: its shortest example.
+fn command_lines() -> Vec<Vec<String>> {
+    let eccfg = ecconfigd_eccfg::command();
+    let mut commands: Vec<&clap::Command> = eccfg.get_subcommands().collect();
+    let mut lines = Vec::new();
+    while let Some(command) = commands.pop() {
+        if command.is_hide_set() {
+            continue;
+        }
+        commands.extend(command.get_subcommands());
+        if !command.is_subcommand_required_set() {
+            let example = section(command, EXAMPLES).into_iter().min_by_key(String::len).unwrap();
+            lines.push(shlex::split(&example).unwrap().split_off(1));
+        }
+    }
+    lines
+}
+
+#[test]
+fn every_command_accepts_the_common_options() {
+    let mut eccfg = ecconfigd_eccfg::command();
+    assert_eq!(eccfg.get_arguments().count(), ACCEPTED_EVERYWHERE.len() + SELECTING.len());
+    for line in command_lines() {
+        for option in ACCEPTED_EVERYWHERE {
+            let words = ["eccfg"].into_iter().chain(line.iter().map(String::as_str));
+            let parsed = eccfg.try_get_matches_from_mut(words.chain([option]));
+            assert!(parsed.is_ok(), "{line:?} {option}: {parsed:?}");
+        }
+    }
+}
+
+#[test]
+fn every_command_uses_or_rejects_every_other_global_option() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    let mut ignored = Vec::new();
+    for line in command_lines() {
+        for (option, value) in SELECTING {
+            let mut words = vec![option, value];
+            words.extend(line.iter().map(String::as_str));
+            let output = machine.eccfg(&words).output().unwrap();
+            let printed = text(&output);
+            if output.status.success() || !printed.contains(option) && !printed.contains(value) {
+                ignored.push(format!("{}\n{printed}", words.join(" ")));
+            }
+        }
+    }
+    assert!(ignored.is_empty(), "{}", ignored.join("\n"));
+}
+
+#[test]
+fn arguments_that_contradict_each_other_are_usage_errors() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    for line in [
+        "audit --subcluster default --subcluster global",
+        "--subcluster default log --subcluster global",
+        "--subcluster default account add --no-password --subcluster global ci",
+        "commit -m One -m Two",
+        "nodes wait 1 default --subcluster global",
+        "changes default/3f2a91c --subcluster global",
+        "secret keys --global --subcluster default",
+        "bootstrap --singlenode --subcluster default",
+        "put /dev/null default/a.conf --running-command true",
+        "takeover --undo --node-name mta1",
+        "log -r 1 1",
+        "log --patch --format json",
+        "cat -r 1 1:default/common.conf",
+        "log --since tomorrow",
+        "audit --since today --until yesterday",
+    ] {
+        machine.fails(2, line);
+    }
+    machine.ok("--username nobody status --username admin --subcluster default");
+}
