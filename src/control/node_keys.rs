@@ -116,10 +116,11 @@ pub async fn remove_node(
     let key = revocable_key(app, caller, node).await?;
     let event = AuditEvent::new(AuditAction::Node, format!("removed node {}", node.escape_debug()));
     // Reports are not in the log, so an entry must authorize and record their removal even if there is no key.
-    if revoke_if_any(app, node, key, caller, Some(event.clone())).await?.is_none() {
+    let revocation = revoke_if_any(app, node, key, caller, Some(event.clone())).await?;
+    if revocation.is_none() {
         caller.submit_with(app, Some(event), Command::RecordAudit).await?;
     }
-    let known = app.nodes.local.remove_node(node).await;
+    let known = app.nodes.local.remove_node(node).await || revocation.is_some();
     let missed = app.log.remove_node_reports(node).await;
     let worker = app.clone();
     let name = node.to_owned();

@@ -17,7 +17,7 @@ pub(crate) fn audit(
     subcluster: Option<String>,
 ) -> Result<(), Failure> {
     let client = local_server::client(args);
-    Ok(options.show(subcluster, |query| client.audit(query))?)
+    options.show(subcluster, |query| Ok(client.audit(query)?))
 }
 
 /// Records a change that is not a log entry: for the server to import into the audit log, and for `--format json`.

@@ -34,12 +34,13 @@ impl AuditOptions {
     /// Prints the matching records, oldest first. `fetch` requests one page from a server.
     ///
     /// # Errors
-    /// The first error of `fetch`.
-    pub fn show<E>(
+    /// The first error of `fetch`, or if a filter cannot match.
+    pub fn show<E: From<Error>>(
         &self,
         subcluster: Option<String>,
         mut fetch: impl FnMut(AuditQuery) -> Result<AuditPage, E>,
     ) -> Result<(), E> {
+        self.time.ensure_possible()?;
         let wanted = self.count.unwrap_or(if self.time.since.is_some() {
             usize::MAX
         } else {
@@ -65,6 +66,10 @@ impl AuditOptions {
             }
         }
         all.records.reverse();
+        // With a damaged or outdated log, the warnings below are the better explanation.
+        if all.records.is_empty() && all.warnings.is_empty() {
+            ensure_recorded(self.account.as_deref(), subcluster.as_deref(), fetch)?;
+        }
         if json::is_requested() {
             json::print(&all.records);
         } else if all.records.is_empty() {
@@ -87,7 +92,33 @@ impl AuditOptions {
     }
 }
 
+/// Fails for a name that is in no record at all, so that a typo does not pass for a clean report. The current accounts
+/// and subclusters cannot decide that, because the log also covers deleted ones.
+fn ensure_recorded<E: From<Error>>(
+    account: Option<&str>,
+    subcluster: Option<&str>,
+    mut fetch: impl FnMut(AuditQuery) -> Result<AuditPage, E>,
+) -> Result<(), E> {
+    let any = AuditQuery { count: 1, ..AuditQuery::default() };
+    if let Some(name) = account
+        && fetch(AuditQuery { account: Some(name.to_owned()), ..any.clone() })?.records.is_empty()
+    {
+        let message = format!("the audit log has no action by an account named {name:?}");
+        return Err(
+            Error::refused(message, ["to list the accounts, run `eccfg account list`"]).into()
+        );
+    }
+    if let Some(name) = subcluster
+        && fetch(AuditQuery { subcluster: Some(name.to_owned()), ..any })?.records.is_empty()
+    {
+        let message = format!("the audit log has no record about a subcluster named {name:?}");
+        let hint = "to list the subclusters, run `eccfg subcluster clusters`";
+        return Err(Error::refused(message, [hint]).into());
+    }
+    Ok(())
+}
+
 pub fn run(session: &Session, options: &AuditOptions) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
-    Ok(options.show(session.options.subcluster.clone(), |query| remote.get(&query.url()))?)
+    options.show(session.options.subcluster.clone(), |query| Ok(remote.get(&query.url())?))
 }

@@ -178,7 +178,7 @@ fn node_can_be_removed_under_both_command_names() {
     assert_eq!(one.interact("nodes remove mta2", &[("(y/n) ", "n")]).0, Some(1));
     assert_eq!(one.ok("nodes remove --yes MTA2"), "Removed node MTA2.\n");
     assert!(!one.ok("nodes").contains("mta2"));
-    assert!(one.ok("nodes forget mta2").contains("has no report from node mta2"));
+    assert!(one.fails(1, "nodes forget mta2").contains("unknown node \"mta2\""));
     assert!(!one.ok("nodes --help").contains("forget"), "the alias is hidden");
     let printed = two
         .fails(3, &format!("nodes remove --yes mta1 -u ecuser -p {}", server.password("ecuser")));

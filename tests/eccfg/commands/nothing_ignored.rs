@@ -97,3 +97,49 @@ fn arguments_that_contradict_each_other_are_usage_errors() {
     }
     machine.ok("--username nobody status --username admin --subcluster default");
 }
+
+#[test]
+fn a_name_that_matches_nothing_is_an_error() {
+    let server = Server::start();
+    let machine = Machine::named(&server, "mta1");
+    for line in [
+        "access explain typo default/common.conf",
+        "account remove typo",
+        "add typo",
+        "approve typo",
+        "audit --account typo",
+        "blame typo",
+        "cat typo",
+        "changes typo",
+        "changes restore typo",
+        "clone typo mta1",
+        "commit -m Why typo",
+        "delete typo",
+        "diff typo",
+        "drift typo",
+        "log typo",
+        "log default typo",
+        "ls typo",
+        "nodes typo",
+        "nodes hold typo",
+        "nodes remove typo",
+        "nodes revoke typo",
+        "nodes unhold typo",
+        "nodes wait 1 typo",
+        "resolve typo",
+        "restore typo",
+        "revert typo",
+        "secret remove typo",
+        "secret show typo",
+        "status typo",
+        "subcluster resolve typo",
+        "token revoke typo",
+        "token revoke --node typo",
+    ] {
+        let output = machine.run(line);
+        let printed = text(&output);
+        assert!(!output.status.success() && printed.contains("typo"), "{line}: {printed}");
+    }
+    machine.fails(1, "nodes --subcluster mta1");
+    machine.ok("audit --account admin --action member");
+}

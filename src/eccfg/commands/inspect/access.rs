@@ -20,6 +20,12 @@ pub fn explain(session: &Session, options: &ExplainOptions) -> Result<(), Error>
         percent_encode(&options.account),
         percent_encode(&path),
     ))?;
+    if explanation.role.is_none() {
+        return Err(Error::refused(
+            format!("account {:?} does not exist", options.account),
+            ["to list the accounts, run `eccfg account list`"],
+        ));
+    }
     explanation.settings_problem.iter().for_each(|problem| session.output.warn(problem));
     match options.format {
         OutputFormat::Json => session.output.print_json(&explanation),
@@ -69,7 +75,7 @@ fn text(explanation: &AccessExplanation) -> String {
         format!("{approvals} required{}", source(rule, &stanza))
     });
     let signature = if explanation.requires_signature { "required" } else { "not required" };
-    let role = explanation.role.as_deref().unwrap_or("none (no such account)");
+    let role = explanation.role.as_deref().unwrap_or_default();
     let reason = explanation.reason.iter().flat_map(|reason| ["\n  ", reason]).collect::<String>();
     format!(
         "{verdict}{reason}\nRole:       {role}\nWriters:    {writers}\nApproval:   {approval}\nSignature:  {signature}"

@@ -84,6 +84,10 @@ fn details_hint(node: &NodeStatus) -> String {
 
 const LIST_HINT: &str = "to list all nodes, run `eccfg nodes`";
 
+fn unknown_node(node: &str) -> Error {
+    Error::refused(format!("unknown node {node:?}"), [LIST_HINT])
+}
+
 /// Keeps only the rows of `--subcluster`, and of the named subcluster or, failing that, the named node. Returns whether
 /// the name matched a node.
 fn retain_named(
@@ -129,16 +133,20 @@ pub fn warn_unresponsive_members(session: &Session, silent: &[String]) {
 /// Removes a node and its key from all servers.
 pub fn remove(session: &Session, node: &str, is_confirmed: bool) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let list = remote.nodes(None)?;
+    let row = list.rows.iter().find(|row| row.node.eq_ignore_ascii_case(node));
     if !is_confirmed {
-        confirm_removal(session, &remote.nodes(None)?, node)?;
+        confirm_removal(session, row, node)?;
     }
     let path = format!("/nodes/{}", percent_encode(node));
     let NodeRemoval { known, missed } = remote.call(Method::DELETE, &path)?;
-    json::changed(known);
-    session.output.info(match known {
-        true => format!("Removed node {node}."),
-        false => format!("{} has no report from node {node}.", remote.address()),
-    });
+    // A node that has reported only to other members is in the list, but not known to this one.
+    if known || row.is_some() {
+        json::changed(true);
+        session.output.info(format!("Removed node {node}."));
+    } else if missed.is_empty() {
+        return Err(unknown_node(node));
+    }
     match missed.is_empty() {
         true => Ok(()),
         false => Err(Error::refused(
@@ -149,8 +157,7 @@ pub fn remove(session: &Session, node: &str, is_confirmed: bool) -> Result<(), E
 }
 
 /// Asks if the node is still reporting, because a mistyped name would cut off a working mail server.
-fn confirm_removal(session: &Session, list: &NodeList, node: &str) -> Result<(), Error> {
-    let row = list.rows.iter().find(|row| row.node.eq_ignore_ascii_case(node));
+fn confirm_removal(session: &Session, row: Option<&NodeStatus>, node: &str) -> Result<(), Error> {
     let Some(row) = row.filter(|row| row.age <= OFFLINE_AFTER.as_secs()) else { return Ok(()) };
     session.output.warn(format_args!("node {node} last reported {} ago", duration(row.age)));
     match session.output.confirm("Remove it and revoke its key?") {
@@ -193,8 +200,13 @@ pub fn hold(
 /// Same as [`hold`].
 pub fn unhold(session: &Session, node: &str) -> Result<(), Error> {
     let request = RolloutRequest::for_node(RolloutAction::Unhold, node);
-    json::changed(change_hold(session, node, &request)?.is_some());
-    session.output.info(format!("Node {node} is no longer held and will update at its next poll."));
+    let was_held = change_hold(session, node, &request)?.is_some();
+    json::changed(was_held);
+    session.output.info(if was_held {
+        format!("Node {node} is no longer held and will update at its next poll.")
+    } else {
+        format!("Node {node} is not held.")
+    });
     Ok(())
 }
 
@@ -208,7 +220,7 @@ fn change_hold(
     let list = remote.nodes(None)?;
     let all = &list.rows;
     let Some(listed) = all.iter().find(|listed| listed.node.eq_ignore_ascii_case(node)) else {
-        return Err(Error::refused(format!("unknown node {node:?}"), [LIST_HINT]));
+        return Err(unknown_node(node));
     };
     let path = format!("/subclusters/{}/rollout", percent_encode(&listed.subcluster));
     remote.send::<RolloutStatus>(Method::POST, &path, request)?;

@@ -4,8 +4,8 @@ mod revision_text;
 mod selection;
 
 use ecconfigd_agent::checked_out_settings;
-use ecconfigd_base::print::printable_list;
-use ecconfigd_worktree::Checkout;
+use ecconfigd_base::print::printable;
+use ecconfigd_worktree::{Checkout, WorkingCopy};
 use serde_json::Value;
 
 use self::revision_text::{RevisionText, SEPARATOR};
@@ -61,16 +61,6 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let history = History::of(&working_copy, checkout)?;
     let in_checkout: Vec<&[u8]> = paths.iter().map(|path| working_copy.locate(path).1).collect();
     let selected = select(&history, checkout, &options, &in_checkout)?;
-    if selected.is_empty() && options.number != Some(0) {
-        let paths = printable_list(paths.iter().map(Vec::as_slice));
-        return Err(Error::refused(
-            match options.has_filters() || paths.is_empty() {
-                true => "no matching revisions found in this working copy".to_owned(),
-                false => format!("no revision contains {paths}"),
-            },
-            [],
-        ));
-    }
     let commits =
         selected.iter().map(|revision| Ok(history.revision(revision.number)?.commit.id()));
     let commits = commits.collect::<Result<_, Error>>()?;
@@ -81,18 +71,59 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         (&options, &pushed_by.unwrap_or_default(), &forced.unwrap_or_default());
     let settings = &checked_out_settings(&working_copy);
     let text = RevisionText { checkout, session, options, pushed_by, forced, settings };
+    let place = if session.user.is_some() { "checkout" } else { "node" };
+    let newest = newest.filter(|_| options.revision.is_none());
+    let unpulled =
+        newest.and_then(|newest| unpulled_revisions_note(place, newest, checkout, &history));
+    let notes = unpulled.into_iter().chain(global_revisions_note(&working_copy, options)?);
+    if let Some(problem) = nothing_found(&history, checkout, options, &in_checkout, &selected)? {
+        notes.for_each(|note| session.output.note(note));
+        return Err(Error::refused(problem, []));
+    }
     if options.format == OutputFormat::Json {
         let revisions = selected.iter().map(|revision| text.json(&history, revision));
         session.output.print_json(&revisions.collect::<Result<Value, Error>>()?);
         return Ok(());
     }
-    let newest = newest.filter(|_| options.revision.is_none());
     session.start_paging()?;
-    let place = if session.user.is_some() { "checkout" } else { "node" };
-    let newer =
-        newest.and_then(|newest| unpulled_revisions_note(place, newest, checkout, &history));
-    newer.into_iter().for_each(|note| session.output.note(note));
+    notes.for_each(|note| session.output.note(note));
     print(&text, &history, &selected)
+}
+
+/// Names a path that has never existed, or says that the filters match nothing.
+fn nothing_found(
+    history: &History<'_>,
+    checkout: &Checkout,
+    options: &LogOptions,
+    paths: &[&[u8]],
+    selected: &[SelectedRevision],
+) -> Result<Option<String>, Error> {
+    for path in paths {
+        if history.last_with(path, history.newest())?.is_none() {
+            let path = checkout.tree_path(path);
+            return Ok(Some(format!("no revision contains {}", printable(&path))));
+        }
+    }
+    let is_empty = selected.is_empty() && options.number != Some(0);
+    Ok(is_empty.then(|| format!("no matching revisions found in {}", checkout.subcluster)))
+}
+
+/// A note if a search of the whole working copy also has matches in `global`, whose revisions are numbered separately.
+fn global_revisions_note(
+    working_copy: &WorkingCopy,
+    options: &LogOptions,
+) -> Result<Option<String>, Error> {
+    let [_, global] = &working_copy.checkouts[..] else { return Ok(None) };
+    let has_paths = !options.files.is_empty() || !working_copy.paths.scope.is_empty();
+    if has_paths || options.revision.is_some() || !options.has_filters() {
+        return Ok(None);
+    }
+    let matches = select(&History::of(working_copy, global)?, global, options, &[b""])?;
+    // The first revision is not a change.
+    let has_matches = matches.iter().any(|revision| revision.number > 1);
+    let note = "global has matching revisions, which are not listed here\n\
+        hint: to list them, run the command with `--subcluster global`";
+    Ok(has_matches.then(|| note.to_owned()))
 }
 
 fn print(
