@@ -54,7 +54,7 @@ root 0 'Revision-number: 1' export-svn default
 printf '%s\n' 'SVN-fs-dump-format-version: 2' '' 'Revision-number: 1' '' \
     'Node-path: boot' 'Node-kind: dir' 'Node-action: add' '' >west.dump
 root 0 'west: revisions 1 to 1' import-svn west.dump west
-root 64 'package is installed' takeover --plan
+root 64 'package is installed' takeover --dry-run
 
 password=$(sed -n 's/^admin //p' $state/initial-passwords)
 export GIT_SSL_CAINFO=$state/apache/server.crt

@@ -74,7 +74,7 @@ fn usage_errors() {
         "passwd",
         "notify",
         "users set-role admin operator",
-        "token --node mta1 --ttl 1w",
+        "token --node mta1 --expires 1",
         "recover",
     ];
     insta::assert_snapshot!(errors(root.path(), &lines, ""));
@@ -111,7 +111,7 @@ fn backup_and_migration_errors() {
         "verify notes.txt",
         "import-svn missing.dump west",
         "import-svn --dry-run notes.txt west",
-        "takeover --plan",
+        "takeover --dry-run",
         "takeover --undo",
     ];
     insta::assert_snapshot!(errors(root.path(), &lines, ""));

@@ -79,7 +79,7 @@ fn plan_failure_and_undo_leave_the_original_unchanged() {
         )
     };
     let before = sums();
-    let plan = succeeds(takeover(root, &["--plan"]));
+    let plan = succeeds(takeover(root, &["--dry-run"]));
     for printed in [
         "west: 1 revisions",
         "viewer: reader",
@@ -114,11 +114,11 @@ fn takeover_grants_no_access_that_apache_denied_and_requires_configured_files() 
     let (svn, root) = (old_site(root.path()), root.path());
     svn.run_in(root, "echo 'AuthName old' >opt/msys/ecelerity/etc/ecconfigd.conf; cd var/ecconfigd/repo; svnadmin create empty
         sed -i s/lists:old/lists:other/ svn-auth.htdigest; printf '[/boot]\n~@undefined = rw\n' >>svn-access");
-    let plan = succeeds(takeover(root, &["--plan"]));
+    let plan = succeeds(takeover(root, &["--dry-run"]));
     assert_eq!(plan.matches(": administrator").count(), 1, "{plan}");
     assert!(plan.contains("empty: no revisions"), "{plan}");
     svn.run_in(root, "echo 'AuthzSVNAccessFile /nowhere' >>opt/msys/ecelerity/etc/ecconfigd.conf");
-    assert!(fails(takeover(root, &["--plan"])).contains("/nowhere"));
+    assert!(fails(takeover(root, &["--dry-run"])).contains("/nowhere"));
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn plan_reports_everything_that_would_stop_the_takeover() {
     let files = || svn.run_in(root, "find . -printf '%p %T@\\n' | sort");
     let before = files();
     let errors =
-        fails(takeover(root, &["--plan", "--authors", root.join("authors").to_str().unwrap()]));
+        fails(takeover(root, &["--dry-run", "--authors", root.join("authors").to_str().unwrap()]));
     for error in [
         "repo.original already exists",
         "apache.original already exists",

@@ -199,9 +199,9 @@ pub(crate) enum HostCommand {
     /// Replace the original ecconfigd on this host.
     ///
     /// Migrates history, accounts, permissions and the certificate. Creates a backup first, and stops the original
-    /// last. Start with --plan.
+    /// last. Start with --dry-run.
     #[command(after_help = examples(&[
-        "ecconfigd takeover --plan",
+        "ecconfigd takeover --dry-run",
         "ecconfigd takeover --admin admin,postmaster",
         "ecconfigd takeover --undo",
     ]))]

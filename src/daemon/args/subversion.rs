@@ -44,19 +44,19 @@ pub struct ConversionOptions {
 #[derive(Debug, clap::Args)]
 pub struct TakeoverOptions {
     /// Show the steps and test the backup and the import, but change nothing. Fails if the takeover would fail.
-    #[arg(long, alias = "dry-run", group = "step")]
-    pub plan: bool,
+    #[arg(short = 'n', long, alias = "plan", group = "step")]
+    pub dry_run: bool,
     /// Switch back to the original. If there are new commits, this requires --export or --force.
     #[arg(long, group = "step")]
     pub undo: bool,
     /// With --undo, export the new commits to this tar archive, as one dump per subcluster.
-    #[arg(long, value_name = "FILE", requires = "undo", conflicts_with_all = ["plan", "finish"])]
+    #[arg(long, value_name = "FILE", requires = "undo", conflicts_with_all = ["dry_run", "finish"])]
     pub export: Option<PathBuf>,
     /// With --export, what to do with secrets [default: fail if there are any].
     #[arg(long, value_name = "ACTION", value_enum, requires = "export")]
     pub secrets: Option<SecretsAction>,
     /// With --undo, skip the check for new commits, for example if the new repositories are corrupt. They are kept.
-    #[arg(long, requires = "undo", conflicts_with_all = ["plan", "finish", "export"])]
+    #[arg(long, requires = "undo", conflicts_with_all = ["dry_run", "finish", "export"])]
     pub force: bool,
     /// Make the takeover permanent, so that --undo no longer works. The original's files stay until you delete them.
     #[arg(long, group = "step")]

@@ -28,7 +28,7 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     if belongs_to_original && !options.dry_run {
         return Err(Failure::usage(format!(
             "{} belongs to the original ecconfigd\n\
-             hint: to see how to migrate this host, run `ecconfigd takeover --plan`\n\
+             hint: to see how to migrate this host, run `ecconfigd takeover --dry-run`\n\
              hint: to import into another directory, add `--root DIR`",
             layout.state().display()
         )));

@@ -26,7 +26,7 @@ pub struct AuditOptions {
     #[arg(long, value_parser = PossibleValuesParser::new(AuditAction::names()).try_map(|name| name.parse::<AuditAction>()))]
     action: Option<AuditAction>,
     /// Show only the last N records [default: 100, or all with --since].
-    #[arg(long, value_name = "N")]
+    #[arg(short = 'n', long, aliases = ["limit", "max-count"], value_name = "N")]
     count: Option<usize>,
 }
 

@@ -36,7 +36,7 @@ fn log_can_be_limited_by_count_and_path() {
     machine.commit_file("global/all.conf", "all\n");
     let revisions = |line: &str| revisions(&machine, line);
     assert_eq!(revisions("log"), ["r4", "r3", "r2", "r1"]);
-    for line in ["log -n 2", "log -n2", "log --number 2", "log -num 2"] {
+    for line in ["log -n 2", "log -n2", "log --count 2", "log -cou 2"] {
         assert_eq!(revisions(line), ["r4", "r3"], "{line}");
     }
     assert_eq!(revisions("log default/new.conf"), ["r4", "r2"]);

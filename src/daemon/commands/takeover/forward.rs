@@ -105,7 +105,7 @@ pub(super) fn dry_run(
         failures.extend(tried.err());
     }
     print::line(match failures.is_empty() {
-        true => "Nothing was changed. To take over, run this command without --plan.",
+        true => "Nothing was changed. To take over, run this command without --dry-run.",
         false => "Nothing was changed. These errors would stop the takeover:",
     });
     Failure::from_all(failures)

@@ -30,7 +30,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
             "a takeover requires root, and a host on which the package is installed",
         ));
     }
-    let _one_at_a_time = (!options.plan).then(|| lock(&layout)).transpose()?;
+    let _one_at_a_time = (!options.dry_run).then(|| lock(&layout)).transpose()?;
     match TakeoverRecord::read(&layout)? {
         Some(record) if options.undo => {
             let export = options.export.as_deref();
@@ -57,7 +57,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
         )),
         None => {
             let plan = plan::TakeoverPlan::new(&layout, options)?;
-            if options.plan {
+            if options.dry_run {
                 plan.print();
                 return forward::dry_run(args, &plan, &options.conversion);
             }

@@ -1,4 +1,4 @@
-//! Takeover planning: the output of `--plan`, and the prechecks.
+//! Takeover planning: the output of `--dry-run`, and the prechecks.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};

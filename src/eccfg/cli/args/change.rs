@@ -39,7 +39,7 @@ pub struct SubmitOptions {
     #[arg(short, long)]
     pub yes: bool,
     /// Show what would change and what else would go out, without changing anything.
-    #[arg(short = 'n', long, alias = "preview", conflicts_with = "wait")]
+    #[arg(short = 'n', long, conflicts_with = "wait")]
     pub dry_run: bool,
     /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
     /// 'saturday 02:00', 'YYYY-MM-DD 02:00', '02:00 UTC' or +90m. See `eccfg changes`.

@@ -100,9 +100,9 @@ pub struct LogOptions {
     /// Show this revision, or this range in the given order.
     #[arg(short, long, short_alias = 'c', value_name = "REVISION[:REVISION]")]
     pub revision: Option<String>,
-    /// Show at most NUMBER revisions.
-    #[arg(short = 'n', long, short_alias = 'l', aliases = ["limit", "max-count"], value_name = "NUMBER")]
-    pub number: Option<usize>,
+    /// Show at most N revisions.
+    #[arg(short = 'n', long, short_alias = 'l', aliases = ["limit", "max-count"], value_name = "N")]
+    pub count: Option<usize>,
     /// Show one line per revision.
     #[arg(long)]
     pub oneline: bool,

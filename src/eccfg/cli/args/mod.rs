@@ -549,7 +549,7 @@ pub struct PullOptions {
     #[arg(long)]
     pub now: bool,
     /// Show what would change, without changing anything.
-    #[arg(short = 'n', long, aliases = ["check", "preview"])]
+    #[arg(short = 'n', long)]
     pub dry_run: bool,
     /// Keep the local side of each conflict.
     #[arg(long, alias = "ours", conflicts_with_all = ["theirs", "manual"])]

@@ -86,7 +86,7 @@ pub struct TokenCreateOptions {
     #[arg(long, value_name = "ROLE", conflicts_with = "node")]
     pub role: Option<Role>,
     /// How long the token is valid, such as 12h or 30d [default: 90d, at most 365d; with --node 1h, at most 30d].
-    #[arg(long, aliases = ["ttl", "expires-in"], value_name = "DURATION")]
+    #[arg(long, alias = "ttl", value_name = "DURATION")]
     #[arg(value_parser = |text: &str| parse_lifetime(text, MAX_TOKEN_DAYS))]
     pub expires: Option<u64>,
 }

@@ -21,7 +21,7 @@ const ALIASES: [(&[&str], &[&str]); 29] = [
     (&["compare"], &["diff"]),
     (&["cherrypick", "pick"], &["cherry-pick"]),
     (&["history", "hist"], &["log"]),
-    (&["show"], &["log --patch --number 1"]),
+    (&["show"], &["log --patch --count 1"]),
     (&["annotate", "ann", "praise"], &["blame"]),
     (&["list", "ls", "ls-files", "ls-tree"], &["ls", "clusters"]),
     (&["co"], &["checkout"]),

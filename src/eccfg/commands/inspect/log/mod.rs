@@ -104,7 +104,7 @@ fn nothing_found(
             return Ok(Some(format!("no revision contains {}", printable(&path))));
         }
     }
-    let is_empty = selected.is_empty() && options.number != Some(0);
+    let is_empty = selected.is_empty() && options.count != Some(0);
     Ok(is_empty.then(|| format!("no matching revisions found in {}", checkout.subcluster)))
 }
 

@@ -22,7 +22,7 @@ pub fn select(
 ) -> Result<Vec<SelectedRevision>, Error> {
     let span = Span::new(history, options.revision.as_deref())?;
     let filter = Filter::new(options)?;
-    let limit = options.number.unwrap_or(usize::MAX);
+    let limit = options.count.unwrap_or(usize::MAX);
     let mut followed: Vec<FollowedPath<'_>> =
         paths.iter().map(|path| FollowedPath::new(&checkout.repository, path)).collect();
     let matches_all_paths = paths.iter().any(|path| path.is_empty());
