@@ -247,7 +247,7 @@ pub struct NodeRevision {
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeRemoval {
-    /// Whether this server had a report from the node.
+    /// Whether the node had a key or a token, or had reported to this server.
     pub known: bool,
     /// The members that could not be reached and may still list the node.
     pub missed: Vec<String>,

@@ -25,6 +25,11 @@ pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
     let clone = GitClone::discover(&named.or_else(|| env::current_dir().ok())?)?;
+    let subcluster = session.options.subcluster.as_deref();
+    let names_another = subcluster.is_some() && subcluster != clone.subcluster().as_deref();
+    if names_another || session.options.server_url.is_some() {
+        return None;
+    }
     let is_node_working_copy = |paths: WorkingCopyPaths| paths.is_eccfg_checkout();
     let is_selected = is_named
         || clone.subcluster().is_some()
