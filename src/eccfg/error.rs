@@ -17,6 +17,7 @@ use ecconfigd_worktree as worktree;
 use ecconfigd_worktree::TakeoverError;
 
 use crate::cli::paths::shell_quoted;
+use crate::cli::time::exact_time;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.
 pub(crate) const EXIT_CODES: [(u8, &str); 13] = [
@@ -53,6 +54,9 @@ pub enum Error {
     Usage { message: String, hints: Vec<String> },
     #[error("revision {name} not found\nnote: the latest revision known to this node is {newest}")]
     NoSuchRevision { name: String, newest: usize },
+    /// Both times are in Unix seconds.
+    #[error("there was no revision at {}\nnote: revision 1 is from {}", exact_time(*.time), exact_time(*.first))]
+    BeforeFirstRevision { time: i64, first: i64 },
     /// `revision` is set if the argument could also be a revision that the user wants to undo.
     #[error("{} not found in the working copy", printable(.path))]
     NoSuchPath { path: Vec<u8>, revision: Option<String> },
@@ -167,6 +171,7 @@ impl Error {
                 "to commit anyway, add `--force-invalid REASON`",
             ]),
             Self::File { .. }
+            | Self::BeforeFirstRevision { .. }
             | Self::InvalidFiles
             | Self::InvalidSettings
             | Self::HeldBack
@@ -195,7 +200,10 @@ impl Error {
             Self::Proposed { .. } => 11,
             Self::HeldBack => 12,
             Self::Refused { .. } | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
-            Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } | Self::InvalidNodeName(_) => 1,
+            Self::NoSuchRevision { .. }
+            | Self::BeforeFirstRevision { .. }
+            | Self::NoSuchPath { .. }
+            | Self::InvalidNodeName(_) => 1,
         }
     }
 
@@ -226,7 +234,9 @@ impl Error {
             Self::Remote(client::Error::Stale { .. }) => ErrorCode::Stale,
             Self::Remote(client::Error::NeedsApproval(_)) => ErrorCode::ApprovalRequired,
             Self::Remote(error) => error.code(),
-            Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } => ErrorCode::NotFound,
+            Self::NoSuchRevision { .. }
+            | Self::BeforeFirstRevision { .. }
+            | Self::NoSuchPath { .. } => ErrorCode::NotFound,
             _ => ErrorCode::Unknown,
         };
         match (code, self, self.exit_code()) {

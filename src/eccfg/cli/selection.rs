@@ -116,6 +116,5 @@ pub fn split_subcluster(text: &str) -> Option<(&str, &str)> {
     let (name, revision) = text.split_once([':', '@']).unwrap_or((text, "HEAD"));
     let is_name = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '_'));
-    let is_revision_of_it = is_revision(revision) || revision.starts_with('{');
-    (is_name && !is_revision(name) && is_revision_of_it).then_some((name, revision))
+    (is_name && !is_revision(name) && is_revision(revision)).then_some((name, revision))
 }

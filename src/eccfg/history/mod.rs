@@ -14,9 +14,9 @@ use encoding_rs::{Encoding, UTF_8};
 use git2::{Commit, Oid, Repository};
 
 pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
-pub use self::range::{RevisionRange, is_revision};
+pub use self::range::{RevisionRange, date_of, is_revision};
 use crate::Error;
-use crate::cli::time::past_period;
+use crate::cli::paths::shell_quoted;
 
 pub struct Revision<'r> {
     /// Starts at 1.
@@ -73,22 +73,25 @@ impl<'r> History<'r> {
         Ok(Self { repository, commits, checked_out })
     }
 
-    /// Finds a revision by its number, by at least seven digits of its commit ID, or by a Subversion keyword: HEAD,
-    /// BASE, PREV, or `{2026-12-31}` for the latest revision at that time. A suffix `~2` or `^` selects an ancestor.
+    /// Finds a revision by its number, by at least seven digits of its commit ID, by one of Subversion's keywords HEAD,
+    /// BASE and PREV, or as the latest at a time. As in Subversion, a day means its start. A suffix `~2` or `^` selects
+    /// an ancestor.
     ///
     /// # Errors
-    /// [`Error::NoSuchRevision`] if it does not exist, [`Error::Usage`] if a date is invalid.
+    /// If the text is malformed, or there is no such revision.
     pub fn find(&self, text: &str) -> Result<Revision<'r>, Error> {
         let (name, steps) = range::split_steps(text);
         let position = match name.to_ascii_uppercase().as_str() {
             "HEAD" => Some(0),
             "BASE" => Some(self.checked_out),
             "PREV" => Some(self.checked_out + 1),
-            _ => match name.strip_prefix('{').and_then(|time| time.strip_suffix('}')) {
-                Some(time) => self.position_at(
-                    past_period(time).map_err(|problem| Error::usage(problem, []))?.first,
-                )?,
-                None => self.position_of(name),
+            _ => match date_of(name) {
+                Some(period) => Some(self.position_at(period.first)?),
+                None if is_revision(name) => self.position_of(name),
+                None => {
+                    let hint = "use a number, HEAD, a commit ID, or a time such as tuesday or '2026-12-31 14:00'";
+                    return Err(Error::refused(format!("invalid revision {text:?}"), [hint]));
+                }
             },
         };
         let position = position.map(|position| position.saturating_add(steps));
@@ -98,6 +101,31 @@ impl<'r> History<'r> {
             newest: self.commits.len(),
         })?;
         self.at(position)
+    }
+
+    /// Like [`Self::find`], for a command that shows, undoes or copies one change. A time then means the revision that
+    /// was committed during it: undoing "tuesday" must not undo the last change of Monday.
+    ///
+    /// # Errors
+    /// Also if that time has no revision, or several.
+    pub fn find_change(&self, text: &str) -> Result<Revision<'r>, Error> {
+        let Some(period) = date_of(text) else { return self.find(text) };
+        let mut matches = Vec::new();
+        for position in 0..self.commits.len() {
+            let revision = self.at(position)?;
+            if (period.first..=period.last).contains(&revision.commit.time().seconds()) {
+                matches.push(revision);
+            }
+        }
+        let time = shell_quoted(text.trim_matches(['{', '}']).as_bytes());
+        let message = match matches.len() {
+            1 => return Ok(matches.remove(0)),
+            0 => format!("no revision was committed during {time}"),
+            count => format!("{count} revisions were committed during {time}"),
+        };
+        let hint =
+            format!("to find the number of the one you mean, run `eccfg log --until {time}`");
+        Err(Error::refused(message, [&hint]))
     }
 
     /// The checked-out revision.
@@ -184,13 +212,15 @@ impl<'r> History<'r> {
     }
 
     /// The index of the latest revision at this time.
-    fn position_at(&self, timestamp: i64) -> Result<Option<usize>, Error> {
+    fn position_at(&self, time: i64) -> Result<usize, Error> {
+        let mut first = time;
         for (position, commit) in self.commits.iter().enumerate() {
-            if self.repository.find_commit(*commit)?.time().seconds() <= timestamp {
-                return Ok(Some(position));
+            first = self.repository.find_commit(*commit)?.time().seconds();
+            if first <= time {
+                return Ok(position);
             }
         }
-        Ok(None)
+        Err(Error::BeforeFirstRevision { time, first })
     }
 
     fn position_of(&self, name: &str) -> Option<usize> {

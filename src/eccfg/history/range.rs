@@ -1,5 +1,9 @@
 //! Parses revision ranges from the command line.
 
+use ecconfigd_base::time::Period;
+
+use crate::cli::time::past_period;
+
 /// A single revision or a range, not yet resolved.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RevisionRange<'t> {
@@ -15,12 +19,14 @@ impl<'t> RevisionRange<'t> {
     pub fn parse(text: &'t str) -> Self {
         let (separator, excludes_from) =
             if text.contains("..") { ("..", true) } else { (":", false) };
-        // A date may contain colons: `{2026-12-31 10:00}:HEAD`.
-        let after_date = text.find('}').filter(|_| text.starts_with('{')).unwrap_or_default();
-        let Some(position) = text[after_date..].find(separator) else {
+        // A date may contain colons: `2026-12-31 10:00:HEAD`. The longest one wins.
+        let mut positions = text.rmatch_indices(separator).map(|(position, _)| position);
+        let after_date = positions.find(|position| date_of(&text[..*position]).is_some());
+        let position = after_date.or(text.find(separator));
+        let Some(position) = position.filter(|_| date_of(text).is_none()) else {
             return Self { from: text, to: None, excludes_from: false };
         };
-        let (from, to) = text.split_at(after_date + position);
+        let (from, to) = text.split_at(position);
         let to = &to[separator.len()..];
         let to = to.trim_start_matches('.');
         let or = |text: &'t str, default| if text.is_empty() { default } else { text };
@@ -39,8 +45,27 @@ pub fn is_revision(text: &str) -> bool {
 fn is_name(text: &str) -> bool {
     let (name, _) = split_steps(text);
     let digits = name.strip_prefix('r').unwrap_or(name);
-    let is_id = (7..=40).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-    ["HEAD", "BASE", "PREV"].contains(&name) || digits.parse::<usize>().is_ok() || is_id
+    ["HEAD", "BASE", "PREV"].contains(&name)
+        || digits.parse::<usize>().is_ok()
+        || is_commit_id(name)
+        || date_of(name).is_some()
+}
+
+fn is_commit_id(text: &str) -> bool {
+    (7..=40).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// The time that a revision argument names, with or without Subversion's braces.
+pub fn date_of(text: &str) -> Option<Period> {
+    if let Some(date) = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
+        return past_period(date).ok();
+    }
+    // `10:15` is a range of revisions, and `012345d` is a commit.
+    let is_range = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b':');
+    if is_range || is_commit_id(text) {
+        return None;
+    }
+    past_period(text).ok()
 }
 
 /// Splits `HEAD~2` or `HEAD^^` into the name and the number of steps back.
@@ -65,6 +90,10 @@ mod tests {
         for (text, from, to, excludes_from) in [
             ("3", "3", None, false),
             ("3:5", "3", Some("5"), false),
+            ("10:15", "10", Some("15"), false),
+            ("tuesday 10:15", "tuesday 10:15", None, false),
+            ("2026-12-30 10:15:today 9:00", "2026-12-30 10:15", Some("today 9:00"), false),
+            ("yesterday..", "yesterday", Some("HEAD"), true),
             ("3:", "3", Some("HEAD"), false),
             ("3..5", "3", Some("5"), true),
             ("3...5", "3", Some("5"), true),

@@ -146,7 +146,7 @@ pub struct RollbackOptions {
     pub only: bool,
     #[command(flatten)]
     pub submit: SubmitOptions,
-    /// Revision number, or at least seven digits of a commit ID.
+    /// Revision to return to: a number, a commit ID, or a time such as 'tuesday 14:00'. A day means its start.
     pub revision: String,
 }
 
@@ -163,7 +163,7 @@ pub struct RevertRevisionOptions {
     pub manual: bool,
     #[command(flatten)]
     pub submit: SubmitOptions,
-    /// Revision number, or at least seven digits of a commit ID.
+    /// Revision to undo: a number, a commit ID, or a day on which only one was committed.
     #[arg(required_unless_present = "stop")]
     pub revision: Option<String>,
 }

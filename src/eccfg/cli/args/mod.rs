@@ -357,6 +357,7 @@ pub enum EccfgCommand {
         "eccfg diff",
         "eccfg diff --server",
         "eccfg diff -r 41:47 default",
+        "eccfg diff -r yesterday",
         "eccfg diff --effective -c 47",
         "eccfg diff production staging",
         "eccfg diff --effective production staging:12",
@@ -399,7 +400,7 @@ pub enum EccfgCommand {
     /// Print a file at a given revision.
     #[command(after_help = examples(&["eccfg cat -r 41 default/ecelerity.conf"]))]
     Cat {
-        /// Revision number, or at least seven digits of a commit ID [default: the checked-out revision].
+        /// Revision number, commit ID, or a time such as 'tuesday 14:00' [default: the checked-out revision].
         #[arg(short, long, value_name = "REVISION")]
         revision: Option<String>,
         /// File to print.

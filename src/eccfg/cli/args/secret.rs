@@ -37,7 +37,7 @@ pub enum SecretCommand {
     /// Requires write access to the whole subcluster, and is recorded in the audit log.
     #[command(after_help = examples(&["eccfg secret show default/database.conf"]))]
     Show {
-        /// Revision number, or at least seven digits of a commit ID [default: the checked-out revision].
+        /// Revision number, commit ID, or a time such as 'tuesday 14:00' [default: the checked-out revision].
         #[arg(short, long, value_name = "REVISION")]
         revision: Option<String>,
         /// Secret to print.

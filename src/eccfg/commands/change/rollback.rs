@@ -80,12 +80,12 @@ fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
     let checkout = &working_copy.checkouts[index];
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let newest = fetch_newest(session.agent(), &mut remote, &working_copy)?;
-    let number = |text| -> Result<u64, Error> {
-        Ok(History::of(&working_copy, checkout)?.find(text)?.number as u64)
-    };
+    let history = History::of(&working_copy, checkout)?;
     let selector = match request.target {
-        UndoTarget::Revision(text) => ChangeSelector::Revision(number(text)?),
-        UndoTarget::After(text) => ChangeSelector::After(number(text)?),
+        UndoTarget::Revision(text) => {
+            ChangeSelector::Revision(history.find_change(text)?.number as u64)
+        }
+        UndoTarget::After(text) => ChangeSelector::After(history.find(text)?.number as u64),
         UndoTarget::Stop(id) => ChangeSelector::Stop(id.to_owned()),
     };
     let undo = Undo::new(session, &mut remote, &working_copy, &checkout.subcluster, selector)?;

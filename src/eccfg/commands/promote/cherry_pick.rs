@@ -96,11 +96,12 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
 
     let mut scratch = ScratchRepository::new()?;
     scratch.borrow_commit(checkout, onto)?;
-    let named =
-        scratch.fetch(session, &mut remote, &heads, (source, revision.unwrap_or("HEAD")))?;
-    if revision.is_none() {
-        return Err(list_revisions(session, scratch.repository(), named, target));
-    }
+    let newest = scratch.fetch(session, &mut remote, &heads, (source, "HEAD"))?;
+    let Some(revision) = revision else {
+        return Err(list_revisions(session, scratch.repository(), newest, target));
+    };
+    let history = History::at_head(scratch.repository(), newest.commit)?;
+    let named = FetchedRevision::found(source, history.find_change(revision))?;
     let change = whole_change(&mut remote, named, paths)?;
     let picked = FetchedRevision { number: change.last, commit: change.commit.into(), ..named };
     let origin = format!("{source}:{}", picked.number);
@@ -147,7 +148,6 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
         return finish(session, &submit.wait, &[]);
     }
     if !(submit.yes && !submit.dry_run && session.output.is_quiet) {
-        let history = History::at_head(scratch.repository(), picked.commit)?;
         let noun = if change.first == change.last { "Revision" } else { "Revisions" };
         session.output.print(format_args!("{noun} of {source} to apply:"));
         for number in (change.first..=change.last).rev() {

@@ -24,8 +24,8 @@ pub use self::copy::SubclusterCopy;
 use super::rollout::request_status;
 use super::subcluster::unknown_subcluster;
 use crate::Error;
-use crate::history::History;
 use crate::history::reversal::changed_files;
+use crate::history::{History, Revision};
 use crate::output::changes::file_json;
 use crate::output::color::PaintedText;
 use crate::output::patch::{PatchFormat, painted};
@@ -37,6 +37,26 @@ struct FetchedRevision<'a> {
     subcluster: &'a str,
     number: u64,
     commit: Oid,
+}
+
+impl<'a> FetchedRevision<'a> {
+    /// Converts the result of a search in the subcluster's history, whose own hint is meant for a working copy.
+    fn found(subcluster: &'a str, result: Result<Revision<'_>, Error>) -> Result<Self, Error> {
+        match result {
+            Ok(found) => {
+                Ok(Self { subcluster, number: found.number as u64, commit: found.commit.id() })
+            }
+            Err(Error::NoSuchRevision { name, newest }) => Err(Error::refused(
+                format!(
+                    "{subcluster} has no revision {name}\nnote: its latest revision is {newest}"
+                ),
+                [&format!(
+                    "to list its revisions, run `eccfg log --oneline --subcluster {subcluster}`"
+                )],
+            )),
+            Err(error) => Err(error),
+        }
+    }
 }
 
 /// A repository for the revisions of several subclusters, which is removed when it is dropped.
@@ -91,22 +111,8 @@ impl ScratchRepository {
         let known = Vec::from_iter(self.known.iter().copied().filter(|&known| known != newest));
         remote.fetch(subcluster, self.repository(), newest, &known, progress)?;
         self.known.push(newest);
-        match History::at_head(self.repository(), newest)?.find(revision) {
-            Ok(found) => Ok(FetchedRevision {
-                subcluster,
-                number: found.number as u64,
-                commit: found.commit.id(),
-            }),
-            Err(Error::NoSuchRevision { newest, .. }) => Err(Error::refused(
-                format!(
-                    "{subcluster} has no revision {revision}\nnote: its latest revision is {newest}"
-                ),
-                [&format!(
-                    "to list its revisions, run `eccfg log --oneline --subcluster {subcluster}`"
-                )],
-            )),
-            Err(error) => Err(error),
-        }
+        let history = History::at_head(self.repository(), newest)?;
+        FetchedRevision::found(subcluster, history.find(revision))
     }
 
     fn files(&self, revision: FetchedRevision<'_>) -> Result<TreeFiles, Error> {

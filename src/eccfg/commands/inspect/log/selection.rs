@@ -66,8 +66,8 @@ impl Span {
         };
         let from = match history.find(range.from) {
             // A range may start at a date before the first revision.
-            Err(Error::NoSuchRevision { .. })
-                if range.to.is_some() && range.from.starts_with('{') =>
+            Err(Error::BeforeFirstRevision { .. })
+                if range.to.is_some() && !range.excludes_from =>
             {
                 1
             }
