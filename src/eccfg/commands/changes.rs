@@ -83,7 +83,9 @@ fn list(
             ChangeFilter::Proposals => "No proposals are awaiting approval.",
             ChangeFilter::Scheduled => "No changes are scheduled.",
         }),
-        OutputFormat::Text => table(&changes).iter().for_each(|line| session.output.print(line)),
+        OutputFormat::Text => table(&changes, session.output.width())
+            .iter()
+            .for_each(|line| session.output.print(line)),
     }
     Ok(())
 }
@@ -132,7 +134,7 @@ fn show(session: &Session, change: &ListedChange) -> Result<(), Error> {
 }
 
 /// A row for each change, and below them what each one waits for.
-fn table(changes: &[ListedChange]) -> Vec<String> {
+fn table(changes: &[ListedChange], width: usize) -> Vec<String> {
     let mut rows =
         vec![["CHANGE", "SUBCLUSTER", "STATUS", "BY", "MESSAGE"].map(str::to_owned).to_vec()];
     let mut below = vec![String::new()];
@@ -143,7 +145,7 @@ fn table(changes: &[ListedChange]) -> Vec<String> {
         rows.push(cells.map(|cell| sanitize(cell.as_bytes())).to_vec());
         below.push(sanitize(format!("{}: {}", change.id, details(change)).as_bytes()));
     }
-    [fitted_lines(rows, &[0, 1, 3, 4]), below].concat()
+    [fitted_lines(rows, &[0, 1, 3, 4], width), below].concat()
 }
 
 fn details(change: &ListedChange) -> String {
@@ -172,7 +174,7 @@ mod tests {
             "id": long, "subclusters": [long, "global"], "author": long, "subject": format!("\x1b[2J{long}"),
             "wait": { "state": "unapproved", "reason": "has 0 of 1 approvals" },
         });
-        let lines = table(&[serde_json::from_value(change).unwrap()]);
+        let lines = table(&[serde_json::from_value(change).unwrap()], 80);
         assert!(
             lines[..2].iter().all(|line| line.chars().count() <= 80 && !line.contains('\x1b')),
             "{lines:?}"

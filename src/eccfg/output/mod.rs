@@ -20,6 +20,7 @@ use serde::Serialize;
 use self::color::{Colors, PaintedText};
 pub use self::progress::ProgressDisplay;
 use crate::Error;
+use crate::commands::nodes::WIDTH;
 use crate::session::Session;
 
 /// Prints to standard output and standard error, honoring `--quiet`.
@@ -35,6 +36,15 @@ pub struct Output {
 impl Output {
     pub fn new(is_quiet: bool) -> Self {
         Self { is_quiet, colors: Colors::on(&io::stdout()), is_terminal: print::is_terminal() }
+    }
+
+    /// The width to which long names are shortened. In a pipe there is no limit, because a script needs them whole.
+    pub fn width(&self) -> usize {
+        if !self.is_terminal {
+            return usize::MAX;
+        }
+        let columns = terminal_size::terminal_size().map_or(0, |(width, _)| width.0.into());
+        columns.max(WIDTH)
     }
 
     /// Prints a line of the command's result, even with `--quiet`.

@@ -204,3 +204,16 @@ fn node_with_an_invalid_name_pulls_without_reporting() {
     machine.ok("pull");
     assert_eq!(machine.ok("nodes"), "No nodes have reported yet.\n");
 }
+
+#[test]
+fn long_names_are_shortened_only_on_a_terminal() {
+    let server = Server::start();
+    let name = "outbound-transactional-relay-frankfurt-rack-12-slot-07-primary";
+    let machine = Machine::named(&server, name);
+    machine.ok("pull");
+    for line in ["nodes", "nodes keys"] {
+        assert!(machine.ok(line).contains(name), "{line}");
+    }
+    let (_, screen) = machine.interact("nodes", &[]);
+    assert!(screen.contains("outbound-") && !screen.contains(name), "{screen}");
+}

@@ -38,7 +38,9 @@ pub fn list(session: &Session) -> Result<(), Error> {
     };
     let heading = ["PROPOSAL", "SAVED (UTC)", "FILES", "MESSAGE"].map(str::to_owned).to_vec();
     let rows = std::iter::once(heading).chain(all.iter().map(cells)).collect();
-    fitted_lines(rows, &[3]).iter().for_each(|line| session.output.print(line));
+    fitted_lines(rows, &[3], session.output.width())
+        .iter()
+        .for_each(|line| session.output.print(line));
     Ok(())
 }
 

@@ -12,7 +12,6 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
-use super::table::WIDTH;
 use super::{retain_named, warn_unresponsive_members};
 use crate::Error;
 use crate::login::LoginAs;
@@ -35,12 +34,17 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     for row in &rows {
         let mut text = String::new();
         if let Some(paths) = &row.uncommitted {
-            let heading = shorten(&format!("{}: uncommitted changes: {paths}", row.node), WIDTH);
+            let heading = shorten(
+                &format!("{}: uncommitted changes: {paths}", row.node),
+                session.output.width(),
+            );
             text += &format!("{heading}\n{}", or_explanation(files.edits(row))?);
         }
         if let Some(options) = &row.drift {
-            let heading =
-                shorten(&format!("{}: changed running options: {options}", row.node), WIDTH);
+            let heading = shorten(
+                &format!("{}: changed running options: {options}", row.node),
+                session.output.width(),
+            );
             text += &format!("{heading}\n{}", or_explanation(files.options(row))?);
         }
         match json::is_requested() {

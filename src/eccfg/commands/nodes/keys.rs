@@ -40,7 +40,9 @@ pub fn list_keys(session: &Session) -> Result<(), Error> {
         });
         json::print(&entries.collect::<Vec<_>>());
     } else {
-        fitted_lines(rows, &[0, 2]).iter().for_each(|line| session.output.print(line.trim_end()));
+        fitted_lines(rows, &[0, 2], session.output.width())
+            .iter()
+            .for_each(|line| session.output.print(line.trim_end()));
     }
     match nodes.values().filter(|key| key.is_none()).count() {
         0 => Ok(()),

@@ -50,7 +50,9 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
         OutputFormat::Text if is_one_node => {
             session.output.print(details(selected[0]).join("\n"));
         }
-        OutputFormat::Text => session.output.print(node_table(&selected, all).join("\n")),
+        OutputFormat::Text => {
+            session.output.print(node_table(&selected, all, session.output.width()).join("\n"))
+        }
     }
     warn_unresponsive_members(session, &list.silent);
     if !is_filtered {

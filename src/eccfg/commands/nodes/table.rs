@@ -9,22 +9,22 @@ use ecconfigd_validation::counted;
 
 use super::duration;
 
-/// The maximum width of a line.
+/// The width at which text is wrapped, and that every table can fit.
 pub const WIDTH: usize = 80;
 /// The minimum width of a name column.
 const MIN_NAME_WIDTH: usize = 10;
-/// The maximum width of the node name that prefixes a problem line.
-const PROBLEM_NAME_WIDTH: usize = 32;
+/// The part of a problem line that the node name must leave for the problem.
+const MIN_PROBLEM_WIDTH: usize = 48;
 /// Maximum number of nodes whose problems are listed below the table.
 const MAX_PROBLEM_NODES: usize = 10;
 
 const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", "STATE"];
 
 /// Formats one row per node in `shown`, then their problems, then the totals for `all`.
-pub fn node_table(shown: &[&NodeStatus], all: &[NodeStatus]) -> Vec<String> {
+pub fn node_table(shown: &[&NodeStatus], all: &[NodeStatus], width: usize) -> Vec<String> {
     let heading = std::iter::once(HEADING.map(str::to_owned).to_vec());
     let rows: Vec<Vec<String>> = heading.chain(shown.iter().map(|node| cells(node))).collect();
-    let sections = [fitted_lines(rows, &[0, 1]), problem_list(shown), totals(all)];
+    let sections = [fitted_lines(rows, &[0, 1], width), problem_list(shown, width), totals(all)];
     let sections: Vec<_> = sections.into_iter().filter(|section| !section.is_empty()).collect();
     sections.join(&String::new())
 }
@@ -58,8 +58,8 @@ fn revision(row: &NodeRevision) -> String {
 }
 
 /// Lists the nodes' problems, worst state first.
-fn problem_list(nodes: &[&NodeStatus]) -> Vec<String> {
-    let mut listed: Vec<_> = nodes.iter().map(|node| (node.state, problems(node))).collect();
+fn problem_list(nodes: &[&NodeStatus], width: usize) -> Vec<String> {
+    let mut listed: Vec<_> = nodes.iter().map(|node| (node.state, problems(node, width))).collect();
     listed.retain(|(_, lines)| !lines.is_empty());
     listed.sort_by_key(|(state, _)| *state);
     let omitted = listed.len().saturating_sub(MAX_PROBLEM_NODES);
@@ -67,10 +67,10 @@ fn problem_list(nodes: &[&NodeStatus]) -> Vec<String> {
     listed.into_iter().take(MAX_PROBLEM_NODES).flat_map(|(_, lines)| lines).chain(omitted).collect()
 }
 
-fn problems(node: &NodeStatus) -> Vec<String> {
-    let name = elide(&sanitize(node.node.as_bytes()), PROBLEM_NAME_WIDTH);
+fn problems(node: &NodeStatus, width: usize) -> Vec<String> {
+    let name = elide(&sanitize(node.node.as_bytes()), width - MIN_PROBLEM_WIDTH);
     let line = |prefix: &str, text: &str| {
-        shorten(&format!("{prefix} {}", sanitize(text.as_bytes())), WIDTH)
+        shorten(&format!("{prefix} {}", sanitize(text.as_bytes())), width)
     };
     let named = |text: &str| line(&format!("{name}:"), text);
     let mut lines = Vec::new();
@@ -133,13 +133,17 @@ fn totals(nodes: &[NodeStatus]) -> Vec<String> {
     lines
 }
 
-/// Like [`lines`], but narrows the widest of the `name_columns` until the table fits [`WIDTH`].
-pub fn fitted_lines(mut rows: Vec<Vec<String>>, name_columns: &[usize]) -> Vec<String> {
+/// Like [`lines`], but narrows the widest of the `name_columns` until the table fits `max_width`.
+pub fn fitted_lines(
+    mut rows: Vec<Vec<String>>,
+    name_columns: &[usize],
+    max_width: usize,
+) -> Vec<String> {
     let columns = rows.first().map_or(0, Vec::len);
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let mut widths: Vec<usize> = (0..columns).filter_map(width).collect();
     let total = widths.iter().sum::<usize>() + 2 * columns.saturating_sub(1);
-    for _ in WIDTH..total {
+    for _ in max_width..total {
         let widest = name_columns.iter().copied().max_by_key(|column| widths[*column]);
         let Some(column) = widest.filter(|column| widths[*column] > MIN_NAME_WIDTH) else { break };
         widths[column] -= 1;

@@ -60,7 +60,7 @@ fn failed_node(name: &str) -> NodeStatus {
 }
 
 fn table(rows: &[NodeStatus]) -> Vec<String> {
-    node_table(&Vec::from_iter(rows), rows)
+    node_table(&Vec::from_iter(rows), rows, WIDTH)
 }
 
 #[test]

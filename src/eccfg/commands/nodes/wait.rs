@@ -138,7 +138,7 @@ impl Target {
             ),
         };
         if !late.is_empty() {
-            session.output.print(node_table(&late, all).join("\n"));
+            session.output.print(node_table(&late, all, session.output.width()).join("\n"));
         }
         warn_unresponsive_members(session, &list.silent);
         Some(Err(match late.iter().min_by_key(|node| node.state) {

@@ -1,12 +1,11 @@
 //! Formats the table of `eccfg rollout history`.
 
 use ecconfigd_api::{RolloutRecord, WaveRecord};
-use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::format_utc;
 
 use super::gates;
-use super::status::{MAX_WAVE_NAME, clean, wrap};
-use crate::commands::nodes::{WIDTH, duration, lines};
+use super::status::{clean, wrap};
+use crate::commands::nodes::{duration, lines};
 
 const HEADING: [&str; 5] = ["REVISION", "GLOBAL", "STARTED (UTC)", "DURATION", "OUTCOME"];
 
@@ -24,7 +23,7 @@ fn details(record: &RolloutRecord) -> Vec<String> {
     // If the gates stopped the rollout, its reason only repeats their figures.
     let reason =
         record.reason.as_ref().filter(|it| verdict.is_none_or(|gates| gates.reason() != **it));
-    let reason = reason.map(|reason| shorten(&format!("  {}", clean(reason)), WIDTH));
+    let reason = reason.map(|reason| wrap("  ", &clean(reason))).unwrap_or_default();
     let gates = verdict.into_iter().flat_map(gates::record);
     reason.into_iter().chain(gates).chain(wave_lines("  wave", &record.waves)).collect()
 }
@@ -33,7 +32,7 @@ fn details(record: &RolloutRecord) -> Vec<String> {
 pub fn wave_lines(label: &str, waves: &[WaveRecord]) -> Vec<String> {
     let mut lines = Vec::new();
     for (number, wave) in (1..).zip(waves).filter(|(_, wave)| wave.nodes.count > 0) {
-        let prefix = format!("{label} {number} ({}): ", shorten(&clean(&wave.name), MAX_WAVE_NAME));
+        let prefix = format!("{label} {number} ({}): ", clean(&wave.name));
         lines.extend(wrap(&prefix, &wave.nodes.describe(clean)));
     }
     lines

@@ -148,5 +148,9 @@ fn describe(session: &Session, remote: &mut Remote, status: &RolloutStatus) -> S
     let nodes = (status.state == RolloutPhase::Complete).then(count).flatten();
     let local = crate::connection::own_subcluster(session);
     let now = u64::try_from(unix_now()).unwrap_or_default();
-    status::render(status, &StatusContext { now, local: local.as_deref(), nodes }).join("\n")
+    status::render(
+        status,
+        &StatusContext { now, local: local.as_deref(), nodes, width: session.output.width() },
+    )
+    .join("\n")
 }

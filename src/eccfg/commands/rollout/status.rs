@@ -17,11 +17,10 @@ use crate::commands::nodes::{WIDTH, duration, fitted_lines, lines};
 
 /// The width of a label such as `Expected end:`, with the space after it.
 const LABEL_WIDTH: usize = 14;
-/// The maximum width of a group's name in the table of waves.
-pub const MAX_WAVE_NAME: usize = 20;
+/// How much of a subject is shown even after a long author.
+const MIN_SUBJECT_WIDTH: usize = 24;
 
 /// What the text depends on, apart from the status.
-#[derive(Default)]
 pub struct StatusContext<'a> {
     /// The current time in Unix seconds.
     pub now: u64,
@@ -29,14 +28,16 @@ pub struct StatusContext<'a> {
     pub local: Option<&'a str>,
     /// For a complete rollout: which nodes run the release.
     pub nodes: Option<NodeTally>,
+    /// The width to which the tables are narrowed.
+    pub width: usize,
 }
 
 /// The lines of the status: a sentence, the waves, the details, and the commands that move the rollout on.
 pub fn render(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
     let sections = [
         [vec![first_sentence(status, context.nodes.as_ref())], cause(status)].concat(),
-        subcluster_table(&status.subclusters),
-        wave_tables(status),
+        subcluster_table(&status.subclusters, context.width),
+        wave_tables(status, context.width),
         gates::section(status),
         facts(status, context),
         commands(status, context),
@@ -114,7 +115,7 @@ pub fn cause(status: &RolloutStatus) -> Vec<String> {
     }
 }
 
-fn subcluster_table(subclusters: &[RolloutStatus]) -> Vec<String> {
+fn subcluster_table(subclusters: &[RolloutStatus], width: usize) -> Vec<String> {
     if subclusters.is_empty() {
         return Vec::new();
     }
@@ -133,13 +134,13 @@ fn subcluster_table(subclusters: &[RolloutStatus]) -> Vec<String> {
         ]
     };
     let heading = ["SUBCLUSTER", "REVISION", "GLOBAL", "WAVE", "STATE"].map(str::to_owned).to_vec();
-    fitted_lines([heading].into_iter().chain(subclusters.iter().map(row)).collect(), &[0])
+    fitted_lines([heading].into_iter().chain(subclusters.iter().map(row)).collect(), &[0], width)
 }
 
 /// The table of waves. For `global`, one table for each subcluster that has nodes in a wave.
-fn wave_tables(status: &RolloutStatus) -> Vec<String> {
+fn wave_tables(status: &RolloutStatus, width: usize) -> Vec<String> {
     if status.subclusters.is_empty() {
-        return wave_table(status);
+        return wave_table(status, width);
     }
     let all = [status].into_iter().chain(&status.subclusters);
     let with_nodes = all.filter(|status| {
@@ -148,12 +149,13 @@ fn wave_tables(status: &RolloutStatus) -> Vec<String> {
             || status.plan.iter().any(|wave| !node_groups(wave).is_empty())
     });
     let titled = |status: &RolloutStatus| {
-        [vec![format!("Subcluster {}:", clean(&status.subcluster))], wave_table(status)].concat()
+        [vec![format!("Subcluster {}:", clean(&status.subcluster))], wave_table(status, width)]
+            .concat()
     };
     with_nodes.map(titled).collect::<Vec<_>>().join(&String::new())
 }
 
-fn wave_table(status: &RolloutStatus) -> Vec<String> {
+fn wave_table(status: &RolloutStatus, width: usize) -> Vec<String> {
     if status.state == RolloutPhase::Stopped {
         return super::history::wave_lines("Wave", &status.ended_waves);
     }
@@ -164,7 +166,7 @@ fn wave_table(status: &RolloutStatus) -> Vec<String> {
     let mut rows = vec![["WAVE", "STATE", ""].map(str::to_owned)];
     let mut nodes = vec!["NODES".to_owned()];
     for (number, wave) in (1..).zip(plan) {
-        let name = format!("{number} {}", shorten(&clean(&wave.name), MAX_WAVE_NAME));
+        let name = format!("{number} {}", shorten(&clean(&wave.name), width / 4));
         let groups = node_groups(wave);
         rows.push([name, <&str>::from(wave.state).to_owned(), String::new()]);
         rows.extend(groups.iter().skip(1).map(|_| <[String; 3]>::default()));
@@ -260,8 +262,9 @@ fn is_queued(status: &RolloutStatus, included: &IncludedRevision) -> bool {
 pub fn included_line(included: &IncludedRevision, mark: &str) -> String {
     let IncludedRevision { subcluster, revision, author, subject, .. } = included;
     let global = if subcluster == GLOBAL { "global " } else { "" };
-    let text = format!("{global}r{revision}{mark} | {} | {}", clean(author), clean(subject));
-    shorten(&text, WIDTH - LABEL_WIDTH)
+    let start = format!("{global}r{revision}{mark} | {} | ", clean(author));
+    let width = (WIDTH - LABEL_WIDTH).saturating_sub(start.chars().count());
+    start + &shorten(&clean(subject), width.max(MIN_SUBJECT_WIDTH))
 }
 
 /// One line for each revision that is not stable, with its author and subject.

@@ -128,7 +128,10 @@ fn stopped() -> RolloutStatus {
 
 #[track_caller]
 fn text(status: &RolloutStatus) -> String {
-    let lines = render(status, &StatusContext { now: NOW, local: Some("default"), nodes: None });
+    let lines = render(
+        status,
+        &StatusContext { width: WIDTH, now: NOW, local: Some("default"), nodes: None },
+    );
     // Commands are never wrapped, so that they can be copied.
     assert!(
         lines.iter().all(|line| line.chars().count() <= WIDTH || line.contains('`')),
@@ -296,7 +299,10 @@ fn settled_states_take_one_line() {
     let nodes = Some(NodeTally { running: 12, ..NodeTally::default() });
     let lines = render(
         &settled(RolloutPhase::Complete),
-        &StatusContext { nodes, ..StatusContext::default() },
+        &StatusContext {
+            nodes,
+            ..StatusContext { now: 0, local: None, nodes: None, width: WIDTH }
+        },
     );
     assert_eq!(lines, ["Rollout of revision 14 is complete (12 of 12 nodes)."]);
 }

@@ -88,12 +88,14 @@ pub(super) fn list(session: &Session, owner: KeyOwner, format: OutputFormat) -> 
     } else if keys.is_empty() {
         session.output.info(format_args!("Subcluster {subcluster} has no key yet."));
     } else {
-        table(&keys).iter().for_each(|line| session.output.print(line.trim_end()));
+        table(&keys, session.output.width())
+            .iter()
+            .for_each(|line| session.output.print(line.trim_end()));
     }
     Ok(())
 }
 
-fn table(keys: &[SecretKeyStatus]) -> Vec<String> {
+fn table(keys: &[SecretKeyStatus], width: usize) -> Vec<String> {
     let rows = keys.iter().enumerate().map(|(age, key)| {
         let status = match (age, &key.needed_by) {
             (0, _) => "current",
@@ -103,7 +105,7 @@ fn table(keys: &[SecretKeyStatus]) -> Vec<String> {
         vec![short(key), status.to_owned(), format_utc("%F", key.when), sanitize(key.by.as_bytes())]
     });
     let heading = ["KEY", "STATUS", "CREATED", "BY"].map(str::to_owned).to_vec();
-    let mut lines = fitted_lines(std::iter::once(heading).chain(rows).collect(), &[3]);
+    let mut lines = fitted_lines(std::iter::once(heading).chain(rows).collect(), &[3], width);
     lines.extend(keys.iter().skip(1).filter_map(|key| {
         let needed_by = sanitize(key.needed_by.as_ref()?.as_bytes());
         Some(format!("{} is needed by {needed_by}.", short(key)))
