@@ -82,7 +82,7 @@ pub use subclusters::{
     ApprovalRequest, ChangeList, ChangeState, ChangeWait, CopyRequest, Followers, IndexEntry,
     IndexKind, LapsedApproval, Leader, ListedChange, OverrideRequest, PatchWarning, ProposalStatus,
     RevisionSpan, SCHEDULED_NOTICE, SavedCommit, ScheduleCancellation, ScheduleStatus,
-    SubclusterDeletion, SubclusterHead,
+    SubclusterDeletion, SubclusterHead, attribution,
 };
 pub use traffic::{
     GateFigures, GateMetric, GateResult, GateVerdict, TrafficCounts, TrafficInterval, TrafficPoint,

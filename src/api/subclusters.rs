@@ -29,10 +29,14 @@ pub struct SubclusterHead {
     /// The polling node's assignment. Only present for the node's own subcluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignment: Option<Assignment>,
-    /// For the commits in the query: the account that pushed each, if that is not the author.
+    /// For the commits in the query: the account that pushed each, if that is not the author or it needed approval.
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(test, schemars(with = "Option<BTreeMap<crate::openapi::ObjectId, String>>"))]
     pub pushed_by: Option<BTreeMap<Id, String>>,
+    /// For the commits in the query: the accounts that approved each.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(test, schemars(with = "BTreeMap<crate::openapi::ObjectId, Vec<String>>"))]
+    pub approved_by: BTreeMap<Id, Vec<String>>,
     /// For the commits in the query: the reason given for `force-invalid`.
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(test, schemars(with = "Option<BTreeMap<crate::openapi::ObjectId, String>>"))]
@@ -40,6 +44,20 @@ pub struct SubclusterHead {
     /// Why the repository cannot be read. If set, the other fields are empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+}
+
+/// Who stands behind a revision, as every view shows it: `postmaster (via token ci/deploy), approved by admin`.
+///
+/// A commit can claim any author, so "via" names the account or token that really pushed it, unless that is the author.
+pub fn attribution(author: &str, pushed_by: Option<&str>, approved_by: &[String]) -> String {
+    let mut text = author.to_owned();
+    if let Some(pusher) = pushed_by.filter(|pusher| !pusher.eq_ignore_ascii_case(author)) {
+        text += &format!(" (via {pusher})");
+    }
+    if !approved_by.is_empty() {
+        text += &format!(", approved by {}", approved_by.join(" and "));
+    }
+    text
 }
 
 /// The response to `DELETE /subclusters/NAME`.

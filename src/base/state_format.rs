@@ -11,7 +11,7 @@ use crate::files;
 use crate::layout::Layout;
 
 /// The format that this version reads and writes.
-pub const FORMAT: u32 = 10;
+pub const FORMAT: u32 = 11;
 
 /// Names that exist only once a server has run or a backup was restored. Both record the format first. Repositories,
 /// accounts and certificates are not listed, because an administrator or a takeover may supply them before the first

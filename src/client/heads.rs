@@ -35,6 +35,7 @@ impl Remote {
         if !rest.is_empty() {
             let others = self.subcluster(name, rest)?;
             head.pushed_by.get_or_insert_default().extend(others.pushed_by.unwrap_or_default());
+            head.approved_by.extend(others.approved_by);
             head.forced.get_or_insert_default().extend(others.forced.unwrap_or_default());
         }
         Ok(head)

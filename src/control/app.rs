@@ -10,6 +10,7 @@ use ecconfigd_base::supervisor;
 use ecconfigd_changes::secrets::SubclusterKeys;
 use ecconfigd_changes::{ClusterFacts, ConfigStore, active_settings, known_nodes};
 use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_http::{Drain, Quota, WorkPool};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action, Actor};
@@ -273,15 +274,17 @@ impl App {
         });
     }
 
-    /// The author of a revision, followed by the account that pushed it if they differ.
+    /// The author of a revision, with those who pushed and approved it.
     pub fn author(&self, subcluster: &str, info: &RevisionInfo) -> String {
-        let via = self
-            .log
-            .state()
-            .pushers
-            .get(subcluster, info.commit)
-            .map(|account| format!(" (via {account})"));
-        format!("{}{}", info.author, via.unwrap_or_default())
+        self.attribution(subcluster, info.commit, &info.author)
+    }
+
+    /// Like [`Self::author`], for any commit.
+    pub fn attribution(&self, subcluster: &str, commit: Id, author: &str) -> String {
+        let state = self.log.state();
+        let pushed_by = state.pushers.get(subcluster, commit);
+        let approved_by = state.pushers.approvers(subcluster, commit).unwrap_or_default();
+        ecconfigd_api::attribution(author, pushed_by.as_deref(), &approved_by)
     }
 
     /// Periodically saves the last login times.

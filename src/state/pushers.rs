@@ -1,4 +1,4 @@
-//! The accounts that pushed revisions authored by someone else, or that forced invalid ones.
+//! The accounts that pushed revisions authored by someone else, that approved revisions, or that forced invalid ones.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const EVICTION_BATCH: usize = MAX_PUSHERS / 10;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pushers(pub(crate) StateTable<Pushed>);
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pushed {
     /// The name of the account.
     who: String,
@@ -28,12 +28,20 @@ pub(crate) struct Pushed {
     /// The justification for a forced revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    approved_by: Vec<String>,
 }
 
 impl Pushers {
-    /// The account that pushed a revision, if it is not the author.
+    /// The account that pushed a revision, if it is not the author or the revision needed approval.
     pub fn get(&self, subcluster: &str, commit: Id) -> Option<String> {
         self.0.get(&format!("{subcluster}/{commit}")).map(|pushed| pushed.who.clone())
+    }
+
+    /// The accounts that approved a revision, if it needed approval.
+    pub fn approvers(&self, subcluster: &str, commit: Id) -> Option<Vec<String>> {
+        let pushed = self.0.get(&format!("{subcluster}/{commit}"))?;
+        Some(pushed.approved_by.clone()).filter(|accounts| !accounts.is_empty())
     }
 
     /// The justification that was given for forcing a revision.
@@ -48,8 +56,12 @@ impl Pushers {
         commit: Id,
         reason: &str,
     ) {
-        let pushed =
-            Pushed { who: author.who.clone(), when: author.when, reason: Some(reason.to_owned()) };
+        let pushed = Pushed {
+            who: author.who.clone(),
+            when: author.when,
+            reason: Some(reason.to_owned()),
+            ..Pushed::default()
+        };
         self.0.insert(format!("{subcluster}/{commit}"), pushed);
         self.evict_oldest(subcluster);
     }
@@ -60,8 +72,19 @@ impl Pushers {
             Origin::Pushed(commits) => {
                 for commit in commits {
                     let pushed =
-                        Pushed { who: author.who.clone(), when: author.when, reason: None };
+                        Pushed { who: author.who.clone(), when: author.when, ..Pushed::default() };
                     self.0.insert(format!("{subcluster}/{commit}"), pushed);
+                }
+            }
+            Origin::Approved { commits, pusher, approved_by } => {
+                let pushed = Pushed {
+                    who: pusher.clone(),
+                    when: author.when,
+                    reason: None,
+                    approved_by: approved_by.clone(),
+                };
+                for commit in commits {
+                    self.0.insert(format!("{subcluster}/{commit}"), pushed.clone());
                 }
             }
             Origin::Undeleted => {}
@@ -108,7 +131,7 @@ impl Pushers {
 impl FromIterator<(String, Id, String)> for Pushers {
     fn from_iter<I: IntoIterator<Item = (String, Id, String)>>(found: I) -> Self {
         let row = |(subcluster, commit, who)| {
-            (format!("{subcluster}/{commit}"), Pushed { who, when: 0, reason: None })
+            (format!("{subcluster}/{commit}"), Pushed { who, when: 0, ..Pushed::default() })
         };
         Self(found.into_iter().map(row).collect())
     }

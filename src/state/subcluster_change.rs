@@ -70,6 +70,15 @@ pub struct RefTransaction {
 pub enum Origin {
     /// These commits were pushed by the account that requested the change.
     Pushed(Vec<Id>),
+    /// These commits are those of an approved change. The request may come from its last approver.
+    Approved {
+        /// The new revisions.
+        commits: Vec<Id>,
+        /// Who submitted the change.
+        pusher: String,
+        /// The accounts whose approvals counted.
+        approved_by: Vec<String>,
+    },
     /// The revisions were copied from this subcluster and keep their pushers.
     CopiedFrom(String),
     /// The revisions are those of the deleted subcluster with the same name.

@@ -26,13 +26,13 @@ fn client_without_a_certificate_is_rejected() {
 fn password_gives_no_access_to_member_requests() {
     let machines = Machines::cluster(2);
     for path in [
-        "/v10/append",
-        "/v10/vote",
-        "/v10/propose",
+        "/v11/append",
+        "/v11/vote",
+        "/v11/propose",
         "/packs/0",
         "/objects",
-        "/v10/announce",
-        "/v10/successor/1",
+        "/v11/announce",
+        "/v11/successor/1",
     ] {
         assert_eq!(machines.curl(0, path).json("POST", "{}").status, 404, "{path}");
     }

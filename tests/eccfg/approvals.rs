@@ -55,7 +55,7 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
     server.wait_for_log(&format!("approved proposal {name} for default"));
     node.ok("pull");
     node.assert_clean();
-    assert!(node.ok("log -l 1").contains("admin (via second)"));
+    assert!(node.ok("log -l 1").contains("| admin, approved by second |"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::browse::{author_name, matches_account};
 use ecconfigd_repository::{Error, Subcluster};
@@ -16,7 +17,8 @@ const MAX_REVISIONS: usize = 1_000;
 /// The revisions in a push whose author is not the pushing account.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct OtherAuthorRevisions {
-    /// The commit IDs, newest first. A push with an API token lists all its revisions, so that each names the token.
+    /// The commit IDs, newest first. A push with an API token lists all its revisions, so that each names the token,
+    /// and so does an approved change.
     pub commits: Vec<Id>,
     /// The author names.
     pub authors: BTreeSet<String>,
@@ -31,6 +33,7 @@ impl OtherAuthorRevisions {
         (old, tip): (Oid, Oid),
     ) -> Result<Self, Error> {
         let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
+        let is_approved = matches!(pusher.source, ChangeSource::Approved(proposal) if !proposal.approved_by.is_empty());
         let mut found = Self::default();
         let mut next = Some(tip);
         for _ in 0..MAX_REVISIONS {
@@ -38,7 +41,7 @@ impl OtherAuthorRevisions {
             let commit = repository.find_commit(id)?;
             let author = author_name(&commit);
             let is_other = !matches_account(&author, pusher.account);
-            if is_other || matches!(pusher.actor, Actor::ApiToken { .. }) {
+            if is_other || is_approved || matches!(pusher.actor, Actor::ApiToken { .. }) {
                 found.commits.push(id.into());
             }
             if is_other {

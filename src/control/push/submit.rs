@@ -8,7 +8,7 @@ use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::secret_path;
 use ecconfigd_changes as changes;
 use ecconfigd_changes::{PushPart, PushValidation, Pusher, Verdict, validate_push};
-use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::approval::ChangeProposal;
 use ecconfigd_policy::roles::PushRights;
@@ -213,7 +213,7 @@ impl<'a> NewChange<'a> {
             let transaction = RefTransaction {
                 updates: part.commands.iter().cloned().chain(branches).collect(),
                 pack: part.quarantine.and_then(Quarantine::pack).map(str::to_owned),
-                origin: other_authors.map(|revisions| Origin::Pushed(revisions.commits.clone())),
+                origin: other_authors.map(|revisions| self.origin_of(revisions.commits.clone())),
                 forced: validation.forced.clone().filter(|_| moves_boot),
                 overrides: None,
                 secret_keys: self.check_secrets(part, validation)?,
@@ -225,6 +225,19 @@ impl<'a> NewChange<'a> {
             });
         }
         Ok(LogEntry { operations, submission })
+    }
+
+    /// Whom the history names, besides the author, for these new revisions.
+    fn origin_of(&self, commits: Vec<Id>) -> Origin {
+        match self.origin {
+            ChangeOrigin::Waiting { record, approved: [first, ..] }
+                if !first.approved_by.is_empty() =>
+            {
+                let pusher = record.change.author.clone();
+                Origin::Approved { commits, pusher, approved_by: first.approved_by.clone() }
+            }
+            _ => Origin::Pushed(commits),
+        }
     }
 
     pub(super) fn push_to(&self, part: &PartUpdates<'a>) -> Push<'a> {

@@ -244,11 +244,6 @@ pub fn format_time(time: git2::Time) -> String {
     format!("{local} {sign}{:02}{:02}", minutes / 60, minutes % 60)
 }
 
-/// The author of a revision, with the account that pushed it if they differ: `postmaster (via admin)`.
-pub fn with_account(author: &str, account: Option<&String>) -> String {
-    account.map_or_else(|| author.to_owned(), |account| format!("{author} (via {account})"))
-}
-
 /// Decodes commit text according to the commit's `encoding` header (i18n.commitEncoding in git-config(1)).
 pub fn decode(commit: &Commit<'_>, text: &[u8]) -> String {
     let name = commit.message_encoding().ok().flatten();

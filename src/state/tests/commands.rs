@@ -31,6 +31,11 @@ fn id() -> impl Strategy<Value = Id> {
 fn transaction() -> impl Strategy<Value = RefTransaction> {
     let origin = prop_oneof![
         vec(id(), 1..3).prop_map(Origin::Pushed),
+        vec(id(), 1..3).prop_map(|commits| Origin::Approved {
+            commits,
+            pusher: "postmaster".into(),
+            approved_by: vec!["admin".into()],
+        }),
         one_of(SUBCLUSTERS).prop_map(Origin::CopiedFrom),
     ];
     (btree_map(one_of(REFS), (id(), id()), 0..3), option::of(origin), option::of(one_of(WORDS)))

@@ -1,12 +1,11 @@
 //! `eccfg nodes NAME`: everything that is known about one node.
 
-use ecconfigd_api::{NodeFailure, NodeHealth, NodeRevision, NodeStatus};
+use ecconfigd_api::{NodeFailure, NodeHealth, NodeRevision, NodeStatus, attribution};
 use ecconfigd_base::print::printable;
 use ecconfigd_client::sanitize;
 
 use super::duration;
 use super::table::{name_conflict, state_word};
-use crate::history::with_account;
 
 const LABEL_WIDTH: usize = 13;
 
@@ -73,7 +72,7 @@ fn ago(node: &NodeStatus, time: u64) -> String {
 fn revision(node: &NodeStatus, half: &NodeRevision) -> String {
     let mut text = half.revision.map_or_else(|| "unknown".to_owned(), |number| number.to_string());
     if let Some(author) = &half.author {
-        text += &format!(" by {}", with_account(author, half.pushed_by.as_ref()));
+        text += &format!(" by {}", attribution(author, half.pushed_by.as_deref(), &[]));
     }
     if let Some(since) = half.since {
         text += &format!(", installed {}", ago(node, since));

@@ -146,9 +146,7 @@ fn heading(
         Some(number) => format!("Revision {number}"),
         None => format!("Commit {:.7}", resolved.commit),
     };
-    let account = app.log.state().pushers.get(subcluster.name().as_str(), resolved.commit);
-    let account = account.map(|account| format!(" (via {account})")).unwrap_or_default();
-    format!("{revision}: {author}{account}")
+    format!("{revision}: {}", app.attribution(subcluster.name().as_str(), resolved.commit, author))
 }
 
 /// Responds with a file that is too large to hold in memory for each client.

@@ -139,7 +139,10 @@ pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Resp
     let reasons =
         commits.iter().filter_map(|&id| Some((id, app.log.state().forced.reason(name, id)?)));
     let forced = (!commits.is_empty()).then(|| reasons.collect());
-    let status = SubclusterHead { pushed_by, forced, ..load(app, name)? };
+    let approvers =
+        commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.approvers(name, id)?)));
+    let approved_by = approvers.collect();
+    let status = SubclusterHead { pushed_by, approved_by, forced, ..load(app, name)? };
     Ok(json::respond(StatusCode::OK, &status))
 }
 

@@ -65,14 +65,19 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         selected.iter().map(|revision| Ok(history.revision(revision.number)?.commit.id()));
     let commits = commits.collect::<Result<_, Error>>()?;
     let at_server = try_subcluster_head(session, &working_copy, &checkout.subcluster, commits);
-    let (newest, pushed_by, forced) =
-        at_server.map(|head| (head.revision, head.pushed_by, head.forced)).unwrap_or_default();
-    let (options, pushed_by, forced) =
-        (&options, &pushed_by.unwrap_or_default(), &forced.unwrap_or_default());
-    let settings = &checked_out_settings(&working_copy);
-    let text = RevisionText { checkout, session, options, pushed_by, forced, settings };
+    let at_server = at_server.unwrap_or_default();
+    let options = &options;
+    let text = RevisionText {
+        checkout,
+        session,
+        options,
+        pushed_by: &at_server.pushed_by.unwrap_or_default(),
+        approved_by: &at_server.approved_by,
+        forced: &at_server.forced.unwrap_or_default(),
+        settings: &checked_out_settings(&working_copy),
+    };
     let place = if session.user.is_some() { "checkout" } else { "node" };
-    let newest = newest.filter(|_| options.revision.is_none());
+    let newest = at_server.revision.filter(|_| options.revision.is_none());
     let unpulled =
         newest.and_then(|newest| unpulled_revisions_note(place, newest, checkout, &history));
     let notes = unpulled.into_iter().chain(global_revisions_note(&working_copy, options)?);

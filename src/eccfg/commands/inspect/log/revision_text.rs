@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_api::attribution;
 use ecconfigd_base::print::printable;
 use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::merge::revision::origin_of;
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 use super::SelectedRevision;
 use crate::Error;
 use crate::cli::args::LogOptions;
-use crate::history::{ChangedPath, History, changed_paths, decode, format_time, with_account};
+use crate::history::{ChangedPath, History, changed_paths, decode, format_time};
 use crate::output::color::{Highlight, PaintedText};
 use crate::output::patch::PatchFormat;
 use crate::session::Session;
@@ -31,6 +32,7 @@ pub struct RevisionText<'a> {
     pub options: &'a LogOptions,
     /// The account that pushed each commit, if it is not the author.
     pub pushed_by: &'a BTreeMap<Id, String>,
+    pub approved_by: &'a BTreeMap<Id, Vec<String>>,
     /// The reason given with `--force-invalid`, by commit.
     pub forced: &'a BTreeMap<Id, String>,
     /// The settings, which list the known signing keys.
@@ -46,7 +48,8 @@ impl RevisionText<'_> {
         let commit = history.revision(revision.number)?.commit;
         let (number, id) = (revision.number, Id::from(commit.id()));
         let author = decode(&commit, commit.author().name_bytes());
-        let author = with_account(&author, self.pushed_by.get(&id));
+        let pushed_by = self.pushed_by.get(&id).map(String::as_str);
+        let author = attribution(&author, pushed_by, self.approvers(id));
         let (author, time) = (printable(author.as_bytes()), format_time(commit.time()));
         let message = decode(&commit, commit.message_bytes());
         let mut lines = message.trim_end().lines().map(|line| printable(line.as_bytes()));
@@ -80,6 +83,10 @@ impl RevisionText<'_> {
             text.append(self.patch(&commit, &revision.paths)?);
         }
         Ok(text)
+    }
+
+    fn approvers(&self, commit: Id) -> &[String] {
+        self.approved_by.get(&commit).map_or(&[], Vec::as_slice)
     }
 
     /// Describes the commit's signature, if it has one.
@@ -131,6 +138,7 @@ impl RevisionText<'_> {
             "commit": commit.id().to_string(),
             "author": decode(&commit, commit.author().name_bytes()),
             "pushed_by": self.pushed_by.get(&commit.id().into()),
+            "approved_by": self.approvers(commit.id().into()),
             "forced": self.forced.get(&commit.id().into()),
             "signature": self.signature(&commit),
             "time": commit.time().seconds(),
