@@ -9,7 +9,7 @@
 //! | `rule_warnings` | rules that are ambiguous or match nothing |
 //! | `window` | the syntax of a maintenance window, and which times it includes |
 //! | `active` | which version of the file applies if the newest one is invalid |
-//! | `reference` | `docs/settings.md`, generated from the declarations |
+//! | `reference` | `docs/settings.md` and `eccfg help settings`, generated from the declarations |
 //!
 //! Invariant: a version of the file applies in full or not at all, so an error never resets a rule to its default.
 //! The crate does no I/O and reads no clock.
@@ -28,7 +28,7 @@ mod window;
 pub use active::{ActiveSettings, MAX_SEARCHED_REVISIONS, SettingsProblem};
 pub use parse::{InvalidSettings, MAX_SETTINGS_SIZE};
 pub use pattern::RulePattern;
-pub use reference::reference;
+pub use reference::{EXAMPLE_FILE, help_page, reference};
 pub use rule_warnings::RuleSurvey;
 pub use stanzas::{
     ApprovalSettings, ClusterSettings, EventChannel, EventKind, EventReceiver, GateMode,

@@ -139,14 +139,14 @@ fn texts(what: &'static str) -> ListOf<String> {
 }
 
 stanza! {
-    /// These options apply to the entire cluster. See [Security](security.md) and [Approvals](approvals.md#signatures).
+    /// These options are written outside any stanza, and apply to the entire cluster.
     "" => ClusterSettings {
         /// Whether nodes may log in with the shared `ecuser` password. If `off`, each node needs its own key.
         "shared_node_password" => allows_shared_password: bool = OneOf(&[("on", true), ("off", false)], true),
         /// Which subclusters a node's key can access: `all`, or only `global` and the node's `own` subcluster. With
         /// `own`, run `eccfg register` again after moving a node to another subcluster.
         "node_access" => keys_access_all_subclusters: bool = OneOf(&[("own", false), ("all", true)], false),
-        /// Whether each commit must be signed with the key of a `signer`.
+        /// Whether each commit must be [signed](approvals.md#signatures) with the key of a `signer`.
         "signatures" => requires_signatures: bool = OneOf(&[("required", true), ("optional", false)], false),
         /// The default for `drift` in the `nodes` stanza.
         "drift" => restores_drift: bool = DRIFT,

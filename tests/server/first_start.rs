@@ -92,8 +92,10 @@ fn sample_configuration_is_present_and_valid() {
         for path in paths {
             let content = fs::read(clone.path.join(&path)).unwrap();
             let mut text = String::from_utf8(content).unwrap();
-            if let Some(start) = text.find("# probe {") {
-                text = text[start..].lines().map(|line| format!("{}\n", &line[2..])).collect();
+            if path.ends_with(".example") {
+                let is_prose = |line: &str| line.starts_with("# ") && !line.starts_with("#  ");
+                let lines = text.lines().filter(|line| !is_prose(line));
+                text = lines.map(|line| line.replacen('#', "", 1) + "\n").collect();
                 ecconfigd_settings::Settings::parse(text.as_bytes()).unwrap();
             }
             let syntax = ecconfigd_momentum::config::parse(&text);

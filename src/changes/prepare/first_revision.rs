@@ -17,7 +17,7 @@ macro_rules! template {
 
 /// The templates of the subcluster `global`.
 const GLOBAL_FILES: &[(&str, &[u8])] = &[
-    ("ecconfigd.conf.example", include_bytes!("ecconfigd.conf.example")),
+    ("ecconfigd.conf.example", ecconfigd_settings::EXAMPLE_FILE.as_bytes()),
     template!("msgc_server.conf"),
 ];
 
