@@ -93,7 +93,8 @@ fn manual_pages_list_exactly_the_options_in_help() {
     let ecconfigd = env!("CARGO_BIN_EXE_ecconfigd");
     assert_eq!(page_options("ecconfigd"), listed(ecconfigd, &ecconfigd::daemon::command(), ""));
     let eccfg = env!("CARGO_BIN_EXE_eccfg");
-    assert_eq!(page_options("eccfg"), listed(eccfg, &ecconfigd_eccfg::command(), ""));
+    let of_commands = listed(eccfg, &ecconfigd_eccfg::command(), "");
+    assert_eq!(page_options("eccfg"), &of_commands | &options(&help(eccfg, "help --all")));
     let listed = options(&help(env!("CARGO_BIN_EXE_create_ssl_cert"), "--help"));
     assert_eq!(page_options("create_ssl_cert"), listed);
 }
@@ -355,6 +356,11 @@ fn parse_template(
     let words =
         shlex::split(&command).unwrap_or_else(|| panic!("unbalanced quotes in `{command}`"));
     let words = words.iter().take_while(|word| !word.starts_with(['|', '<', '>', '&', ';']));
+    if program.get_name() == "eccfg"
+        && ecconfigd_eccfg::help_topic(&Vec::from_iter(words.clone().map(Into::into))).is_some()
+    {
+        return Ok(());
+    }
     let Err(error) = program.try_get_matches_from_mut(words) else { return Ok(()) };
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Ok(()),

@@ -32,6 +32,7 @@ mod session;
 mod user;
 mod validate;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -46,6 +47,7 @@ pub use self::cli::args::{
     AccountCommand, NewAccountOptions, PasswordOptions, TokenCreateOptions, TokensCommand,
 };
 pub use self::cli::completion::VARIABLE as COMPLETION_VARIABLE;
+pub use self::cli::help::{for_display as help_pages, topic as help_topic};
 pub use self::commands::audit::AuditOptions;
 pub use self::credentials::{CredentialService, ServerIdentity};
 pub use self::error::Error;
@@ -53,7 +55,7 @@ pub use self::login::password;
 
 /// The command-line definition, for the manual page, completions and tests.
 pub fn command() -> clap::Command {
-    cli::help::grouped(CommandLine::command())
+    cli::help::ordered(CommandLine::command())
 }
 
 /// Runs eccfg with this process's arguments.
@@ -79,7 +81,7 @@ pub fn main() -> ExitCode {
     if let Err(error) = password::hide_from_process_list(&arguments) {
         print::warning(format_args!("cannot hide the password from the process list: {error}"));
     }
-    let matches = command().try_get_matches_from(arguments);
+    let matches = command().try_get_matches_from(&arguments);
     if let Ok(Err(error)) = matches.as_ref().map(json::start) {
         print::error(format_args!("cannot redirect standard output: {error}"));
         return ExitCode::from(6);
@@ -88,25 +90,7 @@ pub fn main() -> ExitCode {
         matches.and_then(|matches| Ok((CommandLine::from_arg_matches(&matches)?, matches)));
     let (command_line, matches) = match parsed {
         Ok(parsed) => parsed,
-        Err(error) if error.kind() == ErrorKind::MissingSubcommand => {
-            print::stderr_line(command().render_help());
-            return ExitCode::from(2);
-        }
-        Err(mut error)
-            if error.use_stderr()
-                && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand =>
-        {
-            suggest_revision(&mut error);
-            json::start_unparsed(&typed);
-            print_failure(&Error::usage(usage_error("eccfg", &error), []));
-            return ExitCode::from(2);
-        }
-        // clap returns help and the version as errors too.
-        Err(error) => {
-            // There is nowhere left to report a failure to print.
-            let _ = error.print();
-            return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };
-        }
+        Err(error) => return print_usage(error, &arguments),
     };
     match run(command_line, &matches).map(|()| json::finish(None)) {
         Ok(()) if print::is_incomplete() => ExitCode::from(6),
@@ -116,6 +100,30 @@ pub fn main() -> ExitCode {
             ExitCode::from(error.exit_code())
         }
     }
+}
+
+/// Prints the help page or the usage error for arguments that name nothing to run.
+fn print_usage(mut error: clap::Error, arguments: &[OsString]) -> ExitCode {
+    if let Some(page) = help_topic(arguments) {
+        print::line(page.trim_end());
+        return ExitCode::SUCCESS;
+    }
+    match error.kind() {
+        ErrorKind::MissingSubcommand => print::stderr_line(help_pages(command()).render_help()),
+        ErrorKind::DisplayHelp
+        | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+        | ErrorKind::DisplayVersion => {
+            let page = help_pages(command()).try_get_matches_from(arguments).err();
+            // There is nowhere left to report a failure to print.
+            let _ = page.as_ref().unwrap_or(&error).print();
+        }
+        _ => {
+            suggest_revision(&mut error);
+            json::start_unparsed(arguments);
+            print_failure(&Error::usage(usage_error("eccfg", &error), []));
+        }
+    }
+    if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS }
 }
 
 /// Adds a tip to clap's error about a missing revision.

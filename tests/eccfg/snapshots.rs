@@ -182,24 +182,22 @@ fn common_errors() {
 
 #[test]
 fn help_pages() {
-    fn render(command: &clap::Command, path: &[&str], pages: &mut String) {
-        let eccfg = ecconfigd_eccfg::command().term_width(80);
+    fn render(
+        eccfg: &mut clap::Command,
+        command: &clap::Command,
+        path: &[&str],
+        pages: &mut String,
+    ) {
         let page =
-            eccfg.try_get_matches_from([path, &["--help"]].concat()).unwrap_err().to_string();
-        // The common options are the same on every page, so only the first page shows them.
-        let page = match (page.split_once("Common options:"), page.split_once("\nExamples:")) {
-            (Some((before, _)), Some((_, after))) => {
-                format!("{before}[COMMON OPTIONS]\n\nExamples:{after}")
-            }
-            _ => page.clone(),
-        };
+            eccfg.try_get_matches_from_mut([path, &["--help"]].concat()).unwrap_err().to_string();
         writeln!(pages, "$ {} --help", path.join(" ")).unwrap();
         page.lines().chain([""]).for_each(|line| writeln!(pages, "{}", line.trim_end()).unwrap());
         for subcommand in command.get_subcommands().filter(|command| !command.is_hide_set()) {
-            render(subcommand, &[path, &[subcommand.get_name()]].concat(), pages);
+            render(eccfg, subcommand, &[path, &[subcommand.get_name()]].concat(), pages);
         }
     }
     let mut pages = String::new();
-    render(&ecconfigd_eccfg::command(), &["eccfg"], &mut pages);
+    let mut eccfg = ecconfigd_eccfg::help_pages(ecconfigd_eccfg::command().term_width(80));
+    render(&mut eccfg, &ecconfigd_eccfg::command(), &["eccfg"], &mut pages);
     insta::assert_snapshot!("help", pages);
 }

@@ -1,94 +1,195 @@
-//! The top-level help, which lists the commands in groups.
+//! The help pages that clap does not generate by itself: `eccfg --help`, `eccfg help --all` and `eccfg help settings`.
 
-use clap::Command;
+use std::ffi::OsString;
 
-/// The command groups, in the order used by the help and the manual page. Every command belongs to exactly one.
-pub const GROUPS: [(&str, &[&str]); 6] = [
-    ("Work from your own machine", &["login", "checkout", "logout"]),
-    (
-        "Inspect",
-        &[
-            "status", "diff", "check", "eval", "files", "log", "blame", "ls", "cat", "info",
-            "nodes", "drift", "changes", "access",
-        ],
-    ),
-    (
-        "Change",
-        &[
+use clap::{Arg, Command};
+
+use super::global_options::takes_subcluster;
+
+/// Commands under a heading.
+struct Group {
+    title: &'static str,
+    commands: &'static [&'static str],
+}
+
+/// What `eccfg --help` lists.
+const DAILY: [Group; 4] = [
+    Group { title: "Get the files", commands: &["login", "checkout", "pull"] },
+    Group { title: "Make a change", commands: &["status", "diff", "commit", "revert-revision"] },
+    Group { title: "Look something up", commands: &["log", "eval"] },
+    Group { title: "Follow a change", commands: &["nodes", "rollout", "changes", "approve"] },
+];
+
+/// What `eccfg help --all` lists, in the order of the manual page. A command that is named by itself is left out of its
+/// parent's subcommands.
+const ALL: [Group; 9] = [
+    Group { title: "Get the files", commands: &["login", "checkout", "pull", "info", "logout"] },
+    Group {
+        title: "Make a change",
+        commands: &[
+            "status",
+            "diff",
+            "check",
             "add",
-            "commit",
             "delete",
             "mv",
             "cp",
-            "revert",
-            "restore",
             "resolve",
-            "revert-revision",
-            "rollback",
-            "clone",
-            "overlay",
-            "put",
-            "approve",
-            "reject",
+            "commit",
+            "cherry-pick",
         ],
-    ),
-    ("Secrets and accounts", &["secret", "token", "account", "audit"]),
-    ("Subclusters", &["subcluster", "cherry-pick", "rollout"]),
-    (
-        "This node",
-        &[
+    },
+    Group {
+        title: "Undo a change",
+        commands: &["revert", "restore", "revert-revision", "rollback"],
+    },
+    Group { title: "Look something up", commands: &["log", "eval", "files", "blame", "ls", "cat"] },
+    Group {
+        title: "Follow a change",
+        commands: &["nodes", "drift", "rollout", "changes", "approve", "reject"],
+    },
+    Group {
+        title: "Secrets and accounts",
+        commands: &["secret", "account", "passwd", "token", "access", "audit"],
+    },
+    Group { title: "Subclusters", commands: &["subcluster"] },
+    Group {
+        title: "Set up this node",
+        commands: &[
             "doctor",
             "bootstrap",
             "takeover",
             "register",
-            "pull",
             "watch",
             "helper",
             "join",
             "trust",
             "relocate",
-            "passwd",
             "store-password",
         ],
-    ),
+    },
+    Group {
+        title: "Rarely used commands of the original eccfg",
+        commands: &[
+            "clone",
+            "overlay",
+            "put",
+            "subcluster master",
+            "subcluster slaves",
+            "subcluster override",
+            "subcluster resume",
+            "subcluster conflict",
+            "subcluster resolve",
+        ],
+    },
 ];
 
-/// Replaces clap's flat list of commands with the groups.
-pub fn grouped(mut command: Command) -> Command {
-    let names = GROUPS.iter().flat_map(|(_, names)| *names);
+const FURTHER_HELP: &str = "More help:
+  eccfg help COMMAND   The options of a command, with examples
+  eccfg help --all     All commands, such as secret, account and audit, and the
+                       common options and exit codes
+  eccfg help settings  Waves, freezes, approvals and notifications";
+
+const COMMON_OPTIONS_NOTE: &str =
+    "For the other common options, such as --server, run `eccfg help --all`.";
+
+/// Sorts the commands for the manual page.
+pub fn ordered(mut eccfg: Command) -> Command {
+    let names = ALL.iter().flat_map(|group| group.commands).filter(|name| !name.contains(' '));
     for (position, name) in names.enumerate() {
-        command = command.mut_subcommand(name, |command| command.display_order(position));
+        eccfg = eccfg.mut_subcommand(name, |command| command.display_order(position));
     }
-    let groups: String =
-        GROUPS.iter().map(|(title, names)| group(&command, title, names)).collect();
-    command.help_template(format!(
-        "{{about-with-newline}}\n\
-         {{usage-heading}} {{usage}}\n\
-         \n\
-         {groups}Options:\n\
-         {{options}}{{after-help}}\n\
-         \n\
-         Run `eccfg COMMAND --help` for help on a command, or see eccfg(8)."
-    ))
+    eccfg
 }
 
-/// Formats a group with one line per command. A command that requires a subcommand is replaced by its subcommands.
-fn group(command: &Command, title: &str, names: &[&str]) -> String {
-    let mut lines = Vec::new();
-    for command in names.iter().filter_map(|name| command.find_subcommand(name)) {
-        let (name, is_runnable) = (command.get_name(), !command.is_subcommand_required_set());
-        if is_runnable {
-            lines.push((name.to_owned(), about(command)));
-        } else {
-            let subcommands = command.get_subcommands();
-            lines.extend(subcommands.map(|subcommand| {
-                (format!("{name} {}", subcommand.get_name()), about(subcommand))
-            }));
+/// The page of `eccfg help --all` or `eccfg help settings`, for arguments that clap has not accepted as a command.
+pub fn topic(arguments: &[OsString]) -> Option<String> {
+    let [.., request, topic] = arguments else { return None };
+    match (request.to_str()?, topic.to_str()?) {
+        ("help" | "--help", "--all" | "-a") | ("help", "--help") => {
+            Some(all_commands(crate::command()))
+        }
+        ("help" | "--help", "settings") => Some(ecconfigd_settings::help_page()),
+        _ => None,
+    }
+}
+
+/// Prepares the definition for printing help: the first page lists only the daily commands, and the others only the
+/// global options that select what they do. That builds every command, which is too slow for an ordinary run.
+pub fn for_display(eccfg: Command) -> Command {
+    let mut groups = String::new();
+    for group in &DAILY {
+        groups += &listing(&eccfg, group.title, group.commands);
+    }
+    let mut eccfg = eccfg.help_template(format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{groups}{FURTHER_HELP}"
+    ));
+    eccfg.build();
+    eccfg.mut_subcommands(|command| with_relevant_options(command, &[]))
+}
+
+fn with_relevant_options(command: Command, parents: &[&str]) -> Command {
+    let name = command.get_name().to_owned();
+    let path = [parents, &[&name]].concat();
+    let commits = command.get_arguments().any(|argument| argument.get_id() == "message");
+    let is_relevant = |option: &Arg| match option.get_id().as_str() {
+        "subcluster" => takes_subcluster(&path),
+        "signing_key" => commits,
+        "username" => true,
+        _ => !option.is_global_set(),
+    };
+    let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    command
+        .after_help(format!("{COMMON_OPTIONS_NOTE}\n\n{examples}"))
+        .mut_args(|option| if is_relevant(&option) { option } else { option.hide(true) })
+        .mut_subcommands(|subcommand| with_relevant_options(subcommand, &path))
+}
+
+fn all_commands(eccfg: Command) -> String {
+    let mut groups = String::new();
+    for group in &ALL {
+        groups += &listing(&eccfg, group.title, &with_subcommands(&eccfg, group));
+    }
+    let template = format!(
+        "{{usage-heading}} {{usage}}\n\n{groups}\
+         Common options (any option can be abbreviated to a unique prefix):\n{{options}}{{after-help}}"
+    );
+    eccfg.help_template(template).render_help().to_string()
+}
+
+/// Everything in a group that can be run, such as `nodes` and `nodes hold`.
+fn with_subcommands(eccfg: &Command, group: &Group) -> Vec<String> {
+    let mut paths = Vec::new();
+    for &path in group.commands {
+        let Some(command) = find(eccfg, path) else { continue };
+        if !command.is_subcommand_required_set() {
+            paths.push(path.to_owned());
+        }
+        for subcommand in command.get_subcommands().filter(|command| !command.is_hide_set()) {
+            let path = format!("{path} {}", subcommand.get_name());
+            if !ALL.iter().any(|other| other.commands.contains(&path.as_str())) {
+                paths.push(path);
+            }
         }
     }
-    let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or_default().max(14);
-    let lines = lines.iter().map(|(name, about)| format!("  {name:<width$}  {about}\n"));
-    format!("{title}:\n{}\n", lines.collect::<String>())
+    paths
+}
+
+/// Formats a heading and one line per command.
+fn listing(eccfg: &Command, title: &str, paths: &[impl AsRef<str>]) -> String {
+    /// Aligns the groups that have only short names.
+    const MIN_WIDTH: usize = "revert-revision".len();
+    let width = paths.iter().map(|path| path.as_ref().len()).fold(MIN_WIDTH, usize::max);
+    let mut text = format!("{title}:\n");
+    for path in paths.iter().map(AsRef::as_ref) {
+        let summary = find(eccfg, path).map(about).unwrap_or_default();
+        text += &format!("  {path:<width$}  {summary}\n");
+    }
+    text + "\n"
+}
+
+fn find<'a>(eccfg: &'a Command, path: &str) -> Option<&'a Command> {
+    path.split(' ').try_fold(eccfg, Command::find_subcommand)
 }
 
 fn about(command: &Command) -> String {
@@ -109,19 +210,22 @@ mod tests {
         let commands = eccfg.get_subcommands().filter(|command| !command.is_hide_set());
         for command in commands {
             let name = command.get_name();
-            let groups = GROUPS.iter().filter(|(_, names)| names.contains(&name));
+            let groups = ALL.iter().filter(|group| group.commands.contains(&name));
             assert_eq!(groups.count(), 1, "{name} must be in one group of help.rs");
+        }
+        for path in DAILY.iter().chain(&ALL).flat_map(|group| group.commands) {
+            assert!(find(&eccfg, path).is_some(), "{path}");
         }
     }
 
     #[test]
-    fn command_list_fits_80_columns() {
-        let eccfg = CommandLine::command();
-        for (title, names) in GROUPS {
-            for line in group(&eccfg, title, names).lines() {
-                assert!(line.len() <= 80, "{line}");
-            }
-        }
+    fn first_page_fits_50_lines_and_both_lists_fit_80_columns() {
+        let eccfg = CommandLine::command().term_width(80);
+        let first_page = for_display(eccfg.clone()).render_long_help().to_string();
+        assert!(first_page.lines().count() <= 50, "{first_page}");
+        let pages = first_page + &all_commands(eccfg);
+        let too_long: Vec<&str> = pages.lines().filter(|line| line.len() > 80).collect();
+        assert!(too_long.is_empty(), "{too_long:#?}");
     }
 
     #[test]

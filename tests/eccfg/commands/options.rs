@@ -58,12 +58,24 @@ fn help_groups_the_commands_and_lists_common_options_last() {
     let server = Server::start();
     let machine = Machine::new(&server);
     for help in [machine.fails(2, ""), machine.ok("help"), machine.ok("-h"), machine.ok("--help")] {
-        let position = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text}: {help}"));
-        let titles =
-            ["Usage: ", "\nInspect:\n", "\nChange:\n", "\nSubclusters:\n", "\nThis node:\n"];
-        assert!(titles.map(position).is_sorted(), "{help}");
-        assert!(position("  subcluster create") < position("\nOptions:\n"), "{help}");
+        assert!(
+            help.contains("\nMake a change:\n  status ") && !help.contains("overlay"),
+            "{help}"
+        );
     }
+    let help = machine.ok("help --all");
+    let position = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text}: {help}"));
+    let parts = [
+        "Usage: ",
+        "  nodes hold",
+        "  subcluster create",
+        "\nRarely used",
+        "  subcluster slaves",
+        "\nCommon options",
+        "\nExit status:",
+    ];
+    assert!(parts.map(position).is_sorted(), "{help}");
+    assert!(machine.ok("help settings").contains("\n  freeze = yes, no [default: no]\n"));
     let help = machine.ok("help log");
     assert!(help.find("--oneline").unwrap() < help.find("\nCommon options:\n").unwrap(), "{help}");
 }

@@ -50,7 +50,6 @@ const WITHOUT_JSON: [&str; 4] = ["cat", "helper", "secret show", "watch"];
 ///
 /// On your own machine, start with `eccfg login HOST` and `eccfg checkout SUBCLUSTER`. Outside such a checkout, eccfg
 /// acts on the node's working copy in /opt/msys/ecelerity/etc/conf, regardless of the current directory.
-/// Options can be abbreviated to any unique prefix and written with a single hyphen.
 #[derive(Debug, Parser)]
 #[command(name = "eccfg", version = ecconfigd_base::version::full(), args_override_self = true)]
 #[command(after_help = format!("{}\n\n{}", examples(&[
@@ -205,7 +204,7 @@ pub enum EccfgCommand {
         /// A word of lowercase letters, digits and hyphens.
         action: String,
     },
-    /// Show the revision and status of each node.
+    /// Show the status of the nodes, or hold or remove one.
     ///
     /// With the name of a node, shows its details. Exits with status 1 if any node is behind or has not confirmed
     /// its revision.
@@ -233,7 +232,7 @@ pub enum EccfgCommand {
     },
     /// Show or control rollouts.
     ///
-    /// See ROLLOUTS in eccfg(8).
+    /// To configure waves, a freeze or maintenance windows, see `eccfg help settings`.
     #[command(after_help = examples(&["eccfg rollout", "eccfg rollout pause --subcluster west"]))]
     Rollout(RolloutOptions),
     /// Commit local changes and deploy them to the other nodes.
@@ -439,7 +438,7 @@ pub enum EccfgCommand {
     /// Make a repository directory an exact copy of another.
     #[command(after_help = examples(&["eccfg clone mta1 mta2"]))]
     Clone(CopyDirectoryOptions),
-    /// Copy a repository directory's files into another directory.
+    /// Copy a repository directory's files into another one.
     ///
     /// Unlike `eccfg clone`, this keeps files that exist only in DESTINATION.
     #[command(after_help = examples(&["eccfg overlay mta1 mta2"]))]

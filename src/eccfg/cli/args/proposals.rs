@@ -30,7 +30,7 @@ pub enum ChangesCommand {
     /// A copy is kept after a rejection, and removed once this node has pulled the approved change.
     #[command(after_help = examples(&["eccfg changes saved"]))]
     Saved,
-    /// Restore a saved proposal as local changes, to edit it again.
+    /// Restore a saved proposal as local changes.
     ///
     /// The changes are merged with newer revisions and with other local changes. If they conflict, nothing is changed.
     /// The proposal on the server is not affected.

@@ -16,7 +16,7 @@ pub struct RolloutOptions {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum RolloutCommand {
-    /// Show the release that is rolling out, its waves, and what it is waiting for (default).
+    /// Show the current rollout and what it waits for (default).
     ///
     /// After a stop, shows the failed nodes with their output, and the commands that end the stop. With
     /// `--subcluster global`, shows the combined state of all subclusters.
@@ -46,7 +46,7 @@ pub enum RolloutCommand {
     /// Resume a paused rollout.
     #[command(after_help = examples(&["eccfg rollout resume"]))]
     Resume(RolloutTarget),
-    /// Stop the rollout and revert the updated nodes to the stable release.
+    /// Stop the rollout and revert the updated nodes.
     ///
     /// With `on_failure = stop` in the settings, updated nodes keep the release.
     #[command(after_help = examples(&["eccfg rollout abort", "eccfg rollout abort 47"]))]
@@ -56,7 +56,7 @@ pub enum RolloutCommand {
     /// A stopped rollout has to be retried first.
     #[command(after_help = examples(&["eccfg rollout promote", "eccfg rollout promote 47"]))]
     Promote(RolloutTarget),
-    /// End a stop, and roll out the latest revision from the first wave.
+    /// End a stop, and roll out again from the first wave.
     ///
     /// That includes the stopped change and all commits since, which are listed.
     #[command(after_help = examples(&["eccfg rollout retry", "eccfg rollout retry 48"]))]

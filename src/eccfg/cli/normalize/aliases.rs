@@ -45,7 +45,12 @@ const ALIASES: [(&[&str], &[&str]); 29] = [
     (&["members"], &["slaves"]),
 ];
 
-const HINTS: [(&[&str], &str); 8] = [
+const HINTS: [(&[&str], &str); 9] = [
+    (
+        &["settings", "config", "freeze", "unfreeze"],
+        "note: waves, freezes, approvals and notifications are set in global/ecconfigd.conf\n\
+         hint: to see how, run `eccfg help settings`",
+    ),
     (
         &["promote"],
         "hint: to apply revision 12 of staging to production, run `eccfg cherry-pick staging:12 --subcluster production`\n\
