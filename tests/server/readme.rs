@@ -18,7 +18,7 @@ const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
 fn the_tour_works_as_printed() {
     let screen = run_page(README);
     assert!(screen.contains("remote: Committed revision 2."), "{screen}");
-    assert!(screen.contains("A    default/submission.conf"), "{screen}");
+    assert!(screen.contains("U    default/ecelerity.conf"), "{screen}");
     assert!(!screen.contains("Committed revision 3."), "{screen}");
 }
 
