@@ -53,6 +53,7 @@ mod power_loss;
 mod problems;
 mod purge;
 mod readme;
+mod recipes_page;
 mod recurring_trees;
 mod refs;
 mod repack;

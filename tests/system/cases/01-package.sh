@@ -94,6 +94,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md
 -rw-r--r-- /usr/share/doc/ecconfigd/mail-checks.md
 -rw-r--r-- /usr/share/doc/ecconfigd/postfix.md
+-rw-r--r-- /usr/share/doc/ecconfigd/recipes.md
 -rw-r--r-- /usr/share/doc/ecconfigd/replication.md
 -rw-r--r-- /usr/share/doc/ecconfigd/rollouts.md
 -rw-r--r-- /usr/share/doc/ecconfigd/scale.md
