@@ -49,7 +49,9 @@ fn the_recipes_work_as_printed() {
     terminal.run(PULL);
     terminal.run("mta mta1 eval binding outbound domain example.net | grep -c -e 192.0.2.11 -e 100/60 | grep -x 2");
     terminal.run("mta mta2 eval opendkim signer selector | grep s2");
-    terminal.run("openssl rsa -noout -in ~/mta2/opt/msys/ecelerity/etc/conf/default/dkim/example.com/s2.key");
+    terminal.run(
+        "openssl rsa -noout -in ~/mta2/opt/msys/ecelerity/etc/conf/default/dkim/example.com/s2.key",
+    );
     assert!(!terminal.run("mta mta2 eval").contains("= 77"));
 
     terminal.run("echo 'rollout { freeze = yes }' > global/ecconfigd.conf");
@@ -72,7 +74,8 @@ fn the_recipes_work_as_printed() {
     // The site is younger than a month.
     follow(&mut terminal, "Export");
     terminal.run("grep 'account postmaster from' ~/audit.txt # fails");
-    terminal.run("eccfg audit --since 'last month' --until 'this month' | grep 'account postmaster'");
+    terminal
+        .run("eccfg audit --since 'last month' --until 'this month' | grep 'account postmaster'");
     assert_eq!(sections.next(), None);
 }
 
@@ -82,7 +85,8 @@ fn open_terminal(server: &Server, home: &Path) -> Terminal {
     let password = server.password("admin");
     let port = server.address.port();
     terminal.run(&format!("set -o pipefail; PATH='{programs}':$PATH"));
-    terminal.run(&format!("export GIT_SSL_CAINFO='{}'", server.state("apache/server.crt").display()));
+    terminal
+        .run(&format!("export GIT_SSL_CAINFO='{}'", server.state("apache/server.crt").display()));
     terminal.run(&format!("url='https://admin:{password}@localhost:{port}/config/default'"));
     let other_password = "correct horse battery staple";
     terminal.replies = vec![
