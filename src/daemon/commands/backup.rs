@@ -137,6 +137,10 @@ pub(crate) fn restore(
     }
     json::set("subclusters", &summaries);
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
+    print::line(
+        "Nodes will revert the changes that were committed after this backup.\n\
+         Passwords, tokens and node keys that were revoked after it are valid again.",
+    );
     print::line("Restored the backup. Next, run `systemctl enable --now ecconfigd`.");
     backup::damaged_audit_files(&state).iter().for_each(print::warning);
     warn_of_pending_changes(layout);

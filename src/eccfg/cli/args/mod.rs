@@ -310,7 +310,7 @@ pub enum EccfgCommand {
     /// Copy a file or directory, keeping its history.
     ///
     /// The copy is included in the next commit. Its log includes the history of the source.
-    #[command(after_help = examples(&["eccfg cp default/common.conf mta1/common.conf"]))]
+    #[command(after_help = examples(&["eccfg cp default/ecelerity.conf mta1/ecelerity.conf"]))]
     Cp {
         /// File or directory to copy.
         source: PathBuf,

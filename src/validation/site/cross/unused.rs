@@ -132,7 +132,7 @@ pub(super) fn check<'s>(server: &Change<'s>, manager: &Change<'s>) -> Vec<FileDi
         let message = format!("file is never read, because {by} is found first");
         let help = match is_global(by) {
             true => "`global` is searched before the node's directory and `default`; rename or remove one of the two",
-            false => "the directory of the including file is searched first; rename or remove one of the two",
+            false => "the directory of the including file is searched first; include this file from an ecelerity.conf in its own directory, or remove it",
         };
         Some(Origin::whole(file.path).warn(Code::HiddenFile, &message, help))
     });
