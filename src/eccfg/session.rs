@@ -131,11 +131,13 @@ impl Session {
             return Ok(paths.clone());
         }
         let checkout = self.user.as_ref().map(|user| &user.checkout);
-        Ok(match (&self.options.working_copy, checkout) {
+        let mut paths = match (&self.options.working_copy, checkout) {
             (Some(directory), None | Some(Some(_))) => WorkingCopyPaths::discover(directory)?,
             (None, Some(Some(paths))) => paths.clone(),
             _ => WorkingCopyPaths::of(&self.layout.working_copy())?,
-        })
+        };
+        paths.updates_in_place = checkout.is_some_and(Option::is_some);
+        Ok(paths)
     }
 
     /// Parses the node's cluster.boot, if it exists.

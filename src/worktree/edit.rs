@@ -313,8 +313,17 @@ pub(crate) fn remove_from_tree(root: &Path, path: &[u8]) -> Result<(), Error> {
         Err(error) if !disk::is_absent(&error) => return Err(Error::file(&file)(error)),
         _ => {}
     }
-    for directory in file.ancestors().skip(1).take_while(|directory| *directory != root) {
-        if fs::remove_dir(directory).is_err() {
+    remove_empty_parents(root, path)
+}
+
+/// Keeps the current directory, as git does, because the user's shell is in it.
+pub(crate) fn remove_empty_parents(tree: &Path, path: &[u8]) -> Result<(), Error> {
+    let current = std::env::current_dir().unwrap_or_default();
+    for parent in Vec::from_iter(parent_directories(path)).into_iter().rev() {
+        let directory = disk::join(tree, parent);
+        if disk::file_at(tree, parent)?.is_some()
+            && (directory == current || fs::remove_dir(&directory).is_err())
+        {
             break;
         }
     }

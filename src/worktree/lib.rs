@@ -15,8 +15,8 @@
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
 //! | `takeover` | converts a Subversion working copy |
 //!
-//! Invariant: readers see either the old revision or the new one in full, even after a crash at any step, and no local
-//! edit is lost. Every change requires the [`WorkingCopyLock`]. Nothing here prints or uses the network.
+//! Invariant: even after a crash at any step, no local edit is lost, and a node's readers see either the old revision or
+//! the new one in full. Every change requires the [`WorkingCopyLock`]. Nothing here prints or uses the network.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -28,6 +28,8 @@ pub struct WorkingCopyPaths {
     pub scope: Vec<u8>,
     /// Whether the working copy was given on the command line.
     pub is_explicit: bool,
+    /// Whether updates keep the directories instead of being atomic, as suits a user's checkout.
+    pub updates_in_place: bool,
     /// The tree being built or, after the swap, the replaced tree: `etc/.conf.new`.
     pub other_tree: PathBuf,
     /// A file that is about to be moved into the tree: `etc/.conf.file`.
@@ -60,7 +62,15 @@ impl WorkingCopyPaths {
         };
         let (other_tree, staged_file) = (hidden_sibling(".new"), hidden_sibling(".file"));
         let state = parent.join(STATE_DIRECTORY).join(name);
-        Ok(Self { scope: Vec::new(), is_explicit: false, other_tree, staged_file, state, tree })
+        Ok(Self {
+            scope: Vec::new(),
+            is_explicit: false,
+            updates_in_place: false,
+            other_tree,
+            staged_file,
+            state,
+            tree,
+        })
     }
 
     /// The paths of the working copy that contains `directory`. If there is none, `directory` is the root of an
@@ -150,6 +160,11 @@ impl WorkingCopyPaths {
     /// The directory that holds a revert that has been built ahead of time.
     pub fn standby(&self) -> PathBuf {
         self.state.join("standby")
+    }
+
+    /// The files that an in-place update has deleted, until they have been checked for concurrent edits.
+    pub(crate) fn removed_files(&self) -> PathBuf {
+        self.state.join("removed")
     }
 
     /// The intent record of the update in progress.

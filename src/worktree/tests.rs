@@ -101,7 +101,17 @@ fn contains_planted(directory: &Path) -> bool {
 
 #[test]
 fn update_rejects_unsafe_names() {
+    assert_unsafe_names_are_rejected(Home::new());
+}
+
+#[test]
+fn update_in_place_rejects_unsafe_names() {
     let mut home = Home::new();
+    home.working_copy.paths.updates_in_place = true;
+    assert_unsafe_names_are_rejected(home);
+}
+
+fn assert_unsafe_names_are_rejected(mut home: Home) {
     for hostile in home.hostile_commits() {
         let error = home.update(hostile).unwrap_err();
         let is_explained =

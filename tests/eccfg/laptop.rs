@@ -1,7 +1,7 @@
 //! Working without being a node: `login`, `checkout`, `--server` and `logout`.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -185,4 +185,46 @@ fn stored_token_is_not_sent_to_a_server_with_another_key() {
     home.expect(5, &nodes, "presented an untrusted key");
     home.expect(3, &format!("login {}", stranger.server), "a password is required");
     assert!(moved.join("trust").exists() && !moved.join("login.json").exists());
+}
+
+#[test]
+fn commands_update_a_checkout_in_place() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.commit_file("old/only.txt", "old\n");
+    let laptop = Machine::new(&server);
+    let home = Shell::on(&laptop);
+    home.log_in();
+    let site = home.cd("site");
+    fs::create_dir(&site.directory).unwrap();
+    // An open file keeps its inode number from being reused.
+    let open = |path: &str| fs::File::open(site.directory.join(path)).unwrap();
+    let mut kept = vec![(".", open("."))];
+    assert!(!site.expect(0, "checkout default .", "Checked out").contains("cd "));
+    fs::write(site.directory.join("untracked.txt"), "mine\n").unwrap();
+    for path in ["default", "global", "old", "default/common.conf", "untracked.txt"] {
+        kept.push((path, open(path)));
+    }
+
+    node.ok("mv old/only.txt default/moved.txt");
+    node.ok("commit -m Move");
+    node.commit_file("global/new.txt", "new\n");
+    for (line, has_moved) in
+        [("pull", true), ("revert-revision --yes 3", false), ("rollback --yes 3", true)]
+    {
+        let printed = site.cd("old").expect(0, line, "moved.txt");
+        assert!(!printed.contains(" cd "), "{printed}");
+        assert_eq!(site.directory.join("default/moved.txt").exists(), has_moved);
+        for (path, file) in &kept {
+            assert_eq!(
+                open(path).metadata().unwrap().ino(),
+                file.metadata().unwrap().ino(),
+                "{line}: {path}"
+            );
+        }
+    }
+
+    fs::write(site.directory.join("old/proposed.txt"), "mine\n").unwrap();
+    site.cd("old").command("commit --propose -m Mine proposed.txt").output().unwrap();
+    assert_eq!(fs::read_dir(site.directory.join("old")).unwrap().count(), 0);
 }

@@ -87,6 +87,11 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     };
     drop_privileges(session)?;
     warn_about_current_directory(session);
+    if matches!(command.requirement(), Requirement::WorkingCopy | Requirement::History)
+        || matches!(command, EccfgCommand::Diff(_))
+    {
+        checkout::finish_update(session)?;
+    }
     match command.requirement() {
         Requirement::History => checkout::create_temporary_if_needed(session)?,
         Requirement::WorkingCopy => ensure_own_subcluster(session)?,

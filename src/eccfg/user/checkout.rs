@@ -29,7 +29,7 @@ pub fn containing(directory: &Path) -> Option<WorkingCopyPaths> {
     candidates.find(|paths| paths.is_eccfg_checkout() && marker(paths).is_file())
 }
 
-/// The checkout that contains the current directory. After an update has replaced that, only the shell knows its path.
+/// The checkout that contains the current directory. After an update has deleted that, only the shell knows its path.
 pub fn current() -> Option<WorkingCopyPaths> {
     containing(&env::current_dir().ok().or_else(|| env::var_os("PWD").map(PathBuf::from))?)
 }

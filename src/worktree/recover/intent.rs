@@ -39,6 +39,14 @@ pub enum UpdateIntent {
         /// The new tree's files, per checkout.
         seen: Vec<ScannedFiles>,
     },
+    /// Moves files into and out of the tree, once the tree has the new generation.
+    InPlace {
+        /// The new generation.
+        generation: Generation,
+        /// The tree's files at scan time, per checkout.
+        seen: Vec<ScannedFiles>,
+        moves: FileMoves,
+    },
     /// Swaps one file in the tree of this generation.
     SingleFile(Generation, SingleFileChange),
     /// Swaps one file for live validation. The old file is restored unless the new one is accepted.
@@ -60,6 +68,21 @@ pub struct ScannedFiles {
     pub tracked: Oid,
     /// The untracked files, with the metadata used to detect changes.
     pub untracked: BTreeMap<Vec<u8>, FileStat>,
+}
+
+/// The steps of an in-place update, by tree path.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct FileMoves {
+    pub removed: Vec<Vec<u8>>,
+    pub staged: Vec<StagedFile>,
+}
+
+/// A new or changed file that has been written outside the tree.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StagedFile {
+    pub path: Vec<u8>,
+    /// Distinguishes it from the file that it is swapped with.
+    pub inode: u64,
 }
 
 /// An update that swaps one file.
@@ -89,6 +112,7 @@ struct IntentRecord {
     is_restore: bool,
     /// The inode of the file outside the tree, for live validation of a single file.
     spare_inode: Option<u64>,
+    moves: Option<FileMoves>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -137,7 +161,7 @@ impl UpdateIntent {
                 reserved.reserve(text.len()).and_then(|()| replace())
             }
             // Using the spare costs another sync to restore it.
-            Self::Trees { .. } | Self::SingleFile(..) => {
+            Self::Trees { .. } | Self::InPlace { .. } | Self::SingleFile(..) => {
                 replace().or_else(|_| reserved.replace(&text))
             }
         };
@@ -164,6 +188,7 @@ impl IntentRecord {
             trial: None,
             is_restore: false,
             spare_inode: None,
+            moves: None,
         };
         let single = |generation, change: &SingleFileChange| Self {
             file: Some(SingleFileRecord::of(change)),
@@ -176,6 +201,9 @@ impl IntentRecord {
             }
             UpdateIntent::Restore { generation, seen } => {
                 Self { is_restore: true, ..record(generation, seen) }
+            }
+            UpdateIntent::InPlace { generation, seen, moves } => {
+                Self { moves: Some(moves.clone()), ..record(generation, seen) }
             }
             UpdateIntent::SingleFile(generation, change) => single(generation, change),
             UpdateIntent::SingleTrial { generation, change, spare_inode, is_restore } => Self {
@@ -201,6 +229,9 @@ impl IntentRecord {
             records.into_iter().map(ScanRecord::into_files).collect::<Result<Vec<_>, _>>()
         };
         let seen = files(self.seen)?;
+        if let Some(moves) = self.moves {
+            return Ok(UpdateIntent::InPlace { generation, seen, moves });
+        }
         Ok(match self.trial {
             Some(new) => UpdateIntent::Trial { generation, seen, new: files(new)? },
             None if self.is_restore => UpdateIntent::Restore { generation, seen },

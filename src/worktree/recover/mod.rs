@@ -9,8 +9,9 @@ pub mod set_aside;
 use ecconfigd_base::time::timed;
 
 use self::intent::UpdateIntent;
-use self::remove_tree::discard_other_tree;
+use self::remove_tree::{discard_other_tree, remove_tree};
 use crate::swap::exchange::{exchange_trees, sync_exchange};
+use crate::swap::in_place;
 use crate::swap::single_file::FileSwap;
 use crate::{Checkout, Error, Updater, WorkingCopy};
 
@@ -38,6 +39,13 @@ impl Updater<'_> {
             ) if current == Some(generation) && seen.len() == checkouts => {
                 self.carry_over_edits(&seen)?
             }
+            Some(UpdateIntent::InPlace { generation, seen, moves })
+                if current == Some(generation) && seen.len() == checkouts =>
+            {
+                in_place::finish(self.working_copy, &seen, &moves).inspect_err(|_| {
+                    tracing::warn!("the checkout is partly updated\nhint: after fixing the error, run `eccfg pull`");
+                })?
+            }
             Some(UpdateIntent::SingleTrial { generation, change, is_restore: true, .. })
                 if current == Some(generation) && change.checkout < checkouts =>
             {
@@ -54,6 +62,7 @@ impl Updater<'_> {
         UpdateIntent::clear(&self.working_copy.paths)?;
         self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
         self.working_copy.paths.clear_staged_file()?;
+        remove_tree(&self.working_copy.paths.removed_files())?;
         discard_other_tree(&self.working_copy.paths)?;
         Ok(RecoveredUpdate { set_aside, has_reverted })
     }

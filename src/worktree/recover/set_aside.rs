@@ -4,6 +4,9 @@ use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
+
 use crate::disk::{self, PathState};
 use crate::swap::builder::duplicate;
 use crate::{Error, LocalChange, TreeEditor};
@@ -66,6 +69,21 @@ pub fn set_aside(
             _ => continue,
         }
         return Ok(name);
+    }
+}
+
+/// Renames a file or directory to an unused backup name, and returns that name.
+pub fn move_aside(tree: &Path, path: &[u8]) -> Result<Vec<u8>, Error> {
+    let file = disk::join(tree, path);
+    let mut number = 0;
+    loop {
+        number += 1;
+        let name = backup_name(tree, path, number)?;
+        match renameat_with(CWD, &file, CWD, disk::join(tree, &name), RenameFlags::NOREPLACE) {
+            Ok(()) => return Ok(name),
+            Err(Errno::EXIST) => {}
+            Err(errno) => return Err(Error::file(&file)(errno.into())),
+        }
     }
 }
 

@@ -36,6 +36,11 @@ pub(crate) fn read(
     Ok(list.split(|&byte| byte == 0).filter(|path| !path.is_empty()).map(<[u8]>::to_vec).collect())
 }
 
+/// The paths that hold a plaintext before or after an update.
+pub fn read_both(checkout: &Checkout) -> Result<PlacedPaths, Error> {
+    Ok(&read(checkout, Some(Generation::A))? | &read(checkout, Some(Generation::B))?)
+}
+
 pub(crate) fn write(
     checkout: &Checkout,
     generation: Generation,

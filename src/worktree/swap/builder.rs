@@ -77,6 +77,25 @@ impl<'a> TreeBuilder<'a> {
         Ok(placed)
     }
 
+    /// Like [`Self::build`], but leaves out everything that the old tree already has.
+    pub fn build_changed(
+        mut self,
+        files: &TreeFiles,
+        plaintexts: &Plaintexts,
+        cache: &SecretCache,
+    ) -> Result<BTreeMap<Vec<u8>, ScannedFile>, Error> {
+        self.create_directory(b"")?;
+        let mut placed = self.scanned.tracked.clone();
+        placed.retain(|path, _| files.contains_key(path));
+        placed.extend(self.write_changed(files)?);
+        for (path, blob) in plaintexts {
+            if let Some(blob) = blob {
+                self.write_plaintext(path, &cache.read(*blob)?)?;
+            }
+        }
+        Ok(placed)
+    }
+
     /// Links the files whose version is unchanged.
     fn link_unchanged(
         &mut self,

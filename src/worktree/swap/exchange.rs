@@ -30,7 +30,7 @@ pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     }
 }
 
-fn exchange_error(tree: &Path, errno: Errno) -> Error {
+pub fn exchange_error(tree: &Path, errno: Errno) -> Error {
     match errno {
         Errno::BUSY => Error::TreeIsMounted(tree.to_owned()),
         Errno::XDEV => Error::LowerLayer(tree.to_owned()),

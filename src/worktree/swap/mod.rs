@@ -3,10 +3,13 @@
 //! `plan` merges in memory. Then `tree` swaps the entire tree, or `single_file` swaps the only changed file. Some
 //! validators need the new files to be live, which is called a trial. The intent record notes a trial before the swap,
 //! so that the next command restores the old files if eccfg is killed during validation.
+//!
+//! No mail server reads a user's checkout, so `in_place` takes the place of `tree` there.
 
 pub mod builder;
 pub mod exchange;
 mod extended_attributes;
+pub mod in_place;
 pub mod new_file;
 pub mod plan;
 pub mod single_file;
@@ -159,7 +162,7 @@ pub struct UpdatedFiles {
     pub conflicts: Vec<MergeConflict>,
     /// The backup files created for conflicting concurrent edits.
     pub set_aside: Vec<Vec<u8>>,
-    /// Whether the entire tree was swapped rather than a single file.
+    /// Whether the entire tree was swapped rather than individual files.
     pub is_new_tree: bool,
 }
 

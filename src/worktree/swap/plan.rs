@@ -147,6 +147,15 @@ impl CheckoutPlan {
         ScannedFiles { tracked: self.local_tree, untracked }
     }
 
+    /// The paths of the files on disk that the new tree does not have.
+    pub fn removed_paths(&self) -> impl Iterator<Item = &Vec<u8>> {
+        let on_disk =
+            self.scanned.tracked.keys().chain(&self.scanned.plaintexts).chain(self.omitted.keys());
+        on_disk.filter(|path| {
+            !self.merged.files.contains_key(*path) && !self.plaintexts.contains_key(*path)
+        })
+    }
+
     /// The untracked files that the new tree takes over or replaces with a tracked file.
     pub fn untracked_files(&self) -> BTreeMap<Vec<u8>, FileStat> {
         let mut untracked = self.scanned.untracked.clone();

@@ -8,6 +8,7 @@ use git2::{IndexEntry, IndexTime};
 
 use super::builder::TreeBuilder;
 use super::exchange::{ensure_no_mount_points, exchange_trees, sync_exchange};
+use super::in_place;
 use super::plan::{CheckoutPlan, UpdatePlan};
 use crate::generation::Generation;
 use crate::recover::concurrent_edits;
@@ -23,7 +24,7 @@ use crate::{
 const MAX_WITHOUT_STAT: usize = 64;
 
 impl Updater<'_> {
-    /// Applies the plan atomically.
+    /// Applies the plan: atomically on a node, and in place in a user's checkout.
     ///
     /// # Errors
     /// [`Error::Rejected`] if a validator rejects the new tree. That tree may already be live, so the caller must then
@@ -44,8 +45,16 @@ impl Updater<'_> {
         }
         let statuses = self.working_copy.checkouts.iter().zip(&plans);
         let files = statuses.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect();
-        let set_aside = self.replace_tree(&plans, validators)?;
-        Ok(UpdatedFiles { files, conflicts, set_aside, is_new_tree: true })
+        let paths = &self.working_copy.paths;
+        // Validators need a complete tree that can be swapped back.
+        let has_validators = validators.staged.is_some() || !validators.live.is_empty();
+        let is_new_tree = !paths.updates_in_place || has_validators || !paths.tree.exists();
+        let set_aside = if is_new_tree {
+            self.replace_tree(&plans, validators)?
+        } else {
+            in_place::update(self, &plans)?
+        };
+        Ok(UpdatedFiles { files, conflicts, set_aside, is_new_tree })
     }
 
     /// Builds the new tree and swaps it in. Returns the backup files created for conflicting concurrent edits.
@@ -79,7 +88,7 @@ impl Updater<'_> {
     }
 
     /// Makes git ignore the plaintexts of the current tree and of the planned one.
-    fn exclude_plaintexts(&self, plans: &[CheckoutPlan]) -> Result<(), Error> {
+    pub(super) fn exclude_plaintexts(&self, plans: &[CheckoutPlan]) -> Result<(), Error> {
         let checkouts = self.working_copy.checkouts.iter().zip(plans);
         checkouts.filter(|(_, plan)| plan.involves_secrets()).try_for_each(|(checkout, plan)| {
             self.working_copy.secrets().exclude(checkout, plan.plaintext_paths())
@@ -151,7 +160,7 @@ impl Updater<'_> {
     }
 
     /// Writes the new tree's commit and index. `placed` lists the files in the new tree.
-    fn write_git_state(
+    pub(super) fn write_git_state(
         &self,
         checkout: &Checkout,
         plan: &CheckoutPlan,
@@ -200,14 +209,12 @@ impl Updater<'_> {
         let mut set_aside = Vec::new();
         for (checkout, seen) in self.working_copy.checkouts.iter().zip(seen) {
             let tracked = read_tree(&checkout.repository, Some(seen.tracked))?;
-            let [one, other] = [Generation::A, Generation::B]
-                .map(|generation| secrets::placed::read(checkout, Some(generation)));
             let found = concurrent_edits::carry_over(
                 &self.working_copy.paths,
                 checkout,
                 &tracked,
                 &seen.untracked,
-                &(&one? | &other?),
+                &secrets::placed::read_both(checkout)?,
             )?;
             set_aside.extend(found);
         }

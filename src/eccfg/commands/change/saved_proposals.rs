@@ -93,7 +93,9 @@ pub fn restore(session: &Session, wanted: &str, is_manual: bool) -> Result<(), E
     expire_scan(&working_copy);
     changes::print_files(session.output, &updated);
     print_conflicts(session, &updated.conflicts);
-    changes::print_invalidated_directory(session.output, &working_copy, directory.as_deref());
+    if updated.is_new_tree {
+        changes::print_invalidated_directory(session.output, &working_copy, directory.as_deref());
+    }
     if !updated.conflicts.is_empty() {
         let note =
             only_on_node(session, "\nnote: the mail server was not reloaded").unwrap_or_default();

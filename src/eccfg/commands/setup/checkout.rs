@@ -2,7 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, checked_out, commits_of, fetch_upstream, head_release};
 use ecconfigd_base::json;
@@ -28,7 +28,8 @@ pub fn run(session: &Session, options: &CheckoutOptions) -> Result<(), Error> {
     let (mut remote, heads) = session.connect_to_any(LoginAs::Reader)?;
     let name = existing(name, &heads)?;
     let directory = options.directory.clone().unwrap_or_else(|| PathBuf::from(name));
-    let paths = WorkingCopyPaths::of(&directory)?;
+    let mut paths = WorkingCopyPaths::of(&directory)?;
+    paths.updates_in_place = true;
     ensure_free(&paths)?;
     if paths.tree.starts_with(user.machine.etc()) {
         let message =
@@ -40,17 +41,24 @@ pub fn run(session: &Session, options: &CheckoutOptions) -> Result<(), Error> {
     json::changed(true);
     json::set("subcluster", name);
     json::set("path", paths.tree.to_string_lossy());
+    let enter = if std::env::current_dir().is_ok_and(|current| current == paths.tree) {
+        String::new()
+    } else {
+        format!("run `cd {}`, ", shell_quoted(directory.as_os_str().as_encoded_bytes()))
+    };
     session.output.info(format_args!(
-        "Checked out {}.\nTo deploy a change, run `cd {}`, edit the files, and run `eccfg commit`.",
+        "Checked out {}.\nTo deploy a change, {enter}edit the files, and run `eccfg commit`.",
         changes::revisions(&heads),
-        shell_quoted(paths_argument(&directory, &paths).as_os_str().as_encoded_bytes()),
     ));
     Ok(())
 }
 
-/// The shell cannot follow a relative path from a directory that the checkout has replaced.
-fn paths_argument<'a>(typed: &'a Path, paths: &'a WorkingCopyPaths) -> &'a Path {
-    if typed.file_name().is_some() { typed } else { &paths.tree }
+/// Completes an interrupted update of the checkout, whose files would otherwise appear to have local changes.
+pub fn finish_update(session: &Session) -> Result<(), Error> {
+    if session.paths().is_ok_and(|paths| paths.updates_in_place && paths.is_updating()) {
+        session.lock_working_copy()?;
+    }
+    Ok(())
 }
 
 /// Gives a command that only reads the history a temporary checkout of `--subcluster`, unless the working copy has it.
