@@ -8,6 +8,8 @@ use ecconfigd_api::{
     DiffNote, EffectiveDiff, FileList, Inspection, InspectionResult, ListedFile, UnusedPath,
     ValueOrigin,
 };
+use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_evaluate::options::similar;
 use ecconfigd_evaluate::{
     ChangedFile, ChangedFileKind, Configuration, Gap, GapCause, Location, NodeId, NodeProfile,
     NodeSet, OptionQuery, QueryError,
@@ -20,6 +22,8 @@ use super::{FileAnalysis, Files, Format, Site};
 const MAX_LISTED_FILES: usize = 10_000;
 /// Maximum number of values whose revision and author are looked up.
 const MAX_BLAMED: usize = 20;
+/// Maximum number of nodes that an error lists.
+const MAX_LISTED_NODES: usize = 10;
 
 /// What to find out about the configuration.
 #[derive(Clone, Debug)]
@@ -41,12 +45,40 @@ pub enum InspectionError {
     /// The node's name is malformed.
     #[error("invalid node name {0:?}")]
     InvalidNode(String),
+    /// The node has not reported, and no directory suggests it.
+    #[error(transparent)]
+    UnknownNode(#[from] UnknownNode),
     /// There are several nodes, and none is selected. Contains the name of one.
     #[error("a node must be specified, such as {0}")]
     NodeRequired(String),
     /// A file cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
+}
+
+/// A name that matches no node.
+#[derive(Debug, thiserror::Error)]
+#[error("node {name:?} not found{details}")]
+pub struct UnknownNode {
+    name: String,
+    details: String,
+}
+
+impl UnknownNode {
+    fn new(name: &str, known: &BTreeSet<String>) -> Self {
+        let mut details = String::new();
+        if !known.is_empty() {
+            let names = Vec::from_iter(known.iter().map(|name| name.as_bytes().to_vec()));
+            details += &format!(
+                "\nnote: known nodes: {}",
+                printable_truncated_list(&names, MAX_LISTED_NODES)
+            );
+        }
+        if let Some(similar) = similar(name, known.iter().map(String::as_str)) {
+            details += &format!("\nhint: did you mean {similar:?}?");
+        }
+        Self { name: name.to_owned(), details }
+    }
 }
 
 /// Runs a query for one node, or else for the `known` nodes and those that the directories suggest. The caller fills
@@ -62,7 +94,7 @@ pub fn inspect(
 ) -> Result<Inspection, InspectionError> {
     let mut warnings = Vec::new();
     let node = node.filter(|_| !matches!(query, SiteQuery::Unused));
-    let selected = node.map(|name| profile_of(name, known, files, &mut warnings)).transpose()?;
+    let selected = node.map(|name| profile_of(name, known, &[files], &mut warnings)).transpose()?;
     let nodes = selected.as_ref().map_or(known, std::slice::from_ref);
     let files = ForNodes { files, nodes, are_all: selected.is_some() };
     let result = match query {
@@ -104,7 +136,7 @@ pub fn inspect(
 /// lists the paths that differ.
 ///
 /// # Errors
-/// If the node's name is malformed, or a file cannot be read.
+/// If the node's name is malformed or unknown, or a file cannot be read.
 pub fn inspect_change(
     sides: [&dyn Files; 2],
     changed: &[String],
@@ -113,13 +145,31 @@ pub fn inspect_change(
 ) -> Result<EffectiveDiff, InspectionError> {
     let (mut nodes, mut warnings) = (known.to_vec(), Vec::new());
     // The other nodes stay, so that their files are not reported as unused.
-    let selected = node.map(|name| profile_of(name, known, sides[1], &mut warnings)).transpose()?;
+    let selected = node.map(|name| profile_of(name, known, &sides, &mut warnings)).transpose()?;
     let node = selected.as_ref().map(|it| it.name.as_str());
     nodes.extend(selected.clone());
     let read = |files| Site::read_configuration(&ForNodes { files, nodes: &nodes, are_all: false });
     let mut diff = effective_diff(&read(sides[0])?, &read(sides[1])?, changed, node);
     diff.notes.extend(warnings.into_iter().map(|text| DiffNote { code: "node".to_owned(), text }));
     Ok(diff)
+}
+
+/// The effective diff between two nodes, each with its own files. `different` lists the paths that differ for them.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn inspect_nodes(
+    sides: [&dyn Files; 2],
+    [first, second]: &[NodeProfile; 2],
+    different: &[String],
+) -> io::Result<EffectiveDiff> {
+    // The diff pairs nodes by name. What a node reads depends only on the rest of its profile.
+    let first = NodeProfile { name: second.name.clone(), ..first.clone() };
+    let read =
+        |files, node| Site::read_configuration(&ForNodes { files, nodes: &[node], are_all: true });
+    let before = read(sides[0], first)?;
+    let after = read(sides[1], second.clone())?;
+    Ok(effective_diff(&before, &after, different, Some(&second.name)))
 }
 
 /// The names of the `known` nodes that are not known to read one of the `changed` paths on either side.
@@ -169,10 +219,14 @@ pub fn origins_to_blame(inspection: &mut Inspection) -> impl Iterator<Item = &mu
     values.iter_mut().filter_map(|value| value.origin.as_mut()).take(MAX_BLAMED)
 }
 
-fn profile_of(
+/// The `known` node with this name, or else the one that a directory in any of the `sites` suggests.
+///
+/// # Errors
+/// If there is no such node, or a file cannot be read.
+pub fn profile_of(
     name: &str,
     known: &[NodeProfile],
-    files: &dyn Files,
+    sites: &[&dyn Files],
     warnings: &mut Vec<String>,
 ) -> Result<NodeProfile, InspectionError> {
     let lower = name.to_ascii_lowercase();
@@ -184,13 +238,18 @@ fn profile_of(
     if !is_node_name(name) {
         return Err(InspectionError::InvalidNode(name.to_owned()));
     }
-    warnings.push(format!("no report from node {name}; assuming the default search path"));
-    // Users often type the full host name, while the directory has the short one.
-    let paths = files.paths();
-    let directories = || paths.iter().filter_map(|path| Some(path.split_once('/')?.0));
-    let similar = || directories().find(|it| is_same_node(&it.to_ascii_lowercase(), &lower));
-    let directory = directories().find(|it| *it == name).or_else(similar);
-    Ok(NodeProfile::new(directory.unwrap_or(name), None, None))
+    let mut names: BTreeSet<String> = known.iter().map(|node| node.name.clone()).collect();
+    for &files in sites {
+        let site = Site::read_configuration(&ForNodes { files, nodes: known, are_all: false })?;
+        let nodes = site.configuration().nodes();
+        if let Some(node) = nodes.find(name) {
+            warnings.push(format!("no report from node {name}; assuming the default search path"));
+            return Ok(NodeProfile::new(&nodes[node].name, None, None));
+        }
+        names.extend(nodes.all().iter().map(|node| nodes[node].name.clone()));
+    }
+    names.remove("");
+    Err(UnknownNode::new(name, &names).into())
 }
 
 /// Files with the nodes to evaluate them for.
@@ -340,7 +399,9 @@ mod tests {
         let of = |node| inspect(&files, &known, node, &SiteQuery::Files);
         assert_eq!(listed(of(Some("MTA1.example.com")).unwrap()), ["0 peer/edge.conf ok"]);
         assert_eq!(listed(of(Some("MTA2.example.com")).unwrap()), ["0 mta2/ecelerity.conf ok"]);
-        assert_eq!(listed(of(Some("mta3")).unwrap()), ["0 ecelerity.conf not found"]);
+        for name in ["mta3", "peer", "default"] {
+            assert!(matches!(of(Some(name)), Err(InspectionError::UnknownNode(_))), "{name}");
+        }
         assert!(matches!(of(Some("../mta2")), Err(InspectionError::InvalidNode(_))));
         assert!(matches!(of(None), Err(InspectionError::NodeRequired(_))));
     }

@@ -43,8 +43,8 @@ pub use drift::{
 pub use foreign::KeyFileSummary;
 pub use format::Format;
 pub use inspect::{
-    InspectionError, SiteQuery, effective_diff, inspect, inspect_change, origins_to_blame,
-    unaffected_nodes,
+    InspectionError, SiteQuery, UnknownNode, effective_diff, inspect, inspect_change,
+    inspect_nodes, origins_to_blame, profile_of, unaffected_nodes,
 };
 pub use private_key::{MAX_KEY_SEARCH, new_private_key};
 pub use render::{Content, ReportFormat, TextStyle, human, human_styled};

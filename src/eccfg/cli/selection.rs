@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use ecconfigd_momentum::{GLOBAL, is_node_name};
 use ecconfigd_worktree::{LocalChange, WorkingCopy};
 
 use super::args::DiffOptions;
@@ -57,6 +58,15 @@ fn ensure_path_exists(
     }
 }
 
+/// Whether the argument is a path that exists in the working copy, or has been deleted from it.
+pub fn is_known_path(working_copy: &WorkingCopy, argument: &Path) -> bool {
+    let Ok(path) = resolve(working_copy, argument) else { return false };
+    working_copy.exists(&path)
+        || working_copy
+            .changes()
+            .is_ok_and(|changes| ensure_path_exists(working_copy, &path, &changes).is_ok())
+}
+
 /// Removes the revisions from `files` and returns them as a range. An existing file is never treated as a revision.
 pub fn take_revisions(working_copy: &WorkingCopy, files: &mut Vec<PathBuf>) -> Option<String> {
     let is_revision = |file: &mut PathBuf| {
@@ -89,10 +99,12 @@ pub fn split_revision(file: &Path) -> Option<(&str, &Path)> {
     Some((revision, Path::new(path)))
 }
 
-/// The arguments of `eccfg diff staging production:12 PATH…`.
+/// The arguments of `eccfg diff staging production:12 PATH…`, or of `eccfg diff --effective mta1 mta2`.
 pub struct SubclusterPair<'a> {
     /// The name and the revision of the old side and the new side.
     pub sides: [(&'a str, &'a str); 2],
+    /// Whether either revision was written out.
+    pub has_revision: bool,
     pub paths: &'a [PathBuf],
 }
 
@@ -102,13 +114,30 @@ impl<'a> SubclusterPair<'a> {
         if options.server || options.change.is_some() || !options.revision.is_empty() {
             return None;
         }
+        Self::split(options, split_subcluster)
+    }
+
+    /// Like [`Self::parse`], for the names of nodes.
+    pub fn of_nodes(options: &'a DiffOptions) -> Option<Self> {
+        Self::split(options, split_node).filter(|_| options.effective)
+    }
+
+    fn split(options: &'a DiffOptions, side: fn(&str) -> Option<(&str, &str)>) -> Option<Self> {
         let (first, rest) = options.files.split_first()?;
         let (first, second, paths) = match first.to_str()?.split_once("..") {
             Some((first, second)) => (first, second, rest),
             None => (first.to_str()?, rest.first()?.to_str()?, &rest[1..]),
         };
-        Some(Self { sides: [split_subcluster(first)?, split_subcluster(second)?], paths })
+        let sides = [side(first)?, side(second)?];
+        let has_revision = sides.map(|(name, _)| name) != [first, second];
+        Some(Self { sides, has_revision, paths })
     }
+}
+
+/// Splits `mta1:12` or `mta1@12` into the node and the revision of its subcluster.
+fn split_node(text: &str) -> Option<(&str, &str)> {
+    let (name, revision) = text.split_once([':', '@']).unwrap_or((text, "HEAD"));
+    (is_node_name(name) && !is_revision(name) && name != GLOBAL).then_some((name, revision))
 }
 
 /// Splits `staging:12` or `staging@12` into the subcluster and the revision, which is `HEAD` if there is none.

@@ -25,7 +25,7 @@ use self::change::{
 };
 use self::changes::ChangeFilter;
 use self::inspect::{access, blame, cat, check, diff, eval, info, log, ls, status};
-use self::promote::{cherry_pick, compare};
+use self::promote::cherry_pick;
 use self::setup::{bootstrap, checkout, join, login, password, register, takeover, trust};
 use crate::Error;
 use crate::cli::args::{AccessCommand, EccfgCommand, NodesCommand, SubclusterCommand};
@@ -61,10 +61,14 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     }
     if let EccfgCommand::Diff(options) = &command
         && options.effective
-        && SubclusterPair::parse(options).is_none()
         && let Some(clone) = check::clone_of_caller(session)
     {
-        return inspect::effective_diff::run_in_clone(session, options, &clone);
+        if inspect::node_diff::try_in_clone(session, options, &clone)? {
+            return Ok(());
+        }
+        if SubclusterPair::parse(options).is_none() {
+            return inspect::effective_diff::run_in_clone(session, options, &clone);
+        }
     }
     if let EccfgCommand::Files(options) = &command
         && let Some(clone) = check::clone_of_caller(session)
@@ -117,10 +121,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Audit(options) => audit::run(session, &options),
         EccfgCommand::Account(command) => run_account_command(session, command),
         EccfgCommand::Info => info::run(session),
-        EccfgCommand::Diff(options) => match compare::subclusters(session, &options) {
-            Some(pair) => compare::run(session, &options, &pair),
-            None => diff::run(session, options),
-        },
+        EccfgCommand::Diff(options) => diff::run(session, options),
         EccfgCommand::CherryPick(options) => cherry_pick::run(session, &options),
         EccfgCommand::Check(options) => check::run(session, &options, &files),
         EccfgCommand::Eval(options) => eval::values(session, &options, None),

@@ -1,7 +1,8 @@
 //! Validates a change by comparing the files before and after it.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use ecconfigd_agent::settings_at;
 use ecconfigd_api::EffectiveDiff;
@@ -9,10 +10,12 @@ use ecconfigd_base::secret_path;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_git::file_history::CommittedFile;
 use ecconfigd_momentum::config::Severity;
+use ecconfigd_momentum::include_path::WORKING_COPY;
+use ecconfigd_momentum::is_same_node;
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings, ValidationSettings};
 use ecconfigd_validation::{
-    Format, MAX_KEY_SEARCH, Report, Site, inspect_change, new_private_key, validate_all,
-    validate_change,
+    Format, MAX_KEY_SEARCH, Report, Site, inspect_change, inspect_nodes, new_private_key,
+    validate_all, validate_change,
 };
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
@@ -118,6 +121,57 @@ impl<'r> Comparison<'r> {
         });
         inspect_change([&before, &after], &Vec::from_iter(changed.cloned()), known, node)
             .map_err(|error| Error::refused(error.to_string(), []))
+    }
+
+    /// The effective values that differ between two nodes. Each reads the files after the change of its side.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub fn node_diff(
+        sides: [&Self; 2],
+        nodes: &[NodeProfile; 2],
+        known: &[NodeProfile],
+    ) -> Result<EffectiveDiff, Error> {
+        let known = [known, nodes].concat();
+        let visible = [0, 1].map(|side| sides[side].visible_files(&nodes[side], &known));
+        let mut different = BTreeSet::new();
+        for (own, other) in [(0, 1), (1, 0)] {
+            for (name, &path) in &visible[own] {
+                let counterpart = visible[other].get(name).map(|&path| sides[other].after[path].id);
+                if counterpart != Some(sides[own].after[path].id) {
+                    different.insert(path.to_owned());
+                }
+            }
+        }
+        let different = Vec::from_iter(different);
+        sides[0]
+            .inspect(|first| {
+                sides[1].inspect(|second| inspect_nodes([first, second], nodes, &different))
+            })
+            .map_err(Error::file("the configuration".as_ref()))
+    }
+
+    /// The paths of the files that a node can use, by the name that it finds them under: relative to its search path, or
+    /// else absolute.
+    fn visible_files(&self, node: &NodeProfile, known: &[NodeProfile]) -> BTreeMap<String, &str> {
+        let mut visible = BTreeMap::new();
+        let mut unsearched: BTreeSet<&str> = self.after.keys().map(String::as_str).collect();
+        for directory in &node.search_path {
+            let Ok(directory) = Path::new(directory).strip_prefix(WORKING_COPY) else { continue };
+            for path in self.after.keys() {
+                if let Ok(name) = Path::new(path).strip_prefix(directory) {
+                    visible.entry(name.display().to_string()).or_insert(path.as_str());
+                    unsearched.remove(path.as_str());
+                }
+            }
+        }
+        for path in unsearched {
+            let top = path.split('/').next().unwrap_or(path).to_ascii_lowercase();
+            if !known.iter().any(|other| is_same_node(&other.name, &top)) {
+                visible.insert(format!("{WORKING_COPY}/{path}"), path);
+            }
+        }
+        visible
     }
 
     fn site(&self, files: &FilesByPath<'_>, parsed_files: &ParsedFiles) -> Result<Site, Error> {

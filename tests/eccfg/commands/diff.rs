@@ -146,7 +146,7 @@ fn read_only_commands_write_no_objects() {
 #[test]
 fn effective_diff_shows_values_instead_of_lines() {
     let server = Server::start_without_validation();
-    let machine = Machine::of(&server);
+    let machine = Machine::named(&server, "mta7");
     machine.commit_file("default/ecelerity.conf", "Max_Retries = 4\nMessage_Expiration = 600\n");
     machine.write("default/ecelerity.conf", "include \"moved.conf\"\nMessage_Expiration = 600\n");
     machine.write("default/moved.conf", "max_retries = \"4\"\n");
@@ -164,4 +164,53 @@ fn effective_diff_shows_values_instead_of_lines() {
     assert!(String::from_utf8_lossy(&committed.stderr).contains("max_retries: 4 -> 5 for all"));
     assert!(!succeeds(committed).contains("max_retries"));
     assert_eq!(machine.ok("diff --effective -c 3"), shown);
+}
+
+#[test]
+fn effective_diff_compares_two_nodes() {
+    let server = Server::start_without_validation();
+    let machine = Machine::named(&server, "mta1");
+    Machine::named(&server, "plain.example.com").ok("pull");
+    machine.write("default/ecelerity.conf", "Max_Retries = 4\n");
+    machine.write("mta1/ecelerity.conf", "Max_Retries = 11\n");
+    machine.write("mta1/policy.lua", "-- mta1\n");
+    succeeds(machine.run("commit --add-all -m Retries"));
+    succeeds(machine.run("subcluster create west"));
+    let west = Machine::new(&server);
+    west.bootstrap("--clustername west --node-name west1");
+    west.commit_file("default/ecelerity.conf", "Max_Retries = 9\n");
+    machine.write("mta2/ecelerity.conf", "Max_Retries = 77\n");
+    machine.write("lua/shared.lua", "-- shared\n");
+
+    for (names, expected) in [
+        ("mta1 mta2", "max_retries: 11 -> 77\n"),
+        ("mta1 mta2", "not compared: mta1/policy.lua\n"),
+        ("plain.example.com MTA1", "max_retries: 4 -> 11\n"),
+        ("mta1 west1", "max_retries: 11 -> 9\n"),
+        ("mta1:2 plain:2", "max_retries: 11 -> 4\n"),
+        ("./mta1 ./default", "No effective changes.\n"),
+    ] {
+        let shown = succeeds(machine.run(&format!("diff --effective {names}")));
+        assert!(shown.contains(expected), "{names}: {shown}");
+    }
+    checked_json(
+        "eccfg diff --effective",
+        &succeeds(machine.run("diff --effective mta1 mta2 --json")),
+    );
+    for (code, line, expected) in [
+        (1, "diff --effective mta1 mta9", "node \"mta9\" not found"),
+        (1, "diff --effective mta1 lua", "./lua"),
+        (1, "diff --effective --node mta9", "known nodes: mta1, mta2"),
+        (1, "eval --node west1 max_retries", "node \"west1\" not found"),
+        (1, "diff lua", "not under version control"),
+        (2, "diff --effective mta1 mta2 -r 1", "mta1:REVISION"),
+        (2, "diff --effective mta1 mta2 --node mta1", "cannot use --node"),
+        (2, "diff --effective mta1 mta2 plain", "further arguments"),
+        (1, "diff --effective mta1 default", "not a subcluster"),
+        (2, "diff --effective mta1 mta2 --subcluster west", "--subcluster"),
+        (2, "diff -c 2 1", "cannot use --change"),
+    ] {
+        let printed = machine.fails(code, line);
+        assert!(printed.contains(expected), "{line}: {printed}");
+    }
 }

@@ -85,6 +85,7 @@ fn reported_search_path_is_used_by_other_nodes_and_by_the_server() {
         ("default/eval?r=9", "not-found"),
         ("default/eval?r=x", "invalid-request"),
         ("default/eval?node=mta1&word=binding&word=typo", "not-found"),
+        ("default/eval?node=typo", "not-found"),
         ("default/eval?node=..%2Fx", "invalid-request"),
         ("default/files", "invalid-request"),
         ("typo/files", "no-such-subcluster"),
@@ -94,7 +95,11 @@ fn reported_search_path_is_used_by_other_nodes_and_by_the_server() {
 
     server.kill();
     assert!(edge.ok("eval message_expiration").contains("message_expiration = 7\n"));
-    assert!(desk.warns("eval --node edge1 message_expiration").contains("assuming the default"));
+    let printed = desk.fails(1, "eval --node edge1 message_expiration");
+    assert!(
+        printed.contains("cannot get the nodes' reports") && printed.contains("not found"),
+        "{printed}"
+    );
 }
 
 #[test]
@@ -114,6 +119,7 @@ fn eval_works_in_a_git_clone() {
         let mut command = machine.eccfg(&[&["diff", "--effective"], arguments].concat());
         text(&command.current_dir(&clone.path).output().unwrap())
     };
+    assert!(eval(&["--global-revision", "1"]).contains("cannot use --global-revision"));
     let changed = diff(&[]);
     assert!(changed.contains("retry_interval: 600 -> 60\n"), "{changed}");
     clone.git(&["commit", "--all", "-m", "Retry sooner"]);
@@ -124,4 +130,6 @@ fn eval_works_in_a_git_clone() {
     }
     let shown = eval(&["-r", "2"]);
     assert!(shown.contains("= 600\n") && shown.contains("revision 2 by admin\n"), "{shown}");
+    clone.write("mta2/node.conf", "Retry_Interval = 90\n");
+    assert!(diff(&["mta1", "mta2"]).contains("retry_interval: 60 -> 90\n"));
 }

@@ -348,16 +348,19 @@ pub enum EccfgCommand {
     /// Show the working copy's subcluster, server and revision.
     #[command(after_help = examples(&["eccfg info"]))]
     Info,
-    /// Show local changes, or compare revisions or subclusters.
+    /// Show local changes, or compare revisions, subclusters or nodes.
     ///
     /// With the names of two subclusters, each optionally with :REVISION, shows what would turn the first into the
     /// second. The directories of nodes that only one of them has are skipped. Secrets are compared, but never shown.
+    ///
+    /// With --effective and the names of two nodes, shows the values that differ between them.
     #[command(after_help = examples(&[
         "eccfg diff",
         "eccfg diff --server",
         "eccfg diff -r 41:47 default",
         "eccfg diff -r yesterday",
         "eccfg diff --effective -c 47",
+        "eccfg diff --effective mta1 mta2",
         "eccfg diff production staging",
         "eccfg diff --effective production staging:12",
     ]))]

@@ -9,10 +9,12 @@ use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, WorkingCopy};
 use git2::Oid;
 
 use super::effective_diff::EffectiveView;
+use super::node_diff;
 use crate::Error;
 use crate::cli::args::DiffOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::{selected_changes, split_subcluster, take_revisions};
+use crate::commands::promote::compare;
 use crate::history::{History, RevisionRange};
 use crate::login::LoginAs;
 use crate::output::color::PaintedText;
@@ -26,6 +28,22 @@ enum DiffFormat {
 }
 
 pub fn run(session: &Session, options: DiffOptions) -> Result<(), Error> {
+    if options.staged {
+        session.output.note("--staged has no effect, because eccfg has no staging area");
+    }
+    let nodes = node_diff::names(session, &options);
+    if let Some(pair) = &nodes
+        && node_diff::try_in_working_copy(session, &options, pair)?
+    {
+        return Ok(());
+    }
+    match nodes.or_else(|| compare::subclusters(session, &options)) {
+        Some(pair) => compare::run(session, &options, &pair),
+        None => diff_working_copy(session, options),
+    }
+}
+
+fn diff_working_copy(session: &Session, options: DiffOptions) -> Result<(), Error> {
     let format = &match options {
         DiffOptions { effective: true, .. } => {
             DiffFormat::Effective(EffectiveView::new(session, &options)?)
@@ -69,6 +87,14 @@ fn diff_local(
         true => take_revisions(&working_copy, &mut files),
         false => Some(options.revision.join(":")),
     };
+    if let Some(range) = &range
+        && options.change.is_some()
+    {
+        return Err(Error::usage(
+            format!("cannot use --change together with revision {range}"),
+            ["to compare two revisions, run `eccfg diff -r REVISION:REVISION`"],
+        ));
+    }
     let selection = Selection::new(&working_copy, &files)?;
     let mut differences = Vec::new();
     if range.is_none() && options.change.is_none() {
@@ -179,11 +205,19 @@ impl<'w> Selection<'w> {
                 files.keys().any(|file| is_within(&checkout.tree_path(file), path))
             };
             let mut all = differences.iter();
-            let is_known = path.is_empty()
-                || self.working_copy.exists(path)
+            let is_known = self.working_copy.locate(path).1.is_empty()
                 || all.any(|(checkout, before, after)| {
                     contains_path(checkout, before) || contains_path(checkout, after)
                 });
+            if !is_known && self.working_copy.exists(path) {
+                return Err(Error::refused(
+                    format!(
+                        "{} is not under version control on either side of the comparison",
+                        printable(path)
+                    ),
+                    ["to list the untracked files, run `eccfg status --ignored`"],
+                ));
+            }
             if !is_known {
                 let own = &self.working_copy.checkouts[0].subcluster;
                 if let Some((name, revision)) = str::from_utf8(path).ok().and_then(split_subcluster)

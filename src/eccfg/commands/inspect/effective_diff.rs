@@ -1,9 +1,7 @@
 //! `eccfg diff --effective`: shows which effective values change, for which scopes and nodes.
 
-use ecconfigd_agent::own_profile;
 use ecconfigd_api::{ComparedValue, EffectiveDiff};
 use ecconfigd_evaluate::NodeProfile;
-use ecconfigd_momentum::is_same_node;
 use ecconfigd_worktree::read_tree;
 use git2::Commit;
 
@@ -13,7 +11,7 @@ use crate::cli::args::{DiffOptions, OutputFormat};
 use crate::history::RevisionRange;
 use crate::output::color::{Highlight, PaintedText};
 use crate::session::Session;
-use crate::validate::nodes::reported;
+use crate::validate::nodes::{reported, reported_and_own};
 use crate::validate::{Comparison, GitClone};
 
 /// What to compare, and how to show it.
@@ -30,13 +28,10 @@ impl EffectiveView {
     /// If the working copy or this node's settings cannot be read.
     pub fn new(session: &Session, options: &DiffOptions) -> Result<Self, Error> {
         let working_copy = session.working_copy()?;
-        let mut nodes = reported(session, &working_copy).unwrap_or_default();
-        let own = own_profile(session.agent())?;
-        if options.node.as_ref().is_some_and(|name| is_same_node(name, &own.name)) {
-            // This node's own settings are more recent than its report.
-            nodes.retain(|node| !node.name.eq_ignore_ascii_case(&own.name));
-            nodes.push(own);
-        }
+        let nodes = match options.node {
+            Some(_) => reported_and_own(session, &working_copy)?,
+            None => reported(session, &working_copy).unwrap_or_default(),
+        };
         Ok(Self::of_nodes(nodes, options))
     }
 
@@ -51,13 +46,18 @@ impl EffectiveView {
     /// If a file cannot be read.
     pub fn render(&self, comparison: &Comparison<'_>) -> Result<PaintedText, Error> {
         let diff = comparison.effective_diff(&self.nodes, self.selected.as_deref())?;
-        let mut text = PaintedText::default();
-        match self.format {
-            OutputFormat::Json => ecconfigd_base::json::print(&diff),
-            OutputFormat::Text => write(&diff, &mut text),
-        }
-        Ok(text)
+        Ok(render(&diff, self.format))
     }
+}
+
+/// The text to print. JSON is printed at once instead.
+pub fn render(diff: &EffectiveDiff, format: OutputFormat) -> PaintedText {
+    let mut text = PaintedText::default();
+    match format {
+        OutputFormat::Json => ecconfigd_base::json::print(diff),
+        OutputFormat::Text => write(diff, &mut text),
+    }
+    text
 }
 
 /// Runs `eccfg diff --effective` in a git clone. Only pushed commits have revision numbers.

@@ -10,4 +10,5 @@ pub mod eval;
 pub mod info;
 pub mod log;
 pub mod ls;
+pub mod node_diff;
 pub mod status;

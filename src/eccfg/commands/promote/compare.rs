@@ -1,15 +1,15 @@
-//! `eccfg diff SUBCLUSTER SUBCLUSTER`: compares the committed files of two subclusters.
+//! `eccfg diff SUBCLUSTER SUBCLUSTER`: compares the committed files of two subclusters, or of two nodes.
 
 use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
 
 use ecconfigd_base::json;
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
 use ecconfigd_client as client;
-use ecconfigd_client::Remote;
+use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_validation::profile_of;
 use ecconfigd_worktree::{GLOBAL, TreeFiles};
 
 use super::{
@@ -18,9 +18,10 @@ use super::{
 };
 use crate::Error;
 use crate::cli::args::DiffOptions;
-use crate::cli::paths::{is_within, resolve};
-use crate::cli::selection::SubclusterPair;
+use crate::cli::paths::is_within;
+use crate::cli::selection::{SubclusterPair, is_known_path};
 use crate::commands::inspect::effective_diff::EffectiveView;
+use crate::commands::inspect::node_diff::{ComparedNodes, ensure_only_names_select};
 use crate::login::LoginAs;
 use crate::output::changes::file_json;
 use crate::output::patch::PatchFormat;
@@ -34,16 +35,58 @@ const MAX_LISTED: usize = 10;
 pub fn subclusters<'a>(session: &Session, options: &'a DiffOptions) -> Option<SubclusterPair<'a>> {
     let pair = SubclusterPair::parse(options)?;
     let Ok(working_copy) = session.working_copy() else { return Some(pair) };
-    let is_path = |argument: &Path| {
-        resolve(&working_copy, argument).is_ok_and(|path| {
-            let is_deleted = || {
-                let changes = working_copy.changes().unwrap_or_default();
-                changes.iter().any(|change| is_within(&working_copy.path_of(change), &path))
-            };
-            working_copy.exists(&path) || is_deleted()
+    (!options.files.iter().take(2).all(|argument| is_known_path(&working_copy, argument)))
+        .then_some(pair)
+}
+
+/// Compares two nodes with the files on the server.
+fn compare_nodes(
+    session: &Session,
+    options: &DiffOptions,
+    pair: &SubclusterPair<'_>,
+    remote: &mut Remote,
+    heads: &[SubclusterHead],
+) -> Result<(), Error> {
+    let rows = remote.nodes(None)?.rows;
+    let known = profiles(rows.clone());
+    let mut scratch = ScratchRepository::new()?;
+    let mut fetch = |(name, revision): (&str, &str)| -> Result<_, Error> {
+        let profile = profile_of(name, &known, &[], &mut Vec::new()).map_err(|error| {
+            Error::refused(
+                error,
+                [&format!("no subcluster has that name either; for a path, write ./{name}")],
+            )
+        })?;
+        let row =
+            rows.iter().find(|row| row.node == profile.name).expect("each profile is from a row");
+        Ok((profile, scratch.fetch(session, remote, heads, (&row.subcluster, revision))?))
+    };
+    let (first, from) = fetch(pair.sides[0])?;
+    let (second, to) = fetch(pair.sides[1])?;
+    let global = scratch.fetch(session, remote, heads, (GLOBAL, "HEAD"))?;
+
+    let part = |prefix, revision: FetchedRevision<'_>| -> Result<Part<'_>, Error> {
+        Ok(Part {
+            repository: scratch.repository(),
+            prefix,
+            base: Some(revision.commit),
+            before: TreeFiles::new(),
+            after: scratch.files(revision)?,
         })
     };
-    (!options.files.iter().take(2).all(|argument| is_path(argument))).then_some(pair)
+    let before = Comparison::new(from.subcluster, &[part("", from)?, part("global/", global)?]);
+    let after = Comparison::new(to.subcluster, &[part("", to)?, part("global/", global)?]);
+    let mut revisions =
+        Vec::from([from, to, global].map(|side| format!("{}:{}", side.subcluster, side.number)));
+    revisions.dedup();
+    let nodes = ComparedNodes {
+        profiles: [first, second],
+        files: [&before, &after],
+        known: &known,
+        source: revisions.join(", "),
+        warnings: Vec::new(),
+    };
+    nodes.print(session, options, pair)
 }
 
 pub fn run(
@@ -52,9 +95,32 @@ pub fn run(
     pair: &SubclusterPair<'_>,
 ) -> Result<(), Error> {
     let [from, to] = pair.sides;
+    ensure_only_names_select(session, options, pair)?;
     ensure_same_kind(from.0, to.0)?;
     // A node's key gives access only to its own subcluster.
     let (mut remote, heads) = session.connect_to_any(LoginAs::Caller)?;
+    let is_subcluster = |name: &str| heads.iter().any(|head| head.name == name);
+    if options.effective {
+        match [from.0, to.0].map(|name| (name, is_subcluster(name))) {
+            [(_, true), (_, true)] => {}
+            [(_, false), (_, false)] => {
+                return compare_nodes(session, options, pair, &mut remote, &heads);
+            }
+            [(subcluster, true), (other, false)] | [(other, false), (subcluster, true)] => {
+                return Err(Error::refused(
+                    format!(
+                        "cannot compare subcluster {subcluster} with {other:?}, which is not a subcluster"
+                    ),
+                    [
+                        "to list the subclusters, run `eccfg subcluster clusters`",
+                        &format!(
+                            "to select two directories instead, write ./{subcluster} ./{other}"
+                        ),
+                    ],
+                ));
+            }
+        }
+    }
     let (remote, mut scratch) = (&mut remote, ScratchRepository::new()?);
     let from = scratch.fetch(session, remote, &heads, from)?;
     let to = scratch.fetch(session, remote, &heads, to)?;

@@ -72,6 +72,7 @@ pub(super) async fn get(
 fn problem(error: InspectionError) -> Problem {
     let code = match &error {
         InspectionError::Query(error) if error.is_not_found() => ErrorCode::NotFound,
+        InspectionError::UnknownNode(_) => ErrorCode::NotFound,
         _ => ErrorCode::InvalidRequest,
     };
     Problem::new(code, error.to_string())

@@ -14,7 +14,7 @@ use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
 use crate::Error;
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions, OutputFormat};
 use crate::session::Session;
-use crate::validate::nodes::reported;
+use crate::validate::nodes::{NO_REPORTS, reported};
 use crate::validate::{Comparison, GitClone, Part};
 
 /// Runs `eccfg eval` in this clone, or else in the node's working copy.
@@ -97,9 +97,10 @@ impl Request<'_> {
     /// Only a query about other nodes contacts a server.
     fn nodes(&self, session: &Session, working_copy: &WorkingCopy) -> Result<QueriedNodes, Error> {
         if session.user.is_some() {
-            let known = reported(session, working_copy).unwrap_or_default();
+            let known = reported(session, working_copy);
+            let warnings = Vec::from_iter(known.is_none().then(|| NO_REPORTS.to_owned()));
             let selected = self.options.node.clone();
-            return Ok(QueriedNodes { known, selected, warnings: Vec::new() });
+            return Ok(QueriedNodes { known: known.unwrap_or_default(), selected, warnings });
         }
         let own = own_profile(session.agent())?;
         let selected = self.options.node.clone().or((!self.is_for_all).then(|| own.name.clone()));
@@ -115,15 +116,11 @@ impl Request<'_> {
             known.iter_mut().filter(|it| is_own(&it.name)).for_each(|it| it.clone_from(&own));
             return Ok(QueriedNodes { known, selected, warnings: Vec::new() });
         }
-        let warning = match selected {
-            Some(_) => "cannot get the nodes' reports from a server",
-            None => "cannot get the nodes' reports from a server; inferring nodes from directories",
-        };
         // If this node were the only known one, files that only the others read would seem unused.
         let others = NodeProfile { is_assumed: true, ..NodeProfile::new("", None, None) };
         let is_custom = custom_profile(&own, &own.name) != (None, None);
         let known = if is_custom { vec![own, others] } else { Vec::new() };
-        Ok(QueriedNodes { known, selected, warnings: vec![warning.to_owned()] })
+        Ok(QueriedNodes { known, selected, warnings: vec![NO_REPORTS.to_owned()] })
     }
 
     fn inspect(
@@ -133,6 +130,23 @@ impl Request<'_> {
         mut nodes: QueriedNodes,
     ) -> Result<Inspection, Error> {
         let InspectionOptions { revision, global_revision, .. } = self.options;
+        if global_revision.is_some() {
+            match parts.iter().position(|part| !part.prefix.is_empty()) {
+                None => {
+                    return Err(Error::usage(
+                        "cannot use --global-revision without a clone of global in global/",
+                        [],
+                    ));
+                }
+                Some(0) if revision.is_some() => {
+                    return Err(Error::usage(
+                        "--revision and --global-revision both select a revision of global here",
+                        ["omit one of them"],
+                    ));
+                }
+                Some(_) => {}
+            }
+        }
         let mut versions = Vec::new();
         for (index, part) in parts.iter_mut().enumerate() {
             let wanted = revision.as_ref().filter(|_| index == 0);
@@ -143,7 +157,11 @@ impl Request<'_> {
         let run = |files: &dyn Files| {
             inspect(files, &nodes.known, nodes.selected.as_deref(), &self.query)
         };
-        let mut inspection = Comparison::new(subcluster, &parts).inspect(run).map_err(explained)?;
+        let mut inspection = Comparison::new(subcluster, &parts).inspect(run).map_err(|error| {
+            // They may be the reason why a name is unknown.
+            nodes.warnings.iter().for_each(ecconfigd_base::print::warning);
+            explained(error)
+        })?;
         nodes.warnings.append(&mut inspection.warnings);
         inspection.warnings = nodes.warnings;
         for (part, versions) in parts.iter().zip(&versions) {
@@ -153,10 +171,11 @@ impl Request<'_> {
     }
 }
 
-fn explained(error: InspectionError) -> Error {
+pub fn explained(error: InspectionError) -> Error {
     match error {
         InspectionError::Io(error) => Error::file("the configuration".as_ref())(error),
         InspectionError::Query(error) if error.is_not_found() => Error::refused(error, []),
+        InspectionError::UnknownNode(error) => Error::refused(error, []),
         InspectionError::NodeRequired(ref node) => Error::usage(
             "there are several nodes, and none is selected",
             [&format!("to select one, run `eccfg files --node {node}`")],
