@@ -32,6 +32,12 @@ impl<'t> RevisionRange<'t> {
         let or = |text: &'t str, default| if text.is_empty() { default } else { text };
         Self { from: or(from, "1"), to: Some(or(to, "HEAD")), excludes_from }
     }
+
+    /// Whether the range means the same in every repository.
+    pub fn is_by_time(&self) -> bool {
+        date_of(self.from).is_some()
+            && self.to.is_none_or(|to| to == "HEAD" || date_of(to).is_some())
+    }
 }
 
 /// Whether the text has the form of a revision or range. The caller must check that no file has this name.

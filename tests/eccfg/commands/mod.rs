@@ -9,6 +9,7 @@ mod clone_overlay;
 mod commit;
 mod completion;
 mod cp;
+mod dates;
 mod delete;
 mod diff;
 pub mod eval;

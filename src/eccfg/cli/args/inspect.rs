@@ -63,7 +63,7 @@ pub struct InspectionOptions {
     /// Node to evaluate [default: this node; in a git clone, all nodes].
     #[arg(long, value_name = "NODE")]
     pub node: Option<String>,
-    /// Revision to evaluate [default: the working copy].
+    /// Revision to evaluate, or a time such as 'tuesday 14:00' [default: the working copy].
     #[arg(short, long, value_name = "REVISION")]
     pub revision: Option<String>,
     /// Revision of global to evaluate [default: the checked-out one].

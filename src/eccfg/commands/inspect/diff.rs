@@ -97,31 +97,28 @@ fn diff_local(
     }
     let selection = Selection::new(&working_copy, &files)?;
     let mut differences = Vec::new();
-    if range.is_none() && options.change.is_none() {
-        for (number, checkout) in working_copy.checkouts.iter().enumerate() {
-            checkout.keep_new_objects_in_memory()?;
-            let before = checkout.files(Some(working_copy.head(checkout)?))?;
-            differences.push((checkout, before, local_files(&working_copy, number, format)?));
+    let range = range.as_deref().map(RevisionRange::parse);
+    // A number belongs to one repository, but a time applies to global too.
+    let covers_all =
+        options.change.is_none() && range.as_ref().is_none_or(RevisionRange::is_by_time);
+    for (number, checkout) in working_copy.checkouts.iter().enumerate() {
+        if !covers_all && number != selection.only_checkout()? {
+            continue;
         }
-    } else {
-        let number = selection.only_checkout()?;
-        let checkout = &working_copy.checkouts[number];
         checkout.keep_new_objects_in_memory()?;
-        let history = History::of(&working_copy, checkout)?;
+        let history = || History::of(&working_copy, checkout);
         let files_at =
-            |text| Ok::<_, Error>(checkout.files(Some(history.find(text)?.commit.id()))?);
-        let (before, after) = match (options.change, range.as_deref().map(RevisionRange::parse)) {
+            |text| Ok::<_, Error>(checkout.files(Some(history()?.find(text)?.commit.id()))?);
+        let on_disk = || local_files(&working_copy, number, format);
+        let (before, after) = match (&options.change, &range) {
             (Some(change), _) => {
-                let commit = history.find(&change)?.commit;
+                let commit = history()?.find_change(change)?.commit;
                 (checkout.files(commit.parent_id(0).ok())?, checkout.files(Some(commit.id()))?)
             }
-            (None, Some(RevisionRange { from, to: Some(to), .. })) => {
-                (files_at(from)?, files_at(to)?)
+            (None, Some(range)) => {
+                (files_at(range.from)?, range.to.map_or_else(on_disk, files_at)?)
             }
-            (None, range) => {
-                let from = range.map_or("BASE", |range| range.from);
-                (files_at(from)?, local_files(&working_copy, number, format)?)
-            }
+            (None, None) => (checkout.files(Some(working_copy.head(checkout)?))?, on_disk()?),
         };
         differences.push((checkout, before, after));
     }

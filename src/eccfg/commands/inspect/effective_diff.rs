@@ -85,7 +85,7 @@ pub fn run_in_clone(
         let repository = own.repository;
         let files = |commit: &Commit<'_>| read_tree(repository, Some(commit.tree_id()));
         if let Some(change) = &options.change {
-            let commit = history.find(change)?.commit;
+            let commit = history.find_change(change)?.commit;
             let parent = commit.parent(0).ok().map(|parent| parent.tree_id());
             (own.before, own.after) = (read_tree(repository, parent)?, files(&commit)?);
         } else {

@@ -13,6 +13,7 @@ use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
 
 use crate::Error;
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions, OutputFormat};
+use crate::history::date_of;
 use crate::session::Session;
 use crate::validate::nodes::{NO_REPORTS, reported};
 use crate::validate::{Comparison, GitClone, Part};
@@ -147,10 +148,13 @@ impl Request<'_> {
                 Some(_) => {}
             }
         }
+        // A number belongs to one repository, but a time applies to global too.
+        let time = revision.as_ref().filter(|text| date_of(text).is_some());
+        let global_revision = global_revision.as_ref().or(time);
         let mut versions = Vec::new();
         for (index, part) in parts.iter_mut().enumerate() {
             let wanted = revision.as_ref().filter(|_| index == 0);
-            let wanted = wanted.or(global_revision.as_ref().filter(|_| !part.prefix.is_empty()));
+            let wanted = wanted.or(global_revision.filter(|_| !part.prefix.is_empty()));
             let wanted = wanted.map(String::as_str).or(self.is_committed().then_some("BASE"));
             versions.push(Versions::select(part, wanted)?);
         }
