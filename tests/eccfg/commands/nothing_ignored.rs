@@ -20,7 +20,7 @@ const ACCEPTED_EVERYWHERE: [&str; 8] = [
 /// The other global options, each with a value that does not exist. Whether a command uses the option or rejects it, it
 /// has to fail and name the one or the other.
 const SELECTING: [(&str, &str); 3] =
-    [("--subcluster", "nowhere"), ("--server", "localhost:1"), ("--signing-key", "/no/key")];
+    [("--subcluster", "nowhere"), ("--server", "nowhere.invalid"), ("--signing-key", "/no/key")];
 
 /// A command line for each command: its shortest example.
 fn command_lines() -> Vec<Vec<String>> {
@@ -62,9 +62,22 @@ fn every_command_uses_or_rejects_every_other_global_option() {
         for (option, value) in SELECTING {
             let mut words = vec![option, value];
             words.extend(line.iter().map(String::as_str));
-            let output = machine.eccfg(&words).output().unwrap();
-            let printed = text(&output);
-            if output.status.success() || !printed.contains(option) && !printed.contains(value) {
+            // Some commands stop early without a terminal or a new password.
+            if words.ends_with(&["account", "add", "monitoring"]) {
+                words.push("--no-password");
+            }
+            let (code, printed) = if words.contains(&"edit") {
+                machine.interact(&words.join(" "), &[])
+            } else {
+                let output = machine.eccfg(&words).output().unwrap();
+                (output.status.code(), text(&output))
+            };
+            // On a node, a subcluster is required only if the command has turned to the other server.
+            let needs_subcluster =
+                option == "--server" && printed.contains("no subcluster was given");
+            let is_noticed =
+                printed.contains(option) || printed.contains(value) || needs_subcluster;
+            if code == Some(0) || !is_noticed {
                 ignored.push(format!("{}\n{printed}", words.join(" ")));
             }
         }
@@ -117,6 +130,7 @@ fn a_name_that_matches_nothing_is_an_error() {
         "delete typo",
         "diff typo",
         "drift typo",
+        "logout typo",
         "log typo",
         "log default typo",
         "ls typo",
@@ -141,5 +155,5 @@ fn a_name_that_matches_nothing_is_an_error() {
         assert!(!output.status.success() && printed.contains("typo"), "{line}: {printed}");
     }
     machine.fails(1, "nodes --subcluster mta1");
-    machine.ok("audit --account admin --action member");
+    assert!(machine.run("audit --account admin --action member").status.success());
 }

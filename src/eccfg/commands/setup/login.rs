@@ -92,6 +92,11 @@ fn token_name() -> String {
 pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<(), Error> {
     let stored = session.user.as_ref().and_then(|user| Some((user, user.login.as_ref()?)));
     let Some((user, login)) = stored else {
+        // After a typo, the user would believe that the token is revoked.
+        if let Some(user) = session.user.as_ref().filter(|_| session.options.server_url.is_some()) {
+            let hint = "to end the last login, run `eccfg logout`";
+            return Err(Error::refused(format!("not logged in to {}", user.server), [hint]));
+        }
         session.output.info("Not logged in.");
         return Ok(());
     };
