@@ -1,4 +1,4 @@
-//! The responses of `/subclusters/NAME/eval` and `/subclusters/NAME/files`, which `eccfg eval` and `eccfg files` print.
+//! The responses that `eccfg eval`, `eccfg files` and `eccfg grep` print.
 
 use serde::{Deserialize, Serialize};
 
@@ -73,4 +73,30 @@ pub struct UnusedPath {
     pub path: String,
     /// The file that nodes read instead.
     pub hidden_by: Option<String>,
+}
+
+/// The result of a search of committed files.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SearchResults {
+    /// The subclusters that the search applies to.
+    pub subclusters: Vec<String>,
+    /// The matches, ordered by subcluster, path and line.
+    pub matches: Vec<SearchMatch>,
+    /// Why there may be more matches. Empty if the result is complete.
+    pub warnings: Vec<String>,
+}
+
+/// A line or a file that matches a search.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SearchMatch {
+    /// The subcluster, or `global`.
+    pub subcluster: String,
+    /// The path in the subcluster.
+    pub path: String,
+    /// The line number, unless only files are listed.
+    pub line: Option<usize>,
+    /// That line, with keys and passwords masked. A long one is shortened to the part around the match.
+    pub text: Option<String>,
 }

@@ -51,7 +51,9 @@ pub use evaluation::{
 };
 pub use event::Event;
 pub use failure::{FailureStage, NodeFailure, SubclusterRevision};
-pub use inspection::{FileList, Inspection, InspectionResult, ListedFile, UnusedPath};
+pub use inspection::{
+    FileList, Inspection, InspectionResult, ListedFile, SearchMatch, SearchResults, UnusedPath,
+};
 pub use members::{
     AdmitRequest, Admitted, CertificateDates, CertificateNotice, Impairment, MAX_CLOCK_SKEW,
     MemberList, MemberRole, MemberStatus, PasswordRequest, SelfReportedStatus,

@@ -14,6 +14,8 @@ use ecconfigd_http::limits::MAX_CONNECTIONS;
 pub const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time allowed for receiving an entire request body.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(900);
+/// The time after which a search of files returns what it has found.
+pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 // Long polls and event streams
 
@@ -119,7 +121,7 @@ pub const MAX_PROPOSED_PUSHES: usize = 48;
 pub const MAX_CONCURRENT_READS: usize = 32;
 /// The part of [`MAX_CONCURRENT_READS`] that is reserved for administrators.
 pub const RESERVED_READS: usize = 8;
-/// Maximum number of console pages and metrics scrapes that are rendered concurrently.
+/// Maximum number of console pages, searches and metrics scrapes that are rendered concurrently.
 pub const MAX_CONCURRENT_VIEWS: usize = 2;
 /// The part of [`MAX_CONCURRENT_VIEWS`] that is reserved for administrators.
 pub const RESERVED_VIEWS: usize = 1;

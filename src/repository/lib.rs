@@ -34,7 +34,7 @@ mod spool;
 mod subclusters;
 mod updates;
 
-pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo, SearchHit};
+pub use browse::{BrowsedPath, MAX_TEXT, RevisionInfo};
 pub use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 pub use error::Error;
 pub use fetch::FetchResponse;

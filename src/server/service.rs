@@ -248,6 +248,10 @@ async fn respond(
         Route::ToList => Ok(redirect("/config/")),
         Route::List => Ok(list(app, caller, &request)),
         Route::Changes(query) => Box::pin(crate::routes::changes::get(app, caller, query)).await,
+        Route::Search(query) => {
+            let _share = app.quotas.requests.take_for(caller, request_bytes(&request))?;
+            Box::pin(crate::routes::search::get(app, caller, query)).await
+        }
         Route::Nodes(query) => Box::pin(nodes::get(app, caller, query)).await,
         Route::Node(name) => Box::pin(nodes::remove(app, &name, caller)).await,
         Route::Audit => {

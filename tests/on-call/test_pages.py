@@ -30,6 +30,7 @@ PAGES = {
     f"files?{FILE}&r=2": "Retry_Interval = 1200",
     f"blame?{FILE}": "postmaster",
     "search?s=default&q=NEWS.example": "default/delivery.conf:9",
+    "search?q=retry_interval": "staging",
     "explore": "Options set for the global scope",
     "explore?s=default&domain=example.net&option=max_outbound_connections": "Search order",
     "nodes": "stg03",

@@ -61,6 +61,7 @@ mod requests;
 mod revision_numbers;
 mod rollouts;
 mod saved_files;
+mod search;
 mod secret_keys;
 mod segments;
 mod settings;

@@ -64,6 +64,16 @@ fn files(api: &mut Document) {
     api.add("gitPush", "POST /config/{subcluster}/git-receive-pack", "Push with git")
         .binary_body("application/x-git-receive-pack-request")
         .returns_other(200, "See gitprotocol-http(5).", &["application/x-git-receive-pack-result"]);
+    api.add("searchFiles", "GET /search", "Search the committed files")
+        .description("Case is ignored. Keys, passwords, secrets and binary files are not searched.")
+        .required_query::<String>("pattern", "An extended regular expression.", json!("include"))
+        .query::<String>("subcluster", "Only this subcluster.")
+        .query::<Vec<String>>("path", "Only these files, directories or glob patterns. Each must match a file.")
+        .flag("fixed", "The pattern is plain text.")
+        .flag("word", "Match only whole words.")
+        .flag("files", "List each matching file once, without lines.")
+        .returns::<SearchResults>(200, "The matches in the subclusters that the caller may read.")
+        .errors(&[404]);
     api.add("evaluate", "GET /subclusters/{subcluster}/eval", "Find effective values")
         .query::<Vec<String>>("word", "The arguments of `eccfg eval`.")
         .query::<String>("node", "Only this node.")

@@ -44,7 +44,7 @@ const PAGES: &[PageEntry] = &[
     ("proposal", Some(In::Changes), Action::UseConsole, proposal::page, &[]),
     ("compare", Some(In::History), Action::UseConsole, history::changes::compare, &[]),
     ("files", Some(In::Files), Action::UseConsole, files::page, &[]),
-    ("search", Some(In::Files), Action::UseConsole, files::search, &[]),
+    ("search", Some(In::Files), Action::UseConsole, files::search::page, &[]),
     ("history", Some(In::History), Action::UseConsole, history::page, &[]),
     ("blame", Some(In::Files), Action::UseConsole, files::blame, &[]),
     ("edit", Some(In::Files), Action::Commit, files::edit::page, &[]),

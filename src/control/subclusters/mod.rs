@@ -1,9 +1,10 @@
-//! Administrative operations on subclusters, and the list of the changes that wait in them.
+//! Administrative operations on subclusters, the list of the changes that wait in them, and their search.
 
 pub mod change_list;
 mod lifecycle;
 mod overrides;
 mod promotion;
+pub mod search;
 
 use std::sync::Arc;
 

@@ -4,14 +4,16 @@
 pub(crate) mod authors;
 mod files;
 mod history;
+mod pattern;
 mod revision;
 mod search;
 
 pub use authors::{author_name, author_of, logged_pushers, matches_account};
 pub use files::{BrowsedPath, MAX_TEXT, content};
 pub use history::{blame, history};
+pub use pattern::{PatternOptions, SearchPattern, SearchPatternError};
 pub use revision::{
     RevisionInfo, changed_entries, changed_files, commit_of, content_id, diff, revision_info,
     signature,
 };
-pub use search::{SearchHit, search};
+pub use search::{FileSearch, SearchHit, SearchLimit, SearchMode};

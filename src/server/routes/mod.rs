@@ -15,6 +15,7 @@ pub(crate) mod node_keys;
 pub(crate) mod nodes;
 pub(crate) mod password;
 pub(crate) mod saved_files;
+pub(crate) mod search;
 pub(crate) mod subclusters;
 pub(crate) mod tokens;
 
@@ -23,6 +24,7 @@ use ecconfigd_control::Error;
 use ecconfigd_control::limits::MAX_URL;
 use ecconfigd_control::node_keys::NodeKeyRequest;
 use ecconfigd_control::subclusters::change_list::ChangeQuery;
+use ecconfigd_control::subclusters::search::SearchQuery;
 use ecconfigd_git::protocol::Service;
 
 use self::nodes::NodesQuery;
@@ -68,6 +70,8 @@ pub(crate) enum Route {
     Subclusters(SubclustersRoute),
     /// `/changes?subcluster=NAME&id=ID`: the changes that wait.
     Changes(ChangeQuery),
+    /// `/search?pattern=PATTERN&…`: the matching lines of committed files.
+    Search(Box<SearchQuery>),
     /// `/nodes?…`: the status of the nodes.
     Nodes(NodesQuery),
     /// `/nodes/NAME`: one node.
@@ -143,6 +147,7 @@ impl Route {
                     id: parameter(query, "id")?,
                 }));
             }
+            "/search" => return Ok(Self::Search(search::parse(query)?.into())),
             "/nodes" => return NodesQuery::parse(query).map(Self::Nodes),
             _ => {}
         }

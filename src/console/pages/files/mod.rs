@@ -2,24 +2,24 @@
 
 pub(super) mod edit;
 pub(super) mod manage;
+pub(super) mod search;
 
 use ecconfigd_base::secret_path;
 use ecconfigd_control::Error;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{self as repository, BrowsedPath, SearchHit, browse};
-use ecconfigd_validation::counted;
+use ecconfigd_repository::{self as repository, BrowsedPath, browse};
 
 use super::draft::may_change;
 use super::phrases::{ago, revision_link};
 use super::preview::FILE_LINES;
 use crate::html::{
-    ButtonStyle, Card, CardGrid, EmptyState, HtmlForm, HtmlTable, Notice, Page, Paragraph, Phrase,
-    SourceFile, SourceLines, Tone,
+    ButtonStyle, Card, CardGrid, EmptyState, HtmlTable, Page, Paragraph, Phrase, SourceFile,
+    SourceLines, Tone,
 };
 use crate::parameters::url;
 use crate::visit::{BrowsedLocation, Visit};
 
-/// Directory entries per page.
+/// Directory entries or search results per page.
 const ENTRIES: usize = 200;
 
 /// Whether the path names an encrypted file, which the console neither shows nor changes.
@@ -71,7 +71,8 @@ fn subclusters(visit: &Visit) -> Page {
     let names = visit.app.store.names();
     let names = names.iter().map(|name| name.as_str()).filter(|it| visit.visitor.caller.sees(it));
     let mut page = Page::new("Files");
-    page.subtitle = "Choose a subcluster to browse or search its configuration.".into();
+    page.subtitle = "Choose a subcluster to browse, or search all of them.".into();
+    page.add(search::form(None, ""));
     page.add(CardGrid::new(names.map(card)));
     page
 }
@@ -185,7 +186,7 @@ fn add_directory(visit: &Visit, at: &BrowsedLocation<'_>, names: &[String], page
         };
         [Phrase::link(name, link(at, "files", path.trim_matches('/'))), kind]
     };
-    page.add(search_form(at, ""));
+    page.add(search::form(Some(at), ""));
     let table = HtmlTable::new(["Name", "Type"], names[shown].iter().map(row));
     page.add(
         Card::new("").with(
@@ -193,42 +194,6 @@ fn add_directory(visit: &Visit, at: &BrowsedLocation<'_>, names: &[String], page
         ),
     );
     page.add(links);
-}
-
-fn search_form(at: &BrowsedLocation<'_>, wanted: &str) -> HtmlForm {
-    at.in_form(HtmlForm::get("search"))
-        .field("search", "q", "File name or text", wanted)
-        .growing()
-        .button(ButtonStyle::Plain, "", "Search")
-}
-
-pub(super) fn search(visit: &Visit) -> Result<Page, Error> {
-    let (at, wanted) = (visit.location()?, visit.parameters.get("q"));
-    let mut page = page_at(&at, format!("Search in {}", at.title()), Some("Search"));
-    page.add(search_form(&at, wanted));
-    if wanted.is_empty() {
-        return Ok(page);
-    }
-    let (mut hits, is_complete) = browse::search(&at.subcluster, at.revision, at.path, wanted)?;
-    hits.retain(|hit| hit.line.is_none() || !is_secret(&hit.path));
-    let row = |SearchHit { path, line }| {
-        let file = link(&at, "files", &path);
-        let Some((number, text)) = line else {
-            return [Phrase::link(path, file), Phrase::default()];
-        };
-        let position = format!("{file}&page={}#L{number}", number.div_ceil(FILE_LINES));
-        [Phrase::link(format_args!("{path}:{number}"), position), Phrase::typed(text.trim())]
-    };
-    if !is_complete {
-        let text = "There may be more results. Search for a longer text, or in one directory.";
-        page.add(Notice::new(Tone::Warning, text));
-    }
-    let heading = if hits.is_empty() { String::new() } else { counted(hits.len(), "result") };
-    let next =
-        "Try a shorter text, or a parent directory. Keys, passwords and secrets are not searched.";
-    let table = HtmlTable::new(["File", "Line"], hits.into_iter().map(row));
-    page.section(heading, table.or_empty("No results", next));
-    Ok(page)
 }
 
 pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {

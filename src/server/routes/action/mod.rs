@@ -32,6 +32,7 @@ impl Route {
             }
             Self::Subclusters(SubclustersRoute::Status(query)) => &query.names,
             Self::Changes(query) => query.subcluster.as_slice(),
+            Self::Search(query) => query.subcluster.as_slice(),
             Self::Nodes(query) => query.subcluster.as_slice(),
             _ => &[],
         }
@@ -60,6 +61,9 @@ impl Route {
             Self::ToList => Ok(Action::ReadStatus),
             Self::List | Self::Nodes(_) | Self::NodeKeys => get(Action::ReadStatus),
             Self::Changes(query) => {
+                get(query.subcluster.as_deref().map_or(Action::ReadStatus, Action::ReadFiles))
+            }
+            Self::Search(query) => {
                 get(query.subcluster.as_deref().map_or(Action::ReadStatus, Action::ReadFiles))
             }
             Self::Audit => get(Action::ReadAudit),

@@ -81,6 +81,8 @@ const TABLE: &str = "
 
       - - x x x x x x x  GET     /changes
       - - x x - x x x x  GET     /changes?subcluster=west
+      - - x x x x x x x  GET     /search?pattern=a
+      - - x x - x x x x  GET     /search?pattern=a&subcluster=west
 
       - - x x x x x x x  GET     /nodes
       - - x x x x x x x  GET     /node-keys
