@@ -118,6 +118,8 @@ fn user_logs_in_commits_from_a_checkout_and_logs_out() {
     let inside = home.cd("default/default");
     fs::write(inside.directory.join("notes.txt"), "laptop\n").unwrap();
     inside.expect(0, "commit -m Notes notes.txt", "Committed revision 2.\nThe nodes will apply");
+    inside.expect(0, "grep laptop notes.txt", "default:default/notes.txt:1:laptop");
+    home.expect(0, "grep laptop default", "default:default/notes.txt:1:laptop");
     inside.expect(0, "log -n 1", "admin");
     inside.expect(2, "commit --subcluster west", "belongs to default");
     inside.expect(1, "watch", "only for nodes");

@@ -87,6 +87,7 @@ fn commands_report_what_they_changed() {
         ("info", "/revision", json!(4)),
         ("diff", "/files/0/status", json!("modified")),
         ("blame default/notes.txt", "/0/revision", json!(4)),
+        ("grep . default/notes.txt", "/matches/0/line", json!(1)),
         ("ls", "/0", json!("default/")),
         ("nodes keys", "/0/node", json!("mta1")),
         ("subcluster clusters", "/2/name", json!("west")),

@@ -31,6 +31,7 @@ const WITH_SUBCLUSTER: &[&str] = &[
     "checkout",
     "cherry-pick",
     "drift",
+    "grep",
     "log",
     "ls",
     "nodes",

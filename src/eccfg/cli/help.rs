@@ -16,7 +16,7 @@ struct Group {
 const DAILY: [Group; 4] = [
     Group { title: "Get the files", commands: &["login", "checkout", "pull"] },
     Group { title: "Make a change", commands: &["status", "diff", "commit", "revert-revision"] },
-    Group { title: "Look something up", commands: &["log", "eval"] },
+    Group { title: "Look something up", commands: &["log", "grep", "eval"] },
     Group { title: "Follow a change", commands: &["nodes", "rollout", "changes", "approve"] },
 ];
 
@@ -43,7 +43,10 @@ const ALL: [Group; 9] = [
         title: "Undo a change",
         commands: &["revert", "restore", "revert-revision", "rollback"],
     },
-    Group { title: "Look something up", commands: &["log", "eval", "files", "blame", "ls", "cat"] },
+    Group {
+        title: "Look something up",
+        commands: &["log", "grep", "eval", "files", "blame", "ls", "cat"],
+    },
     Group {
         title: "Follow a change",
         commands: &["nodes", "drift", "rollout", "changes", "approve", "reject"],

@@ -24,7 +24,7 @@ use self::change::{
     add, commit, copy_directory, delete, mv_cp, put, resolve, restore, revert, rollback,
 };
 use self::changes::ChangeFilter;
-use self::inspect::{access, blame, cat, check, diff, eval, info, log, ls, status};
+use self::inspect::{access, blame, cat, check, diff, eval, grep, info, log, ls, status};
 use self::promote::cherry_pick;
 use self::setup::{bootstrap, checkout, join, login, password, register, takeover, trust};
 use crate::Error;
@@ -128,6 +128,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Files(options) => eval::files(session, &options, None),
         EccfgCommand::Log(options) => log::run(session, options),
         EccfgCommand::Blame(options) => blame::run(session, &options),
+        EccfgCommand::Grep(options) => grep::run(session, &options),
         EccfgCommand::Ls(options) => ls::run(session, &options),
         EccfgCommand::Restore(options) => {
             restore::run(session, &options)?;

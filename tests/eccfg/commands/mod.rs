@@ -13,6 +13,7 @@ mod dates;
 mod delete;
 mod diff;
 pub mod eval;
+mod grep;
 mod info;
 mod json;
 mod log;

@@ -3,6 +3,7 @@
 mod access;
 mod account;
 mod change;
+mod grep;
 mod inspect;
 mod login;
 mod nodes;
@@ -26,6 +27,7 @@ pub use self::change::{
     CopyDirectoryOptions, DeployOptions, PutOptions, ResolveOptions, RestoreOptions,
     RevertRevisionOptions, RollbackOptions, SubmitOptions,
 };
+pub use self::grep::GrepOptions;
 pub use self::inspect::{
     BlameOptions, CheckOptions, DiffOptions, EvalOptions, FilesOptions, InspectionOptions,
     ListOptions, LogOptions, OutputFormat,
@@ -396,6 +398,17 @@ pub enum EccfgCommand {
     /// Show who last changed each line of a file.
     #[command(after_help = examples(&["eccfg blame -L 10,20 default/ecelerity.conf"]))]
     Blame(BlameOptions),
+    /// Search the committed files of all subclusters.
+    ///
+    /// Searches the newest revision of global and of each subcluster that you may read, or only that of --subcluster.
+    /// Prints SUBCLUSTER:PATH:LINE:TEXT, and exits with status 1 if nothing matches. Keys, passwords, secrets and
+    /// binary files are not searched.
+    #[command(after_help = examples(&[
+        "eccfg grep example.net",
+        "eccfg grep -w 192.0.2.1",
+        "eccfg grep -l --subcluster west throttle '*.lua'",
+    ]))]
+    Grep(GrepOptions),
     /// List the files under version control.
     #[command(after_help = examples(&["eccfg ls --recursive default"]))]
     Ls(ListOptions),

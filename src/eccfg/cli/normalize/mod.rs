@@ -181,6 +181,8 @@ impl ArgumentReader<'_> {
             .find(|(name, letter, _)| *name == command && letters == [*letter]);
         match letters {
             _ if short_override.is_some() => self.long_option(short_override?.2.as_bytes()),
+            // grep's `-v` inverts the match, so it must not be accepted with another meaning.
+            b"v" if command == "grep" => None,
             b"v" => self.long_option(self.meaning_of_v()),
             // git's `-a` commits all tracked files and no others, which is what eccfg does by default.
             [b'a', rest @ ..] if command == "commit" && rest.starts_with(b"m") => {

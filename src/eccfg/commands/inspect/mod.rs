@@ -7,6 +7,7 @@ pub mod check;
 pub mod diff;
 pub mod effective_diff;
 pub mod eval;
+pub mod grep;
 pub mod info;
 pub mod log;
 pub mod ls;
