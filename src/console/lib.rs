@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `state`, `login` | sessions, CSRF tokens and authentication |
-//! | `visit`, `parameters` | the request as a page sees it, and page URLs |
+//! | `visit`, `parameters`, `date_filter` | the request as a page sees it, and page URLs |
 //! | `html` | the design system, and all markup: templates that escape their input |
 //! | `error_page` | the page for a failed request |
 //! | `placeholders` | keeps keys and passwords out of the editor |
@@ -14,6 +14,7 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
+mod date_filter;
 mod error_page;
 mod html;
 mod login;
@@ -88,6 +89,7 @@ pub async fn handle(
     match &*name {
         "style.css" => return asset("text/css", include_str!("html/style.css")),
         "live.js" => return asset("text/javascript", include_str!("html/live.js")),
+        "time.js" => return asset("text/javascript", include_str!("html/time.js")),
         "editor.js" => return asset("text/javascript", include_str!("html/editor.js")),
         "login" => return login::handle(console, client, request).await,
         _ => {}

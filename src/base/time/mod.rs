@@ -54,12 +54,6 @@ pub fn format_utc(pattern: &str, seconds: i64) -> String {
     }
 }
 
-/// The first second of a UTC date such as `2026-12-31`.
-pub fn start_of_day(date: &str) -> Option<i64> {
-    let start: Timestamp = format!("{date}T00:00:00Z").parse().ok()?;
-    Some(start.as_second())
-}
-
 /// Formats seconds in one unit, such as `90 s` or `5 min`.
 pub fn duration(seconds: u64) -> String {
     match seconds {

@@ -1,7 +1,8 @@
 //! A line chart that compares the updated nodes with the others.
 
 use askama::Template;
-use ecconfigd_base::time::format_utc;
+
+use super::time::FormattedTime;
 
 /// The width and height of the plot's coordinate system.
 const SCALE: f64 = 1000.0;
@@ -25,7 +26,7 @@ pub(crate) struct ChartPoint {
     source = r#"<div class="chart"><svg role="img" aria-label="{{ description }}">
 {%- for (y, label) in self.ticks() %}<line class="rule" x2="100%" y1="{{ y }}%" y2="{{ y }}%"/><text x="-6" y="{{ y }}%" dy="4" text-anchor="end">{{ label }}</text>{% endfor %}
 {%- for (x, label) in self.markers() %}<line class="marker" x1="{{ x }}%" x2="{{ x }}%" y1="-7" y2="100%"/><text x="{{ x }}%" y="-11" dx="3" text-anchor="end">{{ label }}</text>{% endfor -%}
-<text y="100%" dy="16">{{ self.clocks()[0] }}</text><text x="100%" y="100%" dy="16" text-anchor="end">{{ self.clocks()[1] }} UTC</text>
+{% for clock in self.clocks() %}<text y="100%" dy="16"{% if loop.last %} x="100%" text-anchor="end"{% endif %} data-time="{{ clock.seconds }}" data-format="{{ clock.format }}">{{ clock.in_utc() }}</text>{% endfor %}
 <svg viewBox="0 0 1000 1000" preserveAspectRatio="none"><path class="others" d="{{ self.path(false) }}"/><path class="updated" d="{{ self.path(true) }}"/></svg></svg></div>
 <ul class="legend">{% for (class, label) in legend %}<li><svg class="sample" aria-hidden="true"><path class="{{ class }}" d="M1 5h22"/></svg>{{ label }}</li>{% endfor %}</ul>"#
 )]
@@ -93,14 +94,17 @@ impl<'a> ComparisonChart<'a> {
     }
 
     /// The labels at both ends of the time axis.
-    fn clocks(&self) -> [String; 2] {
+    fn clocks(&self) -> [FormattedTime; 2] {
         let (start, end) = self.period();
         let pattern = match end - start {
             0..600 => "%T",
             600..43_200 => "%R",
             _ => "%a %R",
         };
-        [start, end].map(|time| format_utc(pattern, time.cast_signed()))
+        [
+            FormattedTime { seconds: start.cast_signed(), format: pattern.to_owned() },
+            FormattedTime { seconds: end.cast_signed(), format: format!("{pattern} %Z") },
+        ]
     }
 
     fn path(&self, is_updated: bool) -> String {

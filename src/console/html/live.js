@@ -32,6 +32,7 @@ async function refresh() {
     if (!response.ok || response.redirected) throw new Error(reason);
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const fresh = page.getElementById("main");
+    showLocalTimes(fresh);
     reason = "updates are paused while text is selected or a form is in use";
     if (fresh.innerHTML !== shown && isInUse()) throw new Error(reason);
     if (fresh.innerHTML !== shown) show(fresh);
@@ -42,7 +43,7 @@ async function refresh() {
     since = new Date();
     stale.textContent = "";
   } catch {
-    const message = `Last updated at ${since.toLocaleTimeString()}: ${reason}.`;
+    const message = `Last updated at ${formatLocal(since, "%T %Z")}: ${reason}.`;
     if (stale.textContent !== message) stale.textContent = message;
   }
   setTimeout(() => (isBusy = false), 500);

@@ -4,6 +4,7 @@
 mod card;
 mod chart;
 mod code;
+mod date_fields;
 mod diff;
 mod editor;
 mod form;
@@ -12,11 +13,13 @@ mod node_map;
 mod page;
 mod table;
 mod text;
+mod time;
 mod timeline;
 
 pub(crate) use self::card::{Card, CardGrid, EmptyState, Notice};
 pub(crate) use self::chart::{ChartPoint, ComparisonChart};
 pub(crate) use self::code::{SourceFile, SourceLines};
+pub(crate) use self::date_fields::DateFields;
 pub(crate) use self::diff::{DiffRows, DiffView};
 pub(crate) use self::editor::TextEditor;
 pub(crate) use self::form::{ButtonRow, ButtonStyle, HtmlForm};

@@ -35,6 +35,7 @@ pub(crate) struct Page {
     source = r##"<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <title>{{ page.title }} – ecconfigd</title><link rel="icon" href="data:,"><link rel="stylesheet" href="/console/style.css">
+<script src="/console/time.js" defer></script>
 {% if page.is_live %}<script src="/console/live.js" defer></script>{% endif %}</head>
 {% if let Some(sidebar) = sidebar -%}
 <body><aside class="sidebar"><div><a class="skip" href="#main">Skip to the content</a>

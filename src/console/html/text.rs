@@ -70,13 +70,6 @@ struct InlineElement<'a> {
     href: Option<&'a str>,
 }
 
-#[derive(Template)]
-#[template(ext = "html", source = r#"<time title="{{ exact }}">{{ text }}</time>"#)]
-struct TimeElement<'a> {
-    text: &'a str,
-    exact: &'a str,
-}
-
 impl From<&str> for Phrase {
     fn from(text: &str) -> Self {
         Self::marked("", text)
@@ -140,11 +133,6 @@ impl Phrase {
     /// A command, an option or a value, in a fixed-width font.
     pub(crate) fn typed(text: impl Display) -> Self {
         Self::element(text, "typed", None)
-    }
-
-    /// A time such as `4 min ago`, which shows `exact` under the pointer.
-    pub(crate) fn time(text: &str, exact: &str) -> Self {
-        Self::of(TimeElement { text, exact })
     }
 
     pub(crate) fn marked(class: &'static str, text: &str) -> Self {

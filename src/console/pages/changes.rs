@@ -1,7 +1,7 @@
 //! Every change that waits, and for what.
 
 use ecconfigd_api::{ChangeState, ListedChange};
-use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_base::time::unix_now;
 use ecconfigd_control::Error;
 use ecconfigd_control::subclusters::change_list::{self, ChangeQuery};
 use tokio::runtime::Handle;
@@ -93,5 +93,5 @@ pub(super) fn due(time: i64) -> Phrase {
         seconds @ 7200..172_800 => format!("in {} h", seconds / 3600),
         seconds => format!("in {} days", seconds / 86_400),
     };
-    Phrase::time(&text, &utc(time))
+    Phrase::relative_time(&text, time)
 }

@@ -1,7 +1,7 @@
 //! Phrases that several pages share.
 
-use ecconfigd_api::NodeState;
-use ecconfigd_base::time::{format_utc, unix_now, utc};
+use ecconfigd_api::{NodeHold, NodeState};
+use ecconfigd_base::time::unix_now;
 use ecconfigd_control::fleet::InstalledCommit;
 
 pub(super) use super::rollouts::{outcome, rollout_badge};
@@ -34,6 +34,18 @@ pub(super) fn node_badge(state: NodeState) -> Phrase {
     Phrase::badge(node_tone(state), state.word())
 }
 
+/// Who has held a node, until when and why. Completes the phrase "held".
+pub(super) fn hold_details(hold: &NodeHold) -> Phrase {
+    let mut details = Phrase::from("by ") + &hold.by;
+    if let Some(expires) = hold.expires {
+        details = details + " until " + Phrase::time(expires.cast_signed());
+    }
+    if let Some(reason) = &hold.reason {
+        details = details + ": " + reason;
+    }
+    details
+}
+
 pub(super) fn node_link(name: &str) -> Phrase {
     Phrase::link(name, url("node", &[("name", &name)]))
 }
@@ -59,9 +71,9 @@ pub(super) fn ago(time: i64) -> Phrase {
         seconds @ 60..7200 => format!("{} min ago", seconds / 60),
         seconds @ 7200..172_800 => format!("{} h ago", seconds / 3600),
         seconds @ 172_800..2_592_000 => format!("{} days ago", seconds / 86_400),
-        _ => format_utc("%F", time),
+        _ => return Phrase::time(time),
     };
-    Phrase::time(&text, &utc(time))
+    Phrase::relative_time(&text, time)
 }
 
 /// Warns that the list of nodes may be incomplete.

@@ -2,7 +2,6 @@
 
 use ecconfigd_api::{ApprovalRequest, ErrorCode, PatchWarning, Problem, ProposalStatus};
 use ecconfigd_base::message::Message;
-use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
 use ecconfigd_control::approval::{self, ProposalDetails};
 use ecconfigd_control::rollouts::local_status;
@@ -129,7 +128,7 @@ fn facts_of(status: &ProposalStatus) -> FactList {
     let typed = |text: Option<String>| text.map(Phrase::typed).unwrap_or_default();
     let lapsed = status.lapsed.iter().map(|it| format!("{} ({})", it.account, it.reason));
     let schedule = status.schedule.as_ref();
-    let time = schedule.map(|it| Phrase::from(utc(it.at)) + ", " + due(it.at));
+    let time = schedule.map(|schedule| Phrase::time(schedule.at) + ", " + due(schedule.at));
     FactList::new([
         ("Proposed by", status.proposed_by.join(", ").into()),
         (

@@ -1,30 +1,30 @@
 //! The audit log.
 
 use ecconfigd_api::{AuditAction, AuditPage, AuditQuery, AuditRecord};
-use ecconfigd_base::time::start_of_day;
 use ecconfigd_control::{AuditLog, Error};
+use jiff::Timestamp;
 
 use super::ROWS_PER_PAGE;
+use crate::date_filter::DateFilter;
 use crate::html::{ButtonStyle, HtmlForm, HtmlTable, Notice, Page, Phrase, Tone};
-use crate::pages::phrases::ago;
 use crate::parameters::{Parameters, url};
 use crate::visit::Visit;
 
-const DAY: i64 = 24 * 60 * 60;
-
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let parameters = &visit.parameters;
-    let AuditPage { records, warnings } = AuditLog::of(&visit.app.log).query(&query(parameters)?);
+    let dates = DateFilter::parse(parameters, Timestamp::now())?;
+    let AuditPage { records, warnings } =
+        AuditLog::of(&visit.app.log).query(&query(parameters, &dates)?);
     let mut page = Page::new("Audit log");
     page.subtitle = "Commits and administrative actions on all servers.".into();
     for warning in warnings {
         page.add(Notice::new(Tone::Warning, format!("Warning: {warning}.")));
     }
-    page.add(filters(parameters));
+    page.add(filters(parameters, &dates));
     let older =
         records.first().map(|oldest| oldest.serial).filter(|_| records.len() == ROWS_PER_PAGE);
     let row = |AuditRecord { when, who, from, what, .. }| {
-        [ago(when), who.into(), what.into(), Phrase::muted(from)]
+        [Phrase::time(when), who.into(), what.into(), Phrase::muted(from)]
     };
     let table =
         HtmlTable::new(["When", "Who", "Action", "From"], records.into_iter().rev().map(row));
@@ -36,7 +36,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     if !failures.is_empty() {
         let rows = failures.into_iter().map(|login| {
             [
-                ago(login.when),
+                Phrase::time(login.when),
                 format!("{} failed to log in", login.who).into(),
                 Phrase::muted(login.from.to_string()),
             ]
@@ -49,14 +49,11 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     Ok(page)
 }
 
-fn query(parameters: &Parameters) -> Result<AuditQuery, Error> {
+fn query(parameters: &Parameters, dates: &DateFilter) -> Result<AuditQuery, Error> {
     let text = |name| Some(parameters.get(name).trim()).filter(|value| !value.is_empty());
-    let invalid_date =
-        || Error::BadRequest("invalid date (expected a form such as 2026-12-31)".into());
-    let day = |name| text(name).map(|date| start_of_day(date).ok_or_else(invalid_date)).transpose();
     Ok(AuditQuery {
-        since: day("since")?,
-        until: day("until")?.map(|start| start + DAY - 1),
+        since: dates.since,
+        until: dates.until,
         account: text("account").map(str::to_owned),
         subcluster: text("subcluster").map(str::to_owned),
         action: text("action").map(str::parse).transpose().map_err(Error::BadRequest)?,
@@ -65,13 +62,12 @@ fn query(parameters: &Parameters) -> Result<AuditQuery, Error> {
     })
 }
 
-fn filters(parameters: &Parameters) -> HtmlForm {
+fn filters(parameters: &Parameters, dates: &DateFilter) -> HtmlForm {
     let actions = [("", "all")].into_iter().chain(AuditAction::names().map(|name| (name, name)));
     HtmlForm::get("audit")
         .field("search", "account", "Account", parameters.get("account"))
         .field("search", "subcluster", "Subcluster", parameters.get("subcluster"))
         .select("action", "Action", parameters.get("action"), actions)
-        .field("date", "since", "First day (UTC)", parameters.get("since"))
-        .field("date", "until", "Last day (UTC)", parameters.get("until"))
+        .block(dates.fields(parameters))
         .button(ButtonStyle::Plain, "", "Filter")
 }

@@ -1,7 +1,7 @@
 //! Showing and revoking API tokens.
 
 use ecconfigd_api::{RevocationImpact, TokenStatus};
-use ecconfigd_base::time::{duration, unix_now, utc};
+use ecconfigd_base::time::{duration, unix_now};
 use ecconfigd_control::Error;
 use ecconfigd_control::credentials::{api_tokens, execute, query};
 use ecconfigd_http::response::Body;
@@ -33,7 +33,7 @@ fn values(token: &TokenStatus) -> [Phrase; 5] {
         ago(token.created),
         token.last_used.map_or(Phrase::muted("never"), ago),
         if token.valid {
-            Phrase::time(&format!("in {}", duration(remaining)), &utc(token.expires))
+            Phrase::relative_time(&format!("in {}", duration(remaining)), token.expires)
         } else {
             Phrase::muted("ended")
         },

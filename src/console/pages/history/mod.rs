@@ -122,7 +122,7 @@ fn table(visit: &Visit, rows: Vec<(String, RevisionInfo)>) -> HtmlTable {
             info.subject().into(),
             visit.app.author(&name, &info).into(),
             outcome(visit, &name, info.number),
-            ago(info.time),
+            Phrase::time(info.time),
         ]
     };
     HtmlTable::new(["Revision", "Change", "Author", "Result", "When"], rows.into_iter().map(row))

@@ -1,6 +1,5 @@
 //! One revision: its author and outcome, the nodes that run it, and its changes.
 
-use ecconfigd_base::time::utc;
 use ecconfigd_control::{Error, rollouts};
 use ecconfigd_git::merge::revision::origin_of;
 use ecconfigd_policy::signatures;
@@ -79,7 +78,7 @@ fn commit_facts(
         (1..=head.revision).contains(&number).then(|| revision_link(name, number))
     });
     Ok(FactList::new([
-        ("Date", utc(info.time).into()),
+        ("Date", Phrase::time(info.time)),
         ("ID", Phrase::typed(info.commit)),
         ("Signature", signature.as_deref().unwrap_or("none").into()),
         ("Cherry-picked from", origin.unwrap_or_default()),

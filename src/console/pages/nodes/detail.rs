@@ -13,7 +13,7 @@ use crate::html::{
     ButtonStyle, Card, CardGrid, EmptyState, FactList, HtmlTable, Notice, Page, Paragraph, Phrase,
     Preformatted, Tone,
 };
-use crate::pages::phrases::{self, ago, node_badge, revision_link};
+use crate::pages::phrases::{self, ago, hold_details, node_badge, revision_link};
 use crate::pages::undo;
 use crate::parameters::url;
 use crate::visit::Visit;
@@ -34,7 +34,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     actions::add_buttons(visit, row, &mut page);
     phrases::warn_of_unreachable_members(visit, &mut page);
     if let Some(hold) = &row.hold {
-        page.add(Notice::new(Tone::Warning, format!("Held {hold}")));
+        page.add(Notice::new(Tone::Warning, Phrase::from("Held ") + hold_details(hold)));
     }
     if let Some(card) = failure(visit, row) {
         page.add(card);

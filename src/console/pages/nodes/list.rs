@@ -9,7 +9,9 @@ use ecconfigd_validation::counted;
 use crate::html::{
     ButtonStyle, EmptyState, HtmlForm, HtmlTable, MappedNodes, NodeMap, Notice, Page, Phrase, Tone,
 };
-use crate::pages::phrases::{self, ago, node_badge, node_link, node_tone, revision_of};
+use crate::pages::phrases::{
+    self, ago, hold_details, node_badge, node_link, node_tone, revision_of,
+};
 use crate::parameters::url;
 use crate::visit::Visit;
 
@@ -87,7 +89,9 @@ fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
             Phrase::join(" with ", row.halves().map(|half| phrases::runs(visit, half))),
             ago(row.received.seen.seconds().cast_signed()),
             match &row.hold {
-                Some(hold) if row.state() == NodeState::Held => format!("held {hold}").into(),
+                Some(hold) if row.state() == NodeState::Held => {
+                    Phrase::from("held ") + hold_details(hold)
+                }
                 _ => row.reason().into(),
             },
         ]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ecconfigd_api::{NodeFailure, NodeState, RolloutPhase, RolloutStatus, RolloutStop};
-use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::approval;
 use ecconfigd_control::fleet::FleetRow;
@@ -313,11 +313,15 @@ fn proposed(visit: &Visit, kind: IncidentKind, subcluster: &str, name: &str) -> 
         let subject = message.lines().next().unwrap_or_default().chars().take(MAX_SUBJECT);
         let approvals = (status.required > 0)
             .then(|| format!("{} of {} approvals", status.approved_by.len(), status.required));
-        let due = status.schedule.as_ref().map(|schedule| format!("due {}", utc(schedule.at)));
-        let facts = [status.proposed_by.join(", ")].into_iter().chain(approvals).chain(due);
+        let due = status
+            .schedule
+            .as_ref()
+            .map(|schedule| Phrase::muted(" · due ") + Phrase::time(schedule.at));
+        let facts = [status.proposed_by.join(", ")].into_iter().chain(approvals);
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(" · ");
         Phrase::marked("subject", &String::from_iter(subject))
             + Phrase::muted(format!(" · {facts}"))
+            + due.unwrap_or_default()
     });
     Card::new(Phrase::badge(kind.tone(), badge) + format!(" {subcluster} ") + details)
         .action(Phrase::button(ButtonStyle::Plain, "Review", proposal::url_of(subcluster, name)))

@@ -1,7 +1,7 @@
 //! What has happened during a rollout, and the time until what comes next.
 
 use ecconfigd_api::{AuditAction, AuditQuery, MAX_AUDIT_PAGE, RolloutAction};
-use ecconfigd_base::time::{duration, unix_now, utc};
+use ecconfigd_base::time::{duration, unix_now};
 use ecconfigd_control::AuditLog;
 use ecconfigd_control::rollouts::describe_action;
 use ecconfigd_policy::access::Action;
@@ -85,7 +85,7 @@ fn remaining(time: u64) -> String {
 }
 
 fn moment(text: &str, time: u64) -> Phrase {
-    Phrase::time(text, &utc(time.cast_signed()))
+    Phrase::relative_time(text, time.cast_signed())
 }
 
 /// A duration that has its seconds as long as somebody may be watching them.
