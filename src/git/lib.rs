@@ -18,5 +18,6 @@ pub mod pack_format;
 pub mod pack_intake;
 pub mod protocol;
 pub mod refs;
+pub mod revision_filter;
 #[cfg(feature = "libgit2")]
 pub mod tree_files;

@@ -203,6 +203,8 @@ class Changes(TestCase):
         self.assertEqual(revisions("?s=default"), own)
         self.assertEqual(revisions("?s=default&path=1"), own[:-1:2])
         self.assertCountEqual(revisions(""), own + ["global r1"])
+        for scope in ["", "default"]:
+            self.assertEqual(revisions(f"?s={scope}&q=add&author=admin&since=2020-01-01"), own[:-1])
 
     def test_reader_can_change_nothing_and_hostile_text_is_escaped(self):
         self.add_subcluster()

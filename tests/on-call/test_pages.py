@@ -142,7 +142,8 @@ class Pages(TestCase):
             stored = f"s=default&path={value}.conf&q={value}&name=mta1"
             special = {"nodes": "", "rollback": "s=default&r=1"}
             reflected = "&".join(f"{key}={value}" for key in
-                                 ["path", "name", "q", "to", "id", "state", "node", "binding", "domain", "option", "next"])
+                                 ["path", "name", "q", "to", "id", "state", "node", "binding", "domain", "option", "next",
+                                  "author", "offset"])
             for page in sorted(registered_pages() | {"login"}):
                 for query in [special.get(page, stored), f"s=default&{reflected}"]:
                     with self.subTest(page=page, query=query):

@@ -28,7 +28,7 @@ class Time(TestCase):
         until("the page shows the change", lambda: "Second change" in browser.text)
         zones = browser.value("[...document.querySelectorAll('time')].map(time => time.title.split(' ')[2])")
         self.assertEqual(set(zones), {"UTC+14"})
-        for page in ["audit"]:
+        for page in ["audit", "history"]:
             time = newest_time(browser.open(f"/console/{page}"), ZoneInfo(ZONE))
             browser.execute_script(f"for (const field of document.querySelectorAll('[type=date]')) field.value = '{time:%F}'")
             self.assertIn(f"{time:%F %T} UTC+14", browser.press("Filter").text)

@@ -19,6 +19,7 @@ mod clone_and_push;
 mod commit_request;
 mod concurrency;
 mod conflict;
+mod console_history;
 mod content;
 mod copying;
 mod corrupt_repository;

@@ -45,7 +45,7 @@ const PAGES: &[PageEntry] = &[
     ("compare", Some(In::History), Action::UseConsole, history::changes::compare, &[]),
     ("files", Some(In::Files), Action::UseConsole, files::page, &[]),
     ("search", Some(In::Files), Action::UseConsole, files::search::page, &[]),
-    ("history", Some(In::History), Action::UseConsole, history::page, &[]),
+    ("history", Some(In::History), Action::UseConsole, history::list::page, &[]),
     ("blame", Some(In::Files), Action::UseConsole, files::blame, &[]),
     ("edit", Some(In::Files), Action::Commit, files::edit::page, &[]),
     ("rollback", Some(In::History), Action::Commit, history::revert::rollback_page, &[]),

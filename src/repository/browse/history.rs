@@ -8,7 +8,7 @@ use super::files::{content, object_at};
 use crate::{Error, Subcluster};
 
 /// A search that exceeds this limit returns partial results.
-pub(super) const TIME_LIMIT: Duration = Duration::from_secs(1);
+pub const TIME_LIMIT: Duration = Duration::from_secs(1);
 
 /// Returns up to `count` revisions that changed a path, searching backward from `newest`. Also returns the revision to
 /// continue from, or 0 if the search is complete. Blocks.

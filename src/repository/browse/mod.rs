@@ -10,7 +10,7 @@ mod search;
 
 pub use authors::{author_name, author_of, logged_pushers, matches_account};
 pub use files::{BrowsedPath, MAX_TEXT, content};
-pub use history::{blame, history};
+pub use history::{TIME_LIMIT, blame, history};
 pub use pattern::{PatternOptions, SearchPattern, SearchPatternError};
 pub use revision::{
     RevisionInfo, changed_entries, changed_files, commit_of, content_id, diff, revision_info,

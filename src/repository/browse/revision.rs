@@ -3,6 +3,7 @@
 use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::diff::{Diff, PatchEntry};
 use ecconfigd_git::protocol::Id;
+use ecconfigd_git::revision_filter::{FilteredRevision, RevisionFilter};
 use ecconfigd_momentum::masking::mask;
 use git2::{ObjectType, Oid};
 
@@ -12,6 +13,8 @@ use crate::{Error, Subcluster};
 
 /// Maximum length of a displayed commit message, in bytes.
 const MAX_MESSAGE: usize = 8 << 10;
+/// Maximum length of an author's email address, in characters.
+const MAX_EMAIL: usize = 254;
 
 /// The commit metadata of a revision.
 #[derive(Clone, Debug)]
@@ -22,6 +25,8 @@ pub struct RevisionInfo {
     pub commit: Id,
     /// The author's name.
     pub author: String,
+    /// The author's email address, truncated.
+    email: String,
     /// The commit time, as a Unix timestamp.
     pub time: i64,
     /// The commit message, truncated and masked.
@@ -32,6 +37,16 @@ impl RevisionInfo {
     /// The first line of the message, truncated.
     pub fn subject(&self) -> String {
         self.message.lines().next().unwrap_or_default().chars().take(200).collect()
+    }
+
+    /// Whether a filter selects this revision. It sees the masked message, so it cannot be used to guess a password.
+    pub fn matches(&self, filter: &RevisionFilter) -> bool {
+        filter.matches(FilteredRevision {
+            author: &self.author,
+            email: &self.email,
+            message: &self.message,
+            time: self.time,
+        })
     }
 }
 
@@ -50,10 +65,15 @@ pub fn revision_info(subcluster: &Subcluster, number: u64) -> Result<RevisionInf
         let message = commit.message_bytes();
         let message =
             mask(encoding.decode(&message[..message.len().min(MAX_MESSAGE)]).0.trim()).into_owned();
+        let email = String::from_utf8_lossy(commit.author().email_bytes())
+            .chars()
+            .take(MAX_EMAIL)
+            .collect();
         Ok(RevisionInfo {
             number,
             commit: id.into(),
             author: author_name(&commit),
+            email,
             time: commit.time().seconds(),
             message,
         })

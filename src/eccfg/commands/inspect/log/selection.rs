@@ -1,5 +1,6 @@
 //! Selects the revisions for `eccfg log`.
 
+use ecconfigd_git::revision_filter::{FilteredRevision, RevisionFilter};
 use ecconfigd_worktree::Checkout;
 use git2::Commit;
 
@@ -21,8 +22,8 @@ pub fn select(
     paths: &[&[u8]],
 ) -> Result<Vec<SelectedRevision>, Error> {
     let span = Span::new(history, options.revision.as_deref())?;
-    let filter = Filter::new(options)?;
     let limit = options.count.unwrap_or(usize::MAX);
+    let filter = filter_of(options)?;
     let mut followed: Vec<FollowedPath<'_>> =
         paths.iter().map(|path| FollowedPath::new(&checkout.repository, path)).collect();
     let matches_all_paths = paths.iter().any(|path| path.is_empty());
@@ -41,7 +42,7 @@ pub fn select(
                 names.extend(path.name_if_changed(&commit)?);
             }
         }
-        if number <= span.newest && !names.is_empty() && filter.matches(&commit) {
+        if number <= span.newest && !names.is_empty() && matches(&filter, &commit) {
             selected.push(SelectedRevision { number, paths: names });
         }
     }
@@ -81,36 +82,22 @@ impl Span {
     }
 }
 
-struct Filter {
-    author: Option<String>,
-    message: Option<String>,
-    since: Option<i64>,
-    until: Option<i64>,
+fn filter_of(options: &LogOptions) -> Result<RevisionFilter, Error> {
+    options.time.ensure_possible()?;
+    Ok(RevisionFilter {
+        author: options.author.clone(),
+        message: options.grep.clone(),
+        since: options.time.since,
+        until: options.time.until,
+    })
 }
 
-impl Filter {
-    fn new(options: &LogOptions) -> Result<Self, Error> {
-        options.time.ensure_possible()?;
-        Ok(Self {
-            author: options.author.as_ref().map(|text| text.to_lowercase()),
-            message: options.grep.as_ref().map(|text| text.to_lowercase()),
-            since: options.time.since,
-            until: options.time.until,
-        })
-    }
-
-    fn matches(&self, commit: &Commit<'_>) -> bool {
-        let contains = |wanted: &Option<String>, text: &[u8]| {
-            wanted
-                .as_ref()
-                .is_none_or(|wanted| decode(commit, text).to_lowercase().contains(wanted))
-        };
-        let author = commit.author();
-        let author = [author.name_bytes(), b" <", author.email_bytes(), b">"].concat();
-        let time = commit.time().seconds();
-        contains(&self.author, &author)
-            && contains(&self.message, commit.message_bytes())
-            && self.since.is_none_or(|since| time >= since)
-            && self.until.is_none_or(|until| time <= until)
-    }
+fn matches(filter: &RevisionFilter, commit: &Commit<'_>) -> bool {
+    let author = commit.author();
+    filter.matches(FilteredRevision {
+        author: &decode(commit, author.name_bytes()),
+        email: &decode(commit, author.email_bytes()),
+        message: &decode(commit, commit.message_bytes()),
+        time: commit.time().seconds(),
+    })
 }
