@@ -47,7 +47,7 @@ impl Display for ButtonStyle {
 {%- for (value, label) in field.choices %}<option value="{{ value }}"{% if field.is_chosen(value) %} selected{% endif %}>{{ label }}</option>{% endfor %}</select>
 {% else %}<input type="{{ field.kind }}" name="{{ field.name }}" value="{{ field.value }}"
 {%- if !field.choices.is_empty() %} list="{{ field.name }}-choices"{% endif %}
-{%- if field.name == "account" %} autocomplete="username" autocapitalize="none" autofocus{% endif %}
+{%- if field.name == "account" && method == "post" %} autocomplete="username" autocapitalize="none" autofocus{% endif %}
 {%- if field.kind == "password" %} autocomplete="current-password"{% endif %}>
 {%- if !field.choices.is_empty() %}<datalist id="{{ field.name }}-choices">
 {%- for (value, _) in field.choices %}<option value="{{ value }}"></option>{% endfor %}</datalist>{% endif %}

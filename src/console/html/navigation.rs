@@ -61,11 +61,13 @@ impl NavigationSection {
     }
 }
 
-/// The navigation as one visitor sees it.
+/// The navigation as one visitor sees it. On a narrow screen, the `details` element shows and hides it without
+/// JavaScript. It is outside that element, so that a wide screen always shows it.
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"<nav id="navigation" aria-label="Console">
+    source = r#"<details class="menu"><summary aria-controls="navigation">Menu</summary></details>
+<nav id="navigation" aria-label="Console">
 {%- for section in self.sections() %}{% if let NavigationSection::Servers = section %}<p>Administration</p>{% endif -%}
 <a class="to-{{ section.parts().2 }}" href="{{ section.path() }}"{% if self.is_current(section) %} aria-current="true"{% endif %}>{{ section.label() }}
 {%- if let Some((class, count, meaning)) = self.count(section) %} <span class="{{ class }}" title="{{ count }} {{ meaning }}">{{ count }}</span>{% endif %}</a>
