@@ -1,6 +1,6 @@
 //! The parameters `since` and `until`, in the time zone that `zone` and `offset` describe.
 
-use ecconfigd_base::time::{Period, TimeZone, parse_past, time_zone};
+use ecconfigd_base::time::{TimePeriod, TimeZone, parse_past, time_zone};
 use ecconfigd_control::Error;
 use jiff::Timestamp;
 use jiff::tz::Offset;
@@ -38,7 +38,7 @@ impl DateFilter {
     }
 }
 
-fn period(text: &str, now: Timestamp, zone: &TimeZone) -> Result<Option<Period>, Error> {
+fn period(text: &str, now: Timestamp, zone: &TimeZone) -> Result<Option<TimePeriod>, Error> {
     if text.trim().is_empty() {
         return Ok(None);
     }

@@ -21,14 +21,14 @@ const WEEKDAYS: [(&str, Weekday); 7] = [
 
 /// All the time that a text names: a second, a minute, a day, a week or a month.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Period {
+pub struct TimePeriod {
     /// The first second, in Unix seconds.
     pub first: i64,
     /// The last second, which is included.
     pub last: i64,
 }
 
-impl Period {
+impl TimePeriod {
     fn second(time: Timestamp) -> Self {
         Self { first: time.as_second(), last: time.as_second() }
     }
@@ -70,20 +70,20 @@ pub enum TimeError {
 ///
 /// # Errors
 /// [`TimeError::MalformedPast`].
-pub fn parse_past(text: &str, now: Timestamp, zone: &TimeZone) -> Result<Period, TimeError> {
+pub fn parse_past(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimePeriod, TimeError> {
     past_period(text.trim(), now, zone).ok_or(TimeError::MalformedPast)
 }
 
-fn past_period(text: &str, now: Timestamp, zone: &TimeZone) -> Option<Period> {
+fn past_period(text: &str, now: Timestamp, zone: &TimeZone) -> Option<TimePeriod> {
     if text == "now" {
-        return Some(Period::second(now));
+        return Some(TimePeriod::second(now));
     }
     if let Some(exact) = parse_exact(text) {
-        return Some(Period::second(exact));
+        return Some(TimePeriod::second(exact));
     }
     if let Some(age) = parse_age(text) {
         let time = now.to_zoned_datetime(zone.clone()).checked_sub(age).ok()?;
-        return Some(Period::second(time.timestamp()));
+        return Some(TimePeriod::second(time.timestamp()));
     }
     let written = WrittenTime::parse(text, zone)?;
     let current = written.zone.to_datetime(now);
@@ -98,7 +98,7 @@ fn past_period(text: &str, now: Timestamp, zone: &TimeZone) -> Option<Period> {
     let Some(clock) = written.clock else {
         let first = in_zone(days.first.into()).compatible().ok()?;
         let end = in_zone(days.last.tomorrow().ok()?.into()).compatible().ok()?;
-        return Some(Period { first: first.as_second(), last: end.as_second() - 1 });
+        return Some(TimePeriod { first: first.as_second(), last: end.as_second() - 1 });
     };
     if days.first != days.last {
         return None;
@@ -107,7 +107,7 @@ fn past_period(text: &str, now: Timestamp, zone: &TimeZone) -> Option<Period> {
     let time = days.first.to_datetime(clock.time);
     let first = in_zone(time).earlier().ok()?.as_second();
     let last = in_zone(time).later().ok()?.as_second();
-    Some(Period { first, last: if clock.has_seconds { last } else { last + 59 } })
+    Some(TimePeriod { first, last: if clock.has_seconds { last } else { last + 59 } })
 }
 
 /// Parses `2h`, `2 weeks ago`, and git's `2.weeks`.
@@ -300,7 +300,7 @@ mod tests {
         parse_future(text, now.parse().unwrap(), &berlin()).map(|time| time.to_string())
     }
 
-    fn past(text: &str) -> Result<Period, TimeError> {
+    fn past(text: &str) -> Result<TimePeriod, TimeError> {
         parse_past(text, NOW.parse().unwrap(), &berlin())
     }
 
@@ -334,7 +334,7 @@ mod tests {
             ("2 months ago", "2026-11-10T20:00:00Z", 1),
         ] {
             let first = first.parse::<Timestamp>().unwrap().as_second();
-            assert_eq!(past(text), Ok(Period { first, last: first + length - 1 }), "{text}");
+            assert_eq!(past(text), Ok(TimePeriod { first, last: first + length - 1 }), "{text}");
         }
         for text in
             ["", "7", "nonsense", "2026-02-30", "2026-12-01 14", "last month 02:00", "12/01"]

@@ -9,7 +9,7 @@ use std::time::Instant;
 use jiff::Timestamp;
 pub use jiff::tz::TimeZone;
 
-pub use self::dates::{Period, TimeError, parse_exact, parse_future, parse_past};
+pub use self::dates::{TimeError, TimePeriod, parse_exact, parse_future, parse_past};
 pub use self::durations::{DAY, DurationError, format_duration, parse_duration, parse_lifetime};
 
 /// The current time in Unix seconds.

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use ecconfigd_base::time::{
-    DAY, DurationError, Period, TimeError, local_zone, parse_duration, parse_future, parse_past,
-    unix_now,
+    DAY, DurationError, TimeError, TimePeriod, local_zone, parse_duration, parse_future,
+    parse_past, unix_now,
 };
 use ecconfigd_policy::schedule::{check_time, countdown};
 use ecconfigd_settings::MAX_BAKE;
@@ -59,7 +59,7 @@ pub fn parse_bake(text: &str) -> Result<u64, DurationError> {
 }
 
 /// Parses a time to look back to, as of now and in the user's zone.
-pub fn past_period(text: &str) -> Result<Period, TimeError> {
+pub fn past_period(text: &str) -> Result<TimePeriod, TimeError> {
     parse_past(text, Timestamp::now(), &local_zone()?)
 }
 

@@ -1,6 +1,6 @@
 //! Parses revision ranges from the command line.
 
-use ecconfigd_base::time::Period;
+use ecconfigd_base::time::TimePeriod;
 
 use crate::cli::time::past_period;
 
@@ -62,7 +62,7 @@ fn is_commit_id(text: &str) -> bool {
 }
 
 /// The time that a revision argument names, with or without Subversion's braces.
-pub fn date_of(text: &str) -> Option<Period> {
+pub fn date_of(text: &str) -> Option<TimePeriod> {
     if let Some(date) = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
         return past_period(date).ok();
     }
