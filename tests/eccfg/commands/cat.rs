@@ -40,7 +40,11 @@ fn missing_file_or_revision_is_an_error() {
     assert!(printed.contains("file default/new.conf not found in revision 1"), "{printed}");
     let printed = machine.fails(1, "cat default");
     assert!(printed.contains("file default not found in the checked-out revision"), "{printed}");
-    for revision in ["99", "0", "x", "1234567", "''"] {
+    for revision in ["x", "''"] {
+        let printed = machine.fails(1, &format!("cat -r {revision} default/new.conf"));
+        assert!(printed.contains("invalid revision"), "{printed}");
+    }
+    for revision in ["99", "0", "1234567"] {
         let printed = machine.fails(1, &format!("cat -r {revision} default/new.conf"));
         assert!(
             printed.contains(" not found\nnote: the latest revision known to this node is 2"),

@@ -74,7 +74,8 @@ fn diff_accepts_git_and_svn_revision_syntax() {
     machine.write("default/new.conf", "four\n");
     let shown = machine.ok("diff -r 2 default/new.conf");
     assert!(shown.ends_with("-one\n+four\n"), "{shown}");
-    for line in ["diff -r 99", "diff 2 4 default/nwe.conf", "diff -c x"] {
+    assert!(machine.fails(1, "diff -c x").contains("invalid revision"));
+    for line in ["diff -r 99", "diff 2 4 default/nwe.conf"] {
         assert!(machine.fails(1, line).contains(" not found"), "{line}");
     }
     machine.fails(2, "diff -r 1:2 default global");

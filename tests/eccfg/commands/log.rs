@@ -78,14 +78,11 @@ fn log_accepts_git_and_svn_ranges_and_filters() {
     ] {
         assert_eq!(revisions(&machine, line), expected, "{line}");
     }
+    assert!(machine.fails(1, "log -r {2001-01-01}").contains("there was no revision at"));
     assert!(machine.fails(2, "log --since 2999-01-01").contains("is in the future"));
-    for line in [
-        "log --until 2001-01-01",
-        "log --author auditor",
-        "log -r 9",
-        "log -r {2001-01-01}",
-        "log --until 2.years",
-    ] {
+    for line in
+        ["log --until 2001-01-01", "log --author auditor", "log -r 9", "log --until 2.years"]
+    {
         let printed = machine.fails(1, line);
         let expected = if line.contains("-r ") { " not found" } else { "no matching revisions" };
         assert!(printed.contains(expected), "{line}: {printed}");
