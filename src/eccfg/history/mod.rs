@@ -5,6 +5,7 @@ mod range;
 pub mod reversal;
 
 use std::ffi::OsStr;
+use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -17,6 +18,9 @@ pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
 pub use self::range::{RevisionRange, date_of, is_revision};
 use crate::Error;
 use crate::cli::paths::shell_quoted;
+
+/// In seconds. Tells a day from a time of day, whatever daylight saving time does to their lengths.
+const HALF_A_DAY: i64 = 12 * 60 * 60;
 
 pub struct Revision<'r> {
     /// Starts at 1.
@@ -126,6 +130,36 @@ impl<'r> History<'r> {
         let hint =
             format!("to find the number of the one you mean, run `eccfg log --until {time}`");
         Err(Error::refused(message, [&hint]))
+    }
+
+    /// The numbers that one end of a range covers. A day, a week or a month covers all of its revisions, which may be none.
+    /// Subversion's `{DATE}` remains one revision.
+    ///
+    /// # Errors
+    /// Like [`Self::find`].
+    pub fn covered_by(&self, text: &str) -> Result<RangeInclusive<usize>, Error> {
+        let days = date_of(text)
+            .filter(|period| period.last - period.first > HALF_A_DAY && !text.starts_with('{'));
+        let Some(days) = days else {
+            let number = self.find(text)?.number;
+            return Ok(number..=number);
+        };
+        let number_at = |time| match self.position_at(time) {
+            Err(Error::BeforeFirstRevision { .. }) => Ok(0),
+            position => position.map(|position| self.newest() - position),
+        };
+        Ok(number_at(days.first - 1)? + 1..=number_at(days.last)?)
+    }
+
+    /// Like [`Self::find`], for the end of a range: a day is included.
+    ///
+    /// # Errors
+    /// Like [`Self::find`].
+    pub fn find_last(&self, text: &str) -> Result<Revision<'r>, Error> {
+        match date_of(text).filter(|_| !text.starts_with('{')) {
+            Some(period) => self.at(self.position_at(period.last)?),
+            None => self.find(text),
+        }
     }
 
     /// The checked-out revision.

@@ -35,6 +35,13 @@ fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
     assert!(machine.ok("eval -r '2020-03-04 10:15' retry_interval --format json").contains("111"));
     assert!(machine.fails(1, &format!("cat -r 2019-01-01 {main}")).contains("was no revision at"));
 
+    for line in
+        ["show 2020-03-03", "log -p -r 2020-03-02:2020-03-03", "diff -r 2020-03-03:2020-03-03"]
+    {
+        let printed = machine.ok(line);
+        assert!(printed.contains("+Max_Retries = 7") && !printed.contains("+include"), "{printed}");
+    }
+    machine.fails(1, "log -r 2020-03-04");
     assert!(machine.ok("diff -c 2020-03-03").contains("+Max_Retries = 7"));
     assert!(
         machine.fails(1, "revert-revision --yes 2020-03-04").contains("no revision was committed")

@@ -102,13 +102,19 @@ fn diff_local(
     let covers_all =
         options.change.is_none() && range.as_ref().is_none_or(RevisionRange::is_by_time);
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
-        if !covers_all && number != selection.only_checkout()? {
+        let is_skipped = if covers_all {
+            range.is_some() && !selection.has_files_of(number)
+        } else {
+            number != selection.only_checkout()?
+        };
+        if is_skipped {
             continue;
         }
         checkout.keep_new_objects_in_memory()?;
         let history = || History::of(&working_copy, checkout);
         let files_at =
             |text| Ok::<_, Error>(checkout.files(Some(history()?.find(text)?.commit.id()))?);
+        let files_after = |text| Ok(checkout.files(Some(history()?.find_last(text)?.commit.id()))?);
         let on_disk = || local_files(&working_copy, number, format);
         let (before, after) = match (&options.change, &range) {
             (Some(change), _) => {
@@ -116,7 +122,7 @@ fn diff_local(
                 (checkout.files(commit.parent_id(0).ok())?, checkout.files(Some(commit.id()))?)
             }
             (None, Some(range)) => {
-                (files_at(range.from)?, range.to.map_or_else(on_disk, files_at)?)
+                (files_at(range.from)?, range.to.map_or_else(on_disk, files_after)?)
             }
             (None, None) => (checkout.files(Some(working_copy.head(checkout)?))?, on_disk()?),
         };
@@ -177,6 +183,12 @@ impl<'w> Selection<'w> {
             paths.push(working_copy.paths.scope.clone());
         }
         Ok(Self { working_copy, paths })
+    }
+
+    fn has_files_of(&self, checkout: usize) -> bool {
+        self.paths
+            .iter()
+            .any(|path| path.is_empty() || self.working_copy.locate_index(path).0 == checkout)
     }
 
     /// The checkout that contains all selected files.

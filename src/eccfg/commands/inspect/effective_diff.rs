@@ -92,7 +92,7 @@ pub fn run_in_clone(
             let RevisionRange { from, to, .. } = RevisionRange::parse(&range);
             own.before = files(&history.find(from)?.commit)?;
             if let Some(to) = to {
-                own.after = files(&history.find(to)?.commit)?;
+                own.after = files(&history.find_last(to)?.commit)?;
             }
         }
         // The revisions are those of one repository.

@@ -15,7 +15,7 @@ use crate::cli::args::{LogOptions, OutputFormat};
 use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{only_revision, split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
-use crate::history::History;
+use crate::history::{History, date_of};
 use crate::session::Session;
 
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
@@ -28,7 +28,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     if let Some(range) = take_revisions(&working_copy, &mut options.files) {
         // As in git, a single revision means that revision and all earlier ones.
-        let is_range = range.contains(':') || range.contains("..");
+        let is_range = range.contains(':') || range.contains("..") || date_of(&range).is_some();
         let range = if is_range { range } else { format!("{range}:1") };
         options.revision = only_revision(options.revision, Some(range))?;
     }

@@ -65,19 +65,23 @@ impl Span {
         let Some(range) = range.map(RevisionRange::parse) else {
             return Ok(Self { oldest: 1, newest: history.newest(), is_ascending: false });
         };
-        let from = match history.find(range.from) {
+        let from = match history.covered_by(range.from) {
             // A range may start at a date before the first revision.
             Err(Error::BeforeFirstRevision { .. })
                 if range.to.is_some() && !range.excludes_from =>
             {
-                1
+                1..=1
             }
-            found => found?.number,
+            found => found?,
         };
-        let to = range.to.map_or(Ok(from), |to| Ok::<_, Error>(history.find(to)?.number))?;
-        Ok(match range.excludes_from {
-            true => Self { oldest: from + 1, newest: to, is_ascending: false },
-            false => Self { oldest: from.min(to), newest: from.max(to), is_ascending: from < to },
+        let to = history.covered_by(range.to.unwrap_or(range.from))?;
+        if range.excludes_from {
+            return Ok(Self { oldest: from.end() + 1, newest: *to.end(), is_ascending: false });
+        }
+        Ok(Self {
+            oldest: *from.start().min(to.start()),
+            newest: *from.end().max(to.end()),
+            is_ascending: from.end() < to.end(),
         })
     }
 }
