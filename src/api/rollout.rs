@@ -67,6 +67,9 @@ pub struct RolloutStatus {
     /// The maintenance windows that apply; `None` if there are none, or if the leader cannot be reached.
     #[serde(skip_serializing_if = "is_default")]
     pub window: Option<Box<WindowStatus>>,
+    /// Whether a freeze holds back new revisions, even if none is waiting.
+    #[serde(skip_serializing_if = "is_default")]
+    pub freeze: bool,
     /// The details of a stop.
     pub stop: Option<RolloutStop>,
     /// The gates' verdict on each wave so far, in order. That on a wave which is still updating or baking is

@@ -56,6 +56,10 @@ fn the_recipes_work_as_printed() {
 
     terminal.run("echo 'rollout { freeze = yes }' > global/ecconfigd.conf");
     terminal.run("eccfg commit --add-all -m Freeze");
+    assert!(terminal.run("eccfg rollout").contains("Freeze: "));
+    assert!(
+        terminal.run("eccfg put --dry-run /dev/null default/empty").contains("rollouts are frozen")
+    );
     follow(&mut terminal, "Fix an emergency");
     terminal.run(PULL);
     terminal.run("mta mta2 eval domain example.org suspend_delivery | grep '= true'");

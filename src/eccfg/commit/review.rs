@@ -36,6 +36,7 @@ pub enum DraftValidation {
 
 /// The earlier changes that have not reached all nodes.
 pub struct WaitingChanges {
+    is_frozen: bool,
     revisions: Vec<IncludedRevision>,
     /// The number of older ones, which the server has not listed.
     omitted: usize,
@@ -127,6 +128,8 @@ impl Submitter<'_> {
         let mut status = request_status(&mut self.remote, &first.checkout.subcluster)?;
         if let Some(undo) = draft.recipe.undo {
             status.includes.retain(|included| !undo.covers(included));
+            // Whether an undo skips the freeze is for the server to report.
+            status.freeze = false;
         }
         Ok(WaitingChanges::of(status))
     }
@@ -160,7 +163,12 @@ pub fn validate_and_print(
 impl WaitingChanges {
     pub fn of(status: RolloutStatus) -> Self {
         let newest = status.newest_waiting.map(|id| format!("{id:.7}"));
-        Self { omitted: status.omitted_revisions(), revisions: status.includes, newest }
+        Self {
+            is_frozen: status.freeze,
+            omitted: status.omitted_revisions(),
+            revisions: status.includes,
+            newest,
+        }
     }
 
     /// Whether the user has to be asked if there are waiting changes.
@@ -173,6 +181,9 @@ impl WaitingChanges {
     }
 
     pub fn print(&self, session: &Session, options: &DeployOptions) {
+        if self.is_frozen && !options.now {
+            session.output.note("rollouts are frozen, which holds back a change without --now");
+        }
         if self.revisions.is_empty() {
             return;
         }

@@ -172,6 +172,7 @@ pub(super) fn combined(
         plan: own.plan,
         ended_waves: own.ended_waves,
         gates: own.gates,
+        freeze: own.freeze,
         subclusters,
         ..worst
     }
@@ -188,6 +189,7 @@ pub(super) fn status_of(
         subcluster: name.to_owned(),
         release: newest,
         stable: newest,
+        freeze: is_frozen(settings, name, false),
         ..RolloutStatus::default()
     };
     let track = |name: &str| states.get(name)?.track.as_ref();

@@ -36,15 +36,21 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let names = Vec::from_iter(all.into_iter().filter(|name| chosen.is_empty() || *name == chosen));
 
     let statuses = Vec::from_iter(names.iter().map(|name| visit.rollout(name)));
-    let next = match statuses.iter().all(|status| status.state == RolloutPhase::None) {
-        true => {
-            Phrase::from("All nodes get each revision at once. To roll out in waves, add ")
-                + Phrase::typed(r#"rollout { waves = ( "10%" "50%" ) }"#)
-                + " to "
-                + Phrase::link("global/ecconfigd.conf", url("files", &[("s", &GLOBAL)]))
-                + "."
-        }
-        false => "The next commit starts one.".into(),
+    let frozen: Vec<&str> = statuses
+        .iter()
+        .filter(|status| status.freeze)
+        .map(|status| status.subcluster.as_str())
+        .collect();
+    let next = if !frozen.is_empty() {
+        format!("A freeze holds back new changes to {}.", frozen.join(", ")).into()
+    } else if statuses.iter().all(|status| status.state == RolloutPhase::None) {
+        Phrase::from("All nodes get each revision at once. To roll out in waves, add ")
+            + Phrase::typed(r#"rollout { waves = ( "10%" "50%" ) }"#)
+            + " to "
+            + Phrase::link("global/ecconfigd.conf", url("files", &[("s", &GLOBAL)]))
+            + "."
+    } else {
+        "The next commit starts one.".into()
     };
     page.section("Current", current(visit, &statuses).or_empty("No rollout is in progress", next));
 

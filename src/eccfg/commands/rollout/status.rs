@@ -213,6 +213,12 @@ fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
         ("Until", time(wait.and_then(|wait| wait.until))),
         ("Expected end", time(status.expected_end)),
         ("Windows", status.window.as_deref().map(|window| windows(status, window))),
+        (
+            "Freeze",
+            status
+                .freeze
+                .then(|| "new changes are held back (set in global/ecconfigd.conf)".to_owned()),
+        ),
         ("Started", time(status.started)),
         ("Stopped", time(stop.map(|stop| stop.time))),
         ("Stable", stable),
