@@ -113,7 +113,10 @@ fn edits_on_one_node_are_visible_from_another() {
     }
     machine.ok("revert a.conf");
     automatic_pull(&machine);
-    assert_eq!(other.ok("drift"), "No drift reported. Nodes check for drift every five minutes.\n");
+    assert_eq!(
+        other.ok("drift"),
+        "No drift reported. An edit can take ten minutes to appear. To check now, run `eccfg status` on the node.\n"
+    );
 }
 
 #[test]

@@ -60,7 +60,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     if !rows.is_empty() {
         return Err(Error::refused(format!("found drift on {} of {total} nodes", rows.len()), []));
     }
-    session.output.info("No drift reported. Nodes check for drift every five minutes.");
+    session.output.info("No drift reported. An edit can take ten minutes to appear. To check now, run `eccfg status` on the node.");
     Ok(())
 }
 
