@@ -210,6 +210,8 @@ pub(crate) enum HostCommand {
     ///
     /// Requests /livez and /readyz from the server on this host, or the one at --listen. Exits with status 0 if the
     /// server responds, even if it is not ready.
+    ///
+    /// To see when its certificate expires, run `openssl x509 -noout -enddate -in /var/ecconfigd/apache/server.crt`.
     #[command(after_help = examples(&["ecconfigd ping", "ecconfigd ping --nagios"]))]
     Ping {
         /// Print only errors.

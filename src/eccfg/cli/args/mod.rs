@@ -145,6 +145,9 @@ pub enum EccfgCommand {
     ///
     /// To add a node without a password, run `eccfg token create --node NAME --subcluster NAME` where you are logged
     /// in, or `ecconfigd token --node NAME` on a server. Both print the bootstrap command to run on the node.
+    ///
+    /// To move a node to another subcluster, change cluster_name in /opt/msys/ecelerity/etc/cluster.boot, then run
+    /// `eccfg register` and `eccfg pull` on it.
     #[command(after_help = examples(&[
         "eccfg bootstrap --username admin --clustername west scmgr",
         "eccfg bootstrap --singlenode",
@@ -312,7 +315,11 @@ pub enum EccfgCommand {
     /// Copy a file or directory, keeping its history.
     ///
     /// The copy is included in the next commit. Its log includes the history of the source.
-    #[command(after_help = examples(&["eccfg cp default/ecelerity.conf mta1/ecelerity.conf"]))]
+    ///
+    /// To change a value on one node, do not copy the shared files, or the node misses later changes to them. Create
+    /// NODE/ecelerity.conf, begin it with `include "/opt/msys/ecelerity/etc/conf/default/ecelerity.conf"`, and set the
+    /// value below that.
+    #[command(after_help = examples(&["eccfg cp mta1/ecelerity.conf mta2/ecelerity.conf"]))]
     Cp {
         /// File or directory to copy.
         source: PathBuf,
@@ -350,7 +357,7 @@ pub enum EccfgCommand {
     /// Show the working copy's subcluster, server and revision.
     #[command(after_help = examples(&["eccfg info"]))]
     Info,
-    /// Show local changes, or compare revisions, subclusters or nodes.
+    /// Compare local edits, revisions, subclusters or nodes.
     ///
     /// With the names of two subclusters, each optionally with :REVISION, shows what would turn the first into the
     /// second. The directories of nodes that only one of them has are skipped. Secrets are compared, but never shown.
@@ -479,6 +486,8 @@ pub enum EccfgCommand {
     ///
     /// Lists who committed or changed anything, when, and from where, oldest first. It covers all subclusters, unless
     /// you add --subcluster. Only administrators can read it.
+    ///
+    /// Recent failed logins are on the Audit page of each server's console (port 2027).
     #[command(after_help = examples(&["eccfg audit --since yesterday", "eccfg audit --account postmaster --action commit"]))]
     Audit(crate::AuditOptions),
     /// Store keys and passwords encrypted.

@@ -267,7 +267,7 @@ fn ensure_no_working_copy(paths: &WorkingCopyPaths) -> Result<(), Error> {
             format!("a working copy already exists in {}", paths.tree.display()),
             [
                 "to update it, run `eccfg pull`",
-                "to restore deleted files, run `eccfg restore FILE`",
+                "to move the node to another subcluster, see `eccfg help bootstrap`",
             ],
         )),
     }
