@@ -51,4 +51,6 @@ fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
     );
     machine.ok("revert-revision --yes 2020-03-03");
     assert_eq!(machine.read(main), "include \"site.conf\"\n");
+    assert!(machine.run("cherry-pick --yes default:2020-03-03").status.success());
+    assert!(machine.read(main).contains("Max_Retries = 7"));
 }

@@ -27,7 +27,7 @@ use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::undo::request_selection;
 use crate::commit::{Submitter, finish, revisions_of};
 use crate::history::reversal::summary;
-use crate::history::{History, decode, is_revision};
+use crate::history::{History, date_of, decode, is_revision};
 use crate::login::LoginAs;
 use crate::session::Session;
 
@@ -64,8 +64,8 @@ impl<'a> PickArguments<'a> {
             _ => (first, None, rest),
         };
         let revision = revision.filter(|revision| !revision.is_empty());
-        if revision.is_some_and(|it| {
-            !it.starts_with('{') && (it.contains([':', ',', '-']) || it.contains(".."))
+        if revision.is_some_and(|text| {
+            date_of(text).is_none() && (text.contains([':', ',', '-']) || text.contains(".."))
         }) || paths.iter().any(|path| path.starts_with(&format!("{source}:")))
         {
             return Err(Error::usage(
