@@ -110,6 +110,7 @@ impl Reader<'_> {
             metrics: self.per_subcluster(Default::default()).all,
             subclusters: BTreeSet::new(),
             time_zones: self.time_zones(),
+            overrides: self.overrides(),
             rule_sources: self.rule_sources(content),
         };
         self.require_name_and_list("writers", "PATTERN", "accounts", "ACCOUNT");
@@ -196,6 +197,15 @@ impl Reader<'_> {
             }
         }
         approval
+    }
+
+    fn overrides(&self) -> Vec<(String, Span)> {
+        let keywords = ["validation", "nodes", "rollout", "probe"];
+        let stanzas = keywords.into_iter().flat_map(|keyword| self.file.stanzas(keyword));
+        stanzas
+            .filter_map(|stanza| stanza.argument)
+            .map(|name| (name.text.to_owned(), name.span))
+            .collect()
     }
 
     fn rule_sources(&self, content: &str) -> Vec<RuleSource> {

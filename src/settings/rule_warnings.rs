@@ -1,4 +1,4 @@
-//! Warnings about `writers` and `approval` rules that are valid, but probably do not mean what their author intended.
+//! Warnings about rules that are valid, but probably do not mean what their author intended.
 
 use std::collections::BTreeSet;
 
@@ -146,6 +146,7 @@ impl Settings {
 #[derive(Debug)]
 pub struct RuleSurvey<'a> {
     rules: Vec<SurveyedRule<'a>>,
+    overrides: &'a [(String, Span)],
     subclusters: BTreeSet<String>,
 }
 
@@ -164,12 +165,12 @@ impl<'a> RuleSurvey<'a> {
         let surveyed =
             |source| SurveyedRule { source, has_file: false, directories: BTreeSet::new() };
         let rules = sources.take(MAX_SURVEYED).map(surveyed).collect();
-        Self { rules, subclusters: BTreeSet::new() }
+        Self { rules, overrides: &settings.overrides, subclusters: BTreeSet::new() }
     }
 
     /// Whether there are no rules to compare.
     pub fn is_empty(&self) -> bool {
-        self.rules.is_empty()
+        self.rules.is_empty() && self.overrides.is_empty()
     }
 
     /// Adds a subcluster with the paths of its files.
@@ -192,6 +193,9 @@ impl<'a> RuleSurvey<'a> {
     pub fn warnings(&self) -> Vec<Diagnostic> {
         let mut warnings: Vec<_> =
             self.rules.iter().filter_map(|rule| self.warning(rule)).collect();
+        let unknown = self.overrides.iter().filter(|(name, _)| !self.subclusters.contains(name));
+        warnings
+            .extend(unknown.take(MAX_SURVEYED).map(|(name, span)| unknown_subcluster(name, *span)));
         warnings.dedup_by(|next, previous| next.message == previous.message);
         warnings
     }
@@ -202,12 +206,7 @@ impl<'a> RuleSurvey<'a> {
             self.subclusters.contains(name) || source.is_writers && name == EVERY_SUBCLUSTER
         };
         if let Some(name) = source.subcluster.as_deref().filter(|name| !is_known(name)) {
-            let message =
-                format!("rule has no effect: subcluster \"{name:.MAX_QUOTED$}\" does not exist");
-            let warning = Diagnostic::warning(source.span, Code::SuspiciousRule, message);
-            return Some(
-                warning.with_help("to list the subclusters, run `eccfg subcluster clusters`"),
-            );
+            return Some(unknown_subcluster(name, source.span));
         }
         match rule.directories.intersection(&self.subclusters).next() {
             Some(name) => Some(source.ambiguity(name)),
@@ -218,6 +217,12 @@ impl<'a> RuleSurvey<'a> {
             )),
         }
     }
+}
+
+fn unknown_subcluster(name: &str, span: Span) -> Diagnostic {
+    let message = format!("rule has no effect: subcluster \"{name:.MAX_QUOTED$}\" does not exist");
+    Diagnostic::warning(span, Code::SuspiciousRule, message)
+        .with_help("to list the subclusters, run `eccfg subcluster clusters`")
 }
 
 #[cfg(test)]
@@ -279,6 +284,8 @@ mod tests {
     #[test]
     fn unknown_subcluster_has_one_warning() {
         for text in [
+            r#"rollout "wset" { freeze = yes }  rollout "west" { }  rollout "global" { }"#,
+            r#"probe "wset" { }"#,
             r#"approval "wset" { paths = ( "a" "b" ) }"#,
             r#"writers "*" { subcluster = wset  accounts = ( admin ) }"#,
         ] {

@@ -51,6 +51,8 @@ pub struct Settings {
     pub subclusters: BTreeSet<String>,
     /// Each `time_zone` with its position. Only a server can tell whether the zone exists.
     pub time_zones: Vec<(String, Span)>,
+    /// The subcluster that each stanza is named after, with its position. Those of `approval` are in `rule_sources`.
+    pub(crate) overrides: Vec<(String, Span)>,
     pub(crate) rule_sources: Vec<RuleSource>,
 }
 
