@@ -44,6 +44,18 @@ pub fn try_node_names(session: &Session, working_copy: &WorkingCopy) -> Option<V
     Some(names.into_iter().collect())
 }
 
+/// The subcluster of a node, if it is not the working copy's and a server responds quickly. The working copy may still
+/// have a directory for such a node, which the node does not read.
+pub fn try_other_subcluster_of(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    node: &str,
+) -> Option<String> {
+    let rows = try_request(session, working_copy, |remote| remote.nodes(None))?.rows;
+    let row = rows.into_iter().find(|row| row.node.eq_ignore_ascii_case(node))?;
+    (!row.pulls(&working_copy.checkouts[0].subcluster)).then_some(row.subcluster)
+}
+
 /// The nodes of a subcluster, or `None` if no server responds quickly.
 pub fn try_nodes(
     session: &Session,

@@ -202,7 +202,7 @@ fn effective_diff_compares_two_nodes() {
         (1, "diff --effective mta1 mta9", "node \"mta9\" not found"),
         (1, "diff --effective mta1 lua", "./lua"),
         (1, "diff --effective --node mta9", "known nodes: mta1, mta2"),
-        (1, "eval --node west1 max_retries", "node \"west1\" not found"),
+        (1, "eval --node west1 max_retries", "west1 belongs to subcluster west"),
         (1, "diff lua", "not under version control"),
         (2, "diff --effective mta1 mta2 -r 1", "mta1:REVISION"),
         (2, "diff --effective mta1 mta2 --node mta1", "cannot use --node"),

@@ -157,3 +157,15 @@ fn a_name_that_matches_nothing_is_an_error() {
     machine.fails(1, "nodes --subcluster mta1");
     assert!(machine.run("audit --account admin --action member").status.success());
 }
+
+#[test]
+fn a_directory_does_not_stand_in_for_a_node_of_another_subcluster() {
+    let server = Server::start();
+    let machine = Machine::named(&server, "mta1");
+    machine.ok("subcluster create west");
+    Machine::new(&server).bootstrap("--clustername west --node-name mta2");
+    machine.write("mta2/ecelerity.conf", "Max_Retries = 77\n");
+    assert!(machine.fails(1, "eval --node mta2").contains("belongs to subcluster west"));
+    let printed = text(&machine.run("diff --effective mta1 mta2"));
+    assert!(printed.contains("west:1") && !printed.contains("77"), "{printed}");
+}

@@ -11,6 +11,7 @@ use super::eval::explained;
 use crate::Error;
 use crate::cli::args::DiffOptions;
 use crate::cli::selection::{SubclusterPair, is_known_path};
+use crate::connection::best_effort::try_other_subcluster_of;
 use crate::session::Session;
 use crate::validate::nodes::reported_and_own;
 use crate::validate::{Comparison, GitClone};
@@ -52,6 +53,13 @@ pub fn try_in_working_copy(
     let Ok(working_copy) = session.working_copy() else { return Ok(false) };
     // A checkout of `global` has only a part of any node's files.
     if working_copy.checkouts.len() == 1 {
+        return Ok(false);
+    }
+    if pair
+        .sides
+        .iter()
+        .any(|(node, _)| try_other_subcluster_of(session, &working_copy, node).is_some())
+    {
         return Ok(false);
     }
     for checkout in &working_copy.checkouts {

@@ -13,6 +13,7 @@ use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
 
 use crate::Error;
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions, OutputFormat};
+use crate::connection::best_effort::try_other_subcluster_of;
 use crate::history::date_of;
 use crate::session::Session;
 use crate::validate::nodes::{NO_REPORTS, reported};
@@ -95,8 +96,19 @@ impl Request<'_> {
         self.options.revision.is_some() || self.options.global_revision.is_some()
     }
 
-    /// Only a query about other nodes contacts a server.
+    /// On a node, only a query that names a node or covers all of them contacts a server.
     fn nodes(&self, session: &Session, working_copy: &WorkingCopy) -> Result<QueriedNodes, Error> {
+        if let Some(node) = &self.options.node
+            && let Some(other) = try_other_subcluster_of(session, working_copy, node)
+        {
+            let other = ecconfigd_client::sanitize(other.as_bytes());
+            return Err(Error::refused(
+                format!("node {node} belongs to subcluster {other}, and does not read these files"),
+                [&format!(
+                    "run `eccfg checkout {other}`, then repeat the command in that directory"
+                )],
+            ));
+        }
         if session.user.is_some() {
             let known = reported(session, working_copy);
             let warnings = Vec::from_iter(known.is_none().then(|| NO_REPORTS.to_owned()));
