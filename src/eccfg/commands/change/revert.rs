@@ -40,11 +40,16 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     }
     if changes.is_empty() && plaintexts.is_empty() {
         session.output.info("Nothing to revert");
+        return Ok(());
     }
     for change in changes {
         working_copy.editor(&lock).revert(&change)?;
         let path = working_copy.path_of(&change);
         print_reverted(session.output, &path);
+    }
+    // Scripts that were written for the original expect no further output.
+    if session.user.is_none() && session.output.can_prompt() {
+        session.output.note("the mail server was not reloaded\nhint: if it has loaded the discarded edits, reload it");
     }
     Ok(())
 }
