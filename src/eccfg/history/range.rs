@@ -66,8 +66,9 @@ pub fn date_of(text: &str) -> Option<TimePeriod> {
     if let Some(date) = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
         return past_period(date).ok();
     }
-    // `10:15` is a range of revisions, and `012345d` is a commit.
-    let is_range = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b':');
+    // `10:15` and `7d..` are ranges, and `012345d` is a commit.
+    let is_range =
+        text.contains("..") || text.bytes().all(|byte| byte.is_ascii_digit() || byte == b':');
     if is_range || is_commit_id(text) {
         return None;
     }
@@ -100,6 +101,7 @@ mod tests {
             ("tuesday 10:15", "tuesday 10:15", None, false),
             ("2026-12-30 10:15:today 9:00", "2026-12-30 10:15", Some("today 9:00"), false),
             ("yesterday..", "yesterday", Some("HEAD"), true),
+            ("7d..", "7d", Some("HEAD"), true),
             ("3:", "3", Some("HEAD"), false),
             ("3..5", "3", Some("5"), true),
             ("3...5", "3", Some("5"), true),
