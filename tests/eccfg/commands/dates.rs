@@ -42,6 +42,7 @@ fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
         assert!(printed.contains("+Max_Retries = 7") && !printed.contains("+include"), "{printed}");
     }
     machine.fails(1, "log -r 2020-03-04");
+    assert!(machine.fails(1, "log -r 2020-03-05").contains("global has matching revisions"));
     assert!(machine.ok("diff -c 2020-03-03").contains("+Max_Retries = 7"));
     assert!(
         machine.fails(1, "revert-revision --yes 2020-03-04").contains("no revision was committed")

@@ -15,7 +15,7 @@ use crate::cli::args::{LogOptions, OutputFormat};
 use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{only_revision, split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
-use crate::history::{History, date_of};
+use crate::history::{History, RevisionRange, date_of};
 use crate::session::Session;
 
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
@@ -77,7 +77,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         settings: &checked_out_settings(&working_copy),
     };
     let place = if session.user.is_some() { "checkout" } else { "node" };
-    let newest = at_server.revision.filter(|_| options.revision.is_none());
+    let newest = at_server.revision.filter(|_| !names_revisions(options));
     let unpulled =
         newest.and_then(|newest| unpulled_revisions_note(place, newest, checkout, &history));
     let notes = unpulled.into_iter().chain(global_revisions_note(&working_copy, options)?);
@@ -93,6 +93,11 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     session.start_paging()?;
     notes.for_each(|note| session.output.note(note));
     print(&text, &history, &selected)
+}
+
+/// Whether `-r` selects particular revisions. A time may also match unpulled ones, and those of `global`.
+fn names_revisions(options: &LogOptions) -> bool {
+    options.revision.as_deref().is_some_and(|range| !RevisionRange::parse(range).is_by_time())
 }
 
 /// Names a path that has never existed, or says that the filters match nothing.
@@ -120,10 +125,13 @@ fn global_revisions_note(
 ) -> Result<Option<String>, Error> {
     let [_, global] = &working_copy.checkouts[..] else { return Ok(None) };
     let has_paths = !options.files.is_empty() || !working_copy.paths.scope.is_empty();
-    if has_paths || options.revision.is_some() || !options.has_filters() {
+    if has_paths || names_revisions(options) || !options.has_filters() {
         return Ok(None);
     }
-    let matches = select(&History::of(working_copy, global)?, global, options, &[b""])?;
+    let matches = match select(&History::of(working_copy, global)?, global, options, &[b""]) {
+        Err(Error::BeforeFirstRevision { .. }) => return Ok(None),
+        matches => matches?,
+    };
     // The first revision is not a change.
     let has_matches = matches.iter().any(|revision| revision.number > 1);
     let note = "global has matching revisions, which are not listed here\n\
