@@ -188,6 +188,13 @@ impl<'c> Layers<'c> {
             });
             by_node.insert(node, *layer);
         }
+        // Otherwise every binding that falls back to this place would be compared once for each node.
+        if known.len() == 1
+            && by_node.len() == nodes.len()
+            && let Some(&layer) = known.values().next()
+        {
+            return PlaceLayers::Shared(layer);
+        }
         PlaceLayers::ByNode(by_node)
     }
 
