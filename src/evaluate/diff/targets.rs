@@ -93,7 +93,8 @@ impl Targets {
             if !sides.spend(pattern.states() * (STATE_COST + bytes / MATCHED_PER_STEP)) {
                 return;
             }
-            for (target, _) in names.iter().filter(|(_, name)| pattern.is_match(name)) {
+            let mut is_match = pattern.matcher();
+            for (target, _) in names.iter().filter(|(_, name)| is_match(name)) {
                 self.matches[*target].push(*index);
             }
         }

@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use regex_automata::Input;
+use regex_automata::hybrid::dfa::DFA;
 use regex_automata::nfa::thompson::{self, pikevm::PikeVM};
 use regex_automata::util::syntax;
 
@@ -85,6 +87,20 @@ impl DomainPattern {
     /// Whether the pattern matches any part of the name.
     pub fn is_match(&self, name: &str) -> bool {
         self.0.is_match(&mut self.0.create_cache(), name)
+    }
+
+    /// Like [`Self::is_match`], for many names. What it learns from one name makes the next ones much cheaper.
+    pub(crate) fn matcher(&self) -> impl FnMut(&str) -> bool {
+        let automaton = DFA::builder().build_from_nfa(self.0.get_nfa().clone());
+        let mut with_cache = automaton.ok().map(|automaton| (automaton.create_cache(), automaton));
+        move |name| {
+            if let Some((cache, automaton)) = &mut with_cache
+                && let Ok(found) = automaton.try_search_fwd(cache, &Input::new(name).earliest(true))
+            {
+                return found.is_some();
+            }
+            self.is_match(name)
+        }
     }
 
     /// The number of states, which bounds the steps for each byte of a name.
