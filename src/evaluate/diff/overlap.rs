@@ -15,7 +15,8 @@ enum Piece {
 
 impl FixedEnds {
     pub(super) fn of(pattern: &str) -> Self {
-        let pieces = pieces(pattern).unwrap_or_default();
+        // As when the pattern is matched, `\\.` means the same as `\.`.
+        let pieces = pieces(&pattern.replace(r"\\", r"\")).unwrap_or_default();
         let fixed = |anchor: Piece, pieces: &mut dyn Iterator<Item = &Piece>| {
             let is_anchored = pieces.next() == Some(&anchor);
             let characters = pieces.map_while(|piece| match piece {
@@ -90,6 +91,7 @@ mod tests {
     fn only_conflicting_ends_exclude_each_other() {
         let excludes = |one, other| FixedEnds::of(one).excludes(&FixedEnds::of(other));
         assert!(excludes(r"(^|[.])a[.]test$", r"(?:^|\.)b.test$"));
+        assert!(!excludes(r"a\\.test$", r"a\.test$"));
         assert!(excludes(r"^mx\d+", "(?i)^mail"));
         for other in ["A$", "b", "^b", "b?$", "a|b$", r"b\$", "[ab]$", r"\x61$", "b{0}$", "(a|b)$"]
         {
