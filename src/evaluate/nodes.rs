@@ -4,6 +4,7 @@ use std::ops::{BitAnd, BitOr, BitOrAssign, Index, Sub};
 
 use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 use ecconfigd_momentum::{GLOBAL, is_same_node};
+use smallvec::SmallVec;
 
 /// The first file that the mail server reads, unless `CONFFILE` names another.
 pub const MAIN_FILE: &str = "ecelerity.conf";
@@ -69,12 +70,15 @@ pub struct NodeId(pub(super) usize);
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeSet {
     /// The last word is never zero, so that equal sets have equal words.
-    words: Vec<u64>,
+    words: Words,
 }
+
+/// The checks combine sets for every stanza, and up to 256 nodes need no allocation for that.
+type Words = SmallVec<[u64; 4]>;
 
 impl NodeSet {
     /// The set without nodes.
-    pub const EMPTY: &'static Self = &Self { words: Vec::new() };
+    pub const EMPTY: &'static Self = &Self { words: Words::new_const() };
 
     /// Adds a node.
     pub fn insert(&mut self, NodeId(node): NodeId) {
@@ -129,8 +133,10 @@ impl NodeSet {
     }
 
     fn combined(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
-        let indexes = 0..self.words.len().max(other.words.len());
-        let mut words: Vec<_> = indexes.map(|at| combine(self.word(at), other.word(at))).collect();
+        let mut words = Words::from_elem(0, self.words.len().max(other.words.len()));
+        for (index, word) in words.iter_mut().enumerate() {
+            *word = combine(self.word(index), other.word(index));
+        }
         words.truncate(words.iter().rposition(|&word| word != 0).map_or(0, |last| last + 1));
         Self { words }
     }
