@@ -13,7 +13,7 @@ use super::tree::{
     StatementRun, Tree, Walk, tree_key,
 };
 use super::{GapCause, NodeSet, Nodes, StatementScope};
-use crate::options::{OptionScope, specs};
+use crate::options::{OptionScope, OptionSpec, specs};
 
 /// Maximum nesting depth of includes.
 const MAX_INCLUDE_DEPTH: usize = 32;
@@ -42,6 +42,8 @@ const SPARE_RANKS: usize = 32;
 const GAP_COST: usize = 16;
 /// Maximum length of the path that a gap keeps, in bytes.
 const MAX_GAP_PATH: usize = 256;
+/// Maximum number of entries in [`Builder::documented`].
+const MAX_REMEMBERED_NAMES: usize = 4096;
 
 /// What a tree contains.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,6 +93,8 @@ struct Builder<'l, 'i> {
     /// The latest target of each include with its instances, which saves most lookups in `lists`.
     latest: Vec<Option<(u32, Rc<[u32]>)>>,
     gaps: HashMap<GapKey, u32>,
+    /// A site repeats a few dozen names thousands of times.
+    documented: HashMap<&'i str, Documented>,
     segments_read: u32,
     items: usize,
     max_items: usize,
@@ -99,6 +103,13 @@ struct Builder<'l, 'i> {
 
 /// A gap's cause, stanza, include and file. For a main file that is not found, the file is its link.
 type GapKey = (GapCause, u32, Option<u32>, Option<u32>);
+
+/// What the option table says about a name.
+#[derive(Clone, Copy)]
+struct Documented {
+    scope: Option<OptionScope>,
+    specs: &'static [OptionSpec],
+}
 
 /// A walk in progress.
 struct Walker<'m> {
@@ -123,12 +134,13 @@ impl<'l, 'i> Builder<'l, 'i> {
             lists: HashMap::new(),
             latest: Vec::new(),
             gaps: HashMap::new(),
+            documented: HashMap::new(),
             segments_read: 0,
             items: 0,
             max_items: 0,
             steps: 0,
         };
-        builder.add_stanza(0, None, StatementScope::Stanza(OptionScope::Global));
+        builder.add_stanza(0, None, StatementScope::Stanza(OptionScope::Global), &[]);
         builder
     }
 
@@ -362,7 +374,7 @@ impl<'l, 'i> Builder<'l, 'i> {
                 _ if self.detail == Detail::Includes => {}
                 ItemKind::Option => {
                     let segment = self.segment(instance, &mut steps);
-                    self.set_option(parent, item.key, Entry { segment, item: index });
+                    self.set_option(parent, source, Entry { segment, item: index });
                 }
                 ItemKind::Stanza => {
                     let entry = Entry { segment: self.segment(instance, &mut steps), item: index };
@@ -394,34 +406,55 @@ impl<'l, 'i> Builder<'l, 'i> {
         push(&mut self.tree.includes, IncludeData { instance, item, stanza, link })
     }
 
-    fn set_option(&mut self, stanza: u32, key: u64, entry: Entry) {
+    fn documented(&mut self, name: &'i str) -> Documented {
+        if let Some(&known) = self.documented.get(name) {
+            return known;
+        }
+        let found = Documented { scope: OptionScope::named(name), specs: specs(name) };
+        if self.documented.len() < MAX_REMEMBERED_NAMES {
+            self.documented.insert(name, found);
+        }
+        found
+    }
+
+    fn set_option(&mut self, stanza: u32, source: &'i Source, entry: Entry) {
+        let name_key = source.item(entry.item).key;
+        let specs = self.documented(source.text(entry.item)).specs;
         let parent = &mut self.tree.stanzas[stanza as usize];
-        let key = tree_key(parent.key, key);
+        let key = tree_key(parent.key, name_key);
         let option = *self.tree.option_keys.entry(key).or_insert_with(|| {
             let settings = Vec::with_capacity(1);
-            let option = push(&mut self.tree.options, OptionData { key, stanza, settings });
+            let option =
+                push(&mut self.tree.options, OptionData { key, name_key, specs, stanza, settings });
             parent.options.push(option);
             option
         });
         self.tree.options[option as usize].settings.push(entry);
     }
 
-    fn open_stanza(&mut self, parent: u32, source: &Source, entry: Entry) -> u32 {
+    fn open_stanza(&mut self, parent: u32, source: &'i Source, entry: Entry) -> u32 {
         let StanzaData { key, scope, .. } = self.tree.stanzas[parent as usize];
         let key = tree_key(key, source.item(entry.item).key);
         let stanza = self.tree.stanza_keys.get(&key).copied().unwrap_or_else(|| {
-            let name = source.text(entry.item);
+            let documented = self.documented(source.text(entry.item));
             self.add_stanza(
                 key,
                 Some(parent),
-                scope.of_stanza(OptionScope::named(name), specs(name)),
+                scope.of_stanza(documented.scope, documented.specs),
+                documented.specs,
             )
         });
         self.tree.stanzas[stanza as usize].openings.push(entry);
         stanza
     }
 
-    fn add_stanza(&mut self, key: u64, parent: Option<u32>, scope: StatementScope) -> u32 {
+    fn add_stanza(
+        &mut self,
+        key: u64,
+        parent: Option<u32>,
+        scope: StatementScope,
+        specs: &'static [OptionSpec],
+    ) -> u32 {
         let stanzas = &mut self.tree.stanzas;
         let depth = parent.map_or(0, |parent| stanzas[parent as usize].depth + 1);
         let (openings, children, options, gaps, incomplete, nodes) = Default::default();
@@ -430,6 +463,7 @@ impl<'l, 'i> Builder<'l, 'i> {
             parent,
             depth,
             scope,
+            specs,
             openings,
             children,
             options,

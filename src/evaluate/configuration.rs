@@ -10,7 +10,7 @@ use ecconfigd_momentum::config::Span;
 use super::assume::{candidates, directories, with_assumed};
 use super::build::{Detail, build};
 use super::search::{Inventory, Linker, Links};
-use super::source::{Source, narrow};
+use super::source::{Source, narrow, option_key};
 use super::tree::{GapData, ROOT, Tree, Walk};
 use super::{
     FileLookup, MAIN_FILE, MANAGER_MAIN_FILE, MergedOption, MergedStanza, NodeId, NodeProfile,
@@ -221,6 +221,12 @@ impl Configuration {
     pub fn options(&self) -> impl Iterator<Item = MergedOption<'_>> {
         (0..narrow(self.tree.options.len()))
             .map(|index| MergedOption { configuration: self, index })
+    }
+
+    /// The options with this name, ignoring case, in the order of [`Self::options`].
+    pub fn options_named(&self, name: &str) -> impl Iterator<Item = MergedOption<'_>> + use<'_> {
+        let key = option_key(name);
+        self.options().filter(move |option| option.name_key() == key)
     }
 
     /// The stanza with this key, which may come from another revision.

@@ -10,7 +10,10 @@ use ecconfigd_momentum::masking::{MASK, mask};
 use super::source::{Source, normalized_argument, option_key, stanza_key};
 use super::tree::{Entry, OptionData, StanzaData, tree_key};
 use super::{Configuration, Gap, Location, NodeId, NodeSet, SettingValue, StatementScope};
-use crate::options::{OptionScope, OptionSpec, specs};
+use crate::options::{OptionScope, OptionSpec};
+
+/// Up to this many options, comparing their names costs less than hashing the wanted one.
+const MAX_SCANNED_OPTIONS: usize = 12;
 
 /// Identifies a stanza or option by its name and enclosing stanzas, in any revision. It differs between processes, so
 /// it must not be stored or determine the order of output.
@@ -75,7 +78,13 @@ impl<'c> MergedStanza<'c> {
 
     /// Whether the stanza has this name, ignoring case.
     pub fn is(self, name: &str) -> bool {
-        self.name().eq_ignore_ascii_case(name)
+        let own = self.specs().first().map_or_else(|| self.name(), |spec| spec.name);
+        own.eq_ignore_ascii_case(name)
+    }
+
+    /// What the manuals say about this name, in all scopes.
+    pub fn specs(self) -> &'static [OptionSpec] {
+        self.data().specs
     }
 
     /// The argument as first written, without quotation marks.
@@ -157,6 +166,9 @@ impl<'c> MergedStanza<'c> {
 
     /// The option with this name, ignoring case, if any node sets it directly in this stanza.
     pub fn option(self, name: &str) -> Option<MergedOption<'c>> {
+        if self.data().options.len() <= MAX_SCANNED_OPTIONS {
+            return self.options().find(|option| option.is(name));
+        }
         self.configuration.option(TreeKey(tree_key(self.data().key, option_key(name))))
     }
 
@@ -203,7 +215,13 @@ impl<'c> MergedOption<'c> {
 
     /// Whether the option has this name, ignoring case.
     pub fn is(self, name: &str) -> bool {
-        self.name().eq_ignore_ascii_case(name)
+        let own = self.specs().first().map_or_else(|| self.name(), |spec| spec.name);
+        own.eq_ignore_ascii_case(name)
+    }
+
+    /// What the manuals say about this name, in all scopes.
+    pub fn specs(self) -> &'static [OptionSpec] {
+        self.data().specs
     }
 
     /// The stanza that the option is in.
@@ -214,7 +232,7 @@ impl<'c> MergedOption<'c> {
     /// The documented properties of the option in this scope.
     pub fn spec(self) -> Option<&'static OptionSpec> {
         let scope = self.stanza().scope()?;
-        specs(self.name()).iter().find(|spec| spec.scopes.contains(&scope))
+        self.specs().iter().find(|spec| spec.scopes.contains(&scope))
     }
 
     /// All settings including overridden ones, in the order in which they are first read. There is at least one.
@@ -259,6 +277,10 @@ impl<'c> MergedOption<'c> {
         }
         let setting = |index: usize| Setting { option: self, entry: settings[index] };
         winners.into_iter().map(|(index, nodes)| (setting(index), nodes)).collect()
+    }
+
+    pub(super) fn name_key(self) -> u64 {
+        self.data().name_key
     }
 
     fn data(self) -> &'c OptionData {

@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use super::search::SearchPath;
 use super::{GapCause, NodeSet, StatementScope};
+use crate::options::OptionSpec;
 
 /// The index of the top level among the stanzas.
 pub(super) const ROOT: u32 = 0;
@@ -41,7 +42,7 @@ pub(super) fn tree_key(parent: u64, statement: u64) -> u64 {
     product ^ (product >> 32) ^ statement
 }
 
-type KeyMap = HashMap<u64, u32, BuildHasherDefault<KeyHasher>>;
+pub(super) type KeyMap<V = u32> = HashMap<u64, V, BuildHasherDefault<KeyHasher>>;
 
 /// Uses a key as its own hash.
 #[derive(Default)]
@@ -67,6 +68,7 @@ pub(super) struct StanzaData {
     pub parent: Option<u32>,
     pub depth: usize,
     pub scope: StatementScope,
+    pub specs: &'static [OptionSpec],
     pub openings: Vec<Entry>,
     pub children: Vec<u32>,
     pub options: Vec<u32>,
@@ -80,6 +82,9 @@ pub(super) struct StanzaData {
 #[derive(Debug)]
 pub(super) struct OptionData {
     pub key: u64,
+    /// Equal for the options of one name, in any stanza.
+    pub name_key: u64,
+    pub specs: &'static [OptionSpec],
     pub stanza: u32,
     pub settings: Vec<Entry>,
 }

@@ -28,8 +28,6 @@ mod tests;
 mod units;
 mod values;
 
-use std::collections::HashMap;
-
 use ecconfigd_api::{AffectedNames, DiffNote, EffectiveDiff, StanzaChange, ValueChange};
 
 use self::compare::RowVisitor;
@@ -37,6 +35,8 @@ use self::sides::Sides;
 use self::suspects::Suspects;
 use self::units::Units;
 pub use self::values::{ChangedValue, ChangedValues, changed_values};
+use super::source::option_key;
+use super::tree::KeyMap;
 use super::{Configurations, MergedOption, NodeSet};
 
 /// Maximum number of changed values, and of stanzas, that are listed.
@@ -114,18 +114,25 @@ fn compare_suspects<'c>(
         return Vec::new();
     }
     let units = Units::new(sides);
-    let mut options: HashMap<&str, [Vec<MergedOption<'_>>; 2]> =
-        suspects.keys().map(|name| (name.as_str(), Default::default())).collect();
+    let mut options: KeyMap<[Vec<MergedOption<'_>>; 2]> =
+        suspects.keys().map(|name| (option_key(name), Default::default())).collect();
     for (side, configuration) in sides.configurations.iter().enumerate() {
         for option in configuration.options() {
-            if let Some(found) = options.get_mut(option.name().to_ascii_lowercase().as_str()) {
+            if let Some(found) = options.get_mut(&option.name_key()) {
                 found[side].push(option);
             }
         }
     }
     let mut notes = Vec::new();
     for (name, suspect) in suspects.iter().take_while(|_| sides.spend(1)) {
-        notes.extend(compare::option(sides, &units, name, suspect, &options[name.as_str()], visit));
+        notes.extend(compare::option(
+            sides,
+            &units,
+            name,
+            suspect,
+            &options[&option_key(name)],
+            visit,
+        ));
     }
     notes
 }

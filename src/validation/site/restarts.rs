@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use ecconfigd_evaluate::options::{OptionScope, specs};
+use ecconfigd_evaluate::options::{OptionScope, OptionSpec, specs};
 use ecconfigd_evaluate::{
     Configuration, Gap, GapCause, Location, MergedOption, MergedStanza, NodeId, NodeSet, Setting,
     TreeKey, normalize,
@@ -72,8 +72,7 @@ pub(crate) fn changed_routes(before: &Site, after: &Site) -> Vec<RestartNeeded> 
     let new_revision = Revision::new(new, old);
     let mut changed = BTreeSet::new();
     for direction in Direction::both(&old_revision, &new_revision, &pairs) {
-        let routes =
-            direction.this.configuration.stanzas().filter_map(|stanza| stanza.option("routes"));
+        let routes = direction.this.configuration.options_named("routes");
         for setting in routes.flat_map(|option| direction.changes(option)) {
             changed.insert(RestartNeeded::at(setting.name(), setting.location(), direction.is_new));
         }
@@ -102,7 +101,8 @@ fn added_adaptive_module(
 
 /// Whether every change to the file at this path needs a restart (manual page `4/config/ref-msg-gen-conf`).
 pub fn is_read_only_at_start(path: &str) -> bool {
-    path.rsplit('/').next() == Some(MESSAGE_GENERATION_FILE)
+    path.strip_suffix(MESSAGE_GENERATION_FILE)
+        .is_some_and(|directory| directory.is_empty() || directory.ends_with('/'))
 }
 
 /// Whether editing one file could make [`restarts`] report anything. Adding or removing a file can also do so by
@@ -203,7 +203,7 @@ impl<'r, 's> Direction<'r, 's> {
         let mut whole: HashSet<TreeKey> = HashSet::new();
         for stanza in self.this.configuration.stanzas() {
             let is_whole = stanza.parent().is_some_and(|parent| {
-                whole.contains(&parent.key()) || needs_restart(stanza.name(), parent)
+                whole.contains(&parent.key()) || needs_restart(stanza.specs(), parent)
             });
             if is_whole {
                 whole.insert(stanza.key());
@@ -213,7 +213,7 @@ impl<'r, 's> Direction<'r, 's> {
             }
             let options = stanza.options().filter(|_| !is_binding_or_group(stanza));
             for option in options {
-                let is_static = is_whole || needs_restart(option.name(), stanza);
+                let is_static = is_whole || needs_restart(option.specs(), stanza);
                 let is_in_static_file =
                     |setting: &Setting<'_>| is_read_only_at_start(setting.location().file);
                 if !is_static && !option.settings().any(|setting| is_in_static_file(&setting)) {
@@ -308,7 +308,7 @@ fn changed_bindings(
 ) {
     let stanzas = [old, new].into_iter().flat_map(|it| it.configuration.stanzas());
     let options = stanzas.filter(|it| is_binding_or_group(*it)).flat_map(MergedStanza::options);
-    let options = options.filter(|it| needs_restart(it.name(), it.stanza()));
+    let options = options.filter(|it| needs_restart(it.specs(), it.stanza()));
     for name in BTreeSet::from_iter(options.map(|it| it.name().to_ascii_lowercase())) {
         let [before, after] = [old, new].map(|it| values_by_binding(it.configuration, &name));
         for (binding, after) in &after {
@@ -394,8 +394,8 @@ fn values_by_binding<'c>(
 }
 
 /// Whether changing this option or stanza in `parent` requires a restart.
-fn needs_restart(name: &str, parent: MergedStanza<'_>) -> bool {
+fn needs_restart(specs: &[OptionSpec], parent: MergedStanza<'_>) -> bool {
     parent.scope().is_some_and(|scope| {
-        specs(name).iter().any(|spec| spec.needs_restart && spec.scopes.contains(&scope))
+        specs.iter().any(|spec| spec.needs_restart && spec.scopes.contains(&scope))
     })
 }

@@ -1,6 +1,5 @@
 //! Values that are dangerous by themselves.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -128,8 +127,8 @@ impl Values {
 
 impl Rule {
     /// The options that the rule applies to.
-    fn options<'c>(&self, index: &Index<'c>) -> Vec<MergedOption<'c>> {
-        let named = self.options.split(' ').filter_map(|name| index.get(name)).flatten().copied();
+    fn options<'c>(&self, configuration: &'c Configuration) -> Vec<MergedOption<'c>> {
+        let named = self.options.split(' ').flat_map(|name| configuration.options_named(name));
         let is_in_reach = |option: &MergedOption<'_>| match self.reach {
             AllMail => covers_all_mail(option.stanza()),
             Anywhere => {
@@ -154,28 +153,10 @@ impl Rule {
     }
 }
 
-type Index<'c> = HashMap<&'static str, Vec<MergedOption<'c>>>;
-
-/// Collects the options that the rules are about, in one pass over the tree.
-fn index(configuration: &Configuration) -> Index<'_> {
-    let names = RULES.iter().flat_map(|rule| rule.options.split(' '));
-    let mut index: Index<'_> = names.map(|name| (name, Vec::new())).collect();
-    let mut name = String::new();
-    for option in configuration.options() {
-        option.name().clone_into(&mut name);
-        name.make_ascii_lowercase();
-        if let Some(options) = index.get_mut(name.as_str()) {
-            options.push(option);
-        }
-    }
-    index
-}
-
 /// Finds the values that are dangerous by themselves.
 pub(super) fn find(configuration: &Configuration) -> Vec<Risk<'_>> {
-    let index = index(configuration);
     let of_rule =
-        |rule: &'static Rule| rule.options(&index).into_iter().flat_map(|it| rule.risks(it));
+        |rule: &'static Rule| rule.options(configuration).into_iter().flat_map(|it| rule.risks(it));
     RULES.iter().flat_map(of_rule).collect()
 }
 
