@@ -1,7 +1,8 @@
 //! Builds the merged tree within a budget. What exceeds the budget becomes a gap.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::rc::Rc;
 
 use ecconfigd_momentum::masking::mask;
@@ -95,6 +96,8 @@ struct Builder<'l, 'i> {
     gaps: HashMap<GapKey, u32>,
     /// A site repeats a few dozen names thousands of times.
     documented: HashMap<&'i str, Documented>,
+    /// By include, target and depth.
+    shared: BTreeMap<(u32, u32, usize), SharedReading>,
     segments_read: u32,
     items: usize,
     max_items: usize,
@@ -111,6 +114,19 @@ struct Documented {
     specs: &'static [OptionSpec],
 }
 
+/// The files below an include, if no search path can change them. Only the first walk reads them one by one, so that
+/// thousands of files are not visited again for each of hundreds of nodes.
+struct SharedReading {
+    /// A range of [`Tree::reads`].
+    reads: Range<u32>,
+    /// A range of [`Tree::segments`]. Each is read once, in the sequence of [`StatementRun::order`].
+    segments: Range<usize>,
+    /// The order of the segment that was read before these.
+    order_before: u32,
+    /// The nodes of the later walks.
+    readers: NodeSet,
+}
+
 /// A walk in progress.
 struct Walker<'m> {
     walk: Walk,
@@ -121,6 +137,41 @@ struct Walker<'m> {
     rank: u32,
     /// The value of [`Builder::steps`] at which this walk's budget ends.
     last_step: usize,
+    /// Whether the files since the innermost open include could be a [`SharedReading`]: they have no gap, none was read
+    /// before, and none was found along the search path.
+    is_shareable: bool,
+}
+
+impl SharedReading {
+    fn steps(&self) -> usize {
+        self.reads.len() + self.segments.len()
+    }
+
+    fn repeat(&mut self, walker: &mut Walker<'_>, all_segments: &[StatementRun]) {
+        for segment in self.segments.clone() {
+            let rank = walker.rank + all_segments[segment].order - self.order_before;
+            walker.set_rank(segment, rank, all_segments.len());
+        }
+        walker.rank += narrow(self.segments.len());
+        walker.walk.reads.push(self.reads.clone());
+        walker.is_shareable = false;
+        self.readers |= &walker.nodes;
+    }
+}
+
+impl Walker<'_> {
+    #[inline]
+    fn set_rank(&mut self, segment: usize, rank: u32, segment_count: usize) {
+        let ranks = &mut self.walk.ranks;
+        if ranks.len() <= segment {
+            // The spare room saves a copy when the node's own files add segments.
+            ranks.resize(segment_count + SPARE_RANKS, 0);
+        }
+        let earlier = std::mem::replace(&mut ranks[segment], rank);
+        if earlier != 0 {
+            self.walk.first_ranks.entry(narrow(segment)).or_insert(earlier);
+        }
+    }
 }
 
 impl<'l, 'i> Builder<'l, 'i> {
@@ -135,6 +186,7 @@ impl<'l, 'i> Builder<'l, 'i> {
             latest: Vec::new(),
             gaps: HashMap::new(),
             documented: HashMap::new(),
+            shared: BTreeMap::new(),
             segments_read: 0,
             items: 0,
             max_items: 0,
@@ -155,6 +207,7 @@ impl<'l, 'i> Builder<'l, 'i> {
             open: Vec::new(),
             rank: 0,
             last_step: MAX_STEPS.min(self.steps + MAX_WALK_STEPS),
+            is_shareable: false,
         };
         match target {
             Ok(target) => self.read_target(&mut walker, target, None),
@@ -184,6 +237,34 @@ impl<'l, 'i> Builder<'l, 'i> {
         if let Ok(target) = self.linker.resolved.get(link).resolve(&walker.walk.path) {
             self.read_target(walker, target, Some(include));
         }
+    }
+
+    fn read_include(&mut self, walker: &mut Walker<'_>, include: u32) {
+        let link = self.linker.resolved.get(self.tree.includes[include as usize].link);
+        let target = match link.resolve(&walker.walk.path) {
+            Ok(target) => target,
+            Err(cause) => return self.gap(walker, cause, Some(include), None),
+        };
+        let is_outer_shareable = walker.is_shareable && !link.uses_search_path();
+        let key = (include, target, walker.open.len());
+        if let Some(shared) = self.shared.get_mut(&key)
+            && self.steps + shared.steps() <= walker.last_step
+        {
+            self.steps += shared.steps();
+            return shared.repeat(walker, &self.tree.segments);
+        }
+        let first_read = narrow(self.tree.reads.len());
+        let first_segment = self.tree.segments.len();
+        let order_before = self.segments_read;
+        walker.is_shareable = true;
+        self.read_target(walker, target, Some(include));
+        let reads = first_read..narrow(self.tree.reads.len());
+        if walker.is_shareable && reads.len() > 1 {
+            let segments = first_segment..self.tree.segments.len();
+            let readers = NodeSet::default();
+            self.shared.insert(key, SharedReading { reads, segments, order_before, readers });
+        }
+        walker.is_shareable &= is_outer_shareable;
     }
 
     fn read_target(&mut self, walker: &mut Walker<'_>, target: u32, include: Option<u32>) {
@@ -217,6 +298,8 @@ impl<'l, 'i> Builder<'l, 'i> {
         }
         if steps.is_none() {
             self.expand(id)?;
+        } else {
+            walker.is_shareable = false;
         }
         let instance = &mut self.tree.instances[id as usize];
         instance.readers |= &walker.nodes;
@@ -239,13 +322,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         for &step in &steps {
             match step {
                 InstanceStep::Segment(segment) => self.rank(walker, segment as usize),
-                InstanceStep::Include(include) => {
-                    let link = self.tree.includes[include as usize].link;
-                    match self.linker.resolved.get(link).resolve(&walker.walk.path) {
-                        Ok(target) => self.read_target(walker, target, Some(include)),
-                        Err(cause) => self.gap(walker, cause, Some(include), None),
-                    }
-                }
+                InstanceStep::Include(include) => self.read_include(walker, include),
             }
         }
         walker.open.pop();
@@ -255,15 +332,7 @@ impl<'l, 'i> Builder<'l, 'i> {
 
     fn rank(&mut self, walker: &mut Walker<'_>, segment: usize) {
         walker.rank += 1;
-        let ranks = &mut walker.walk.ranks;
-        if ranks.len() <= segment {
-            // The spare room saves a copy when the node's own files add segments.
-            ranks.resize(self.tree.segments.len() + SPARE_RANKS, 0);
-        }
-        let earlier = std::mem::replace(&mut ranks[segment], walker.rank);
-        if earlier != 0 {
-            walker.walk.first_ranks.entry(narrow(segment)).or_insert(earlier);
-        }
+        walker.set_rank(segment, walker.rank, self.tree.segments.len());
         if self.tree.segments[segment].order == 0 {
             self.segments_read += 1;
             self.tree.segments[segment].order = self.segments_read;
@@ -278,6 +347,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         file: Option<u32>,
     ) {
         self.steps += GAP_COST;
+        walker.is_shareable = false;
         let data = include.map(|include| self.tree.includes[include as usize]);
         let stanza = data.map_or(ROOT, |data| data.stanza);
         let is_spent = self.steps > walker.last_step || self.tree.gaps.len() > MAX_GAPS;
@@ -482,6 +552,12 @@ impl<'l, 'i> Builder<'l, 'i> {
     /// Sorts everything into reading order, and computes the nodes of each file and stanza.
     fn finish(self, nodes: &Nodes) -> Tree {
         let mut tree = self.tree;
+        for shared in self.shared.into_values() {
+            for read in shared.reads {
+                let instance = tree.reads[read as usize].instance;
+                tree.instances[instance as usize].readers |= &shared.readers;
+            }
+        }
         tree.readers = vec![NodeSet::default(); self.inventory.paths.len()];
         for instance in &tree.instances {
             tree.readers[instance.file as usize] |= &instance.readers;

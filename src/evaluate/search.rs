@@ -216,6 +216,11 @@ impl Link {
         self.near.into_iter().chain(path.directories.iter().filter_map(at))
     }
 
+    /// Whether nodes can differ in what they find.
+    pub(super) fn uses_search_path(&self) -> bool {
+        self.near.is_none()
+    }
+
     /// Whether there can be more than one target.
     pub(super) fn can_hide(&self) -> bool {
         match *self.along {
