@@ -184,6 +184,8 @@ impl<'c> Change<'c> {
         mut risks: Vec<Risk<'c>>,
         find_old: impl Fn(&'c Configuration) -> Vec<Risk<'c>>,
     ) -> Vec<Risk<'c>> {
+        // A risk without a place is never reported, so it is no reason to examine the old revision.
+        risks.retain(|risk| !risk.places.is_empty());
         let mut known = HashMap::<_, NodeSet>::new();
         for old in self.before.filter(|_| !risks.is_empty()).into_iter().flat_map(find_old) {
             if !old.is_acknowledged(site_before) {
