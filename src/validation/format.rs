@@ -36,6 +36,18 @@ const MAX_CONFIGURATION: usize = 4 << 20;
 /// Maximum size of any other file that is checked.
 const MAX_OTHER: usize = 1 << 20;
 
+const ENDINGS: [(&str, Format); 9] = [
+    (".conf", Format::Configuration),
+    (".lua", Format::Lua),
+    (".siv", Format::Sieve),
+    (".sieve", Format::Sieve),
+    (".json", Format::Json),
+    (".xml", Format::Xml),
+    (".pem", Format::Pem),
+    (".crt", Format::Pem),
+    (".key", Format::Pem),
+];
+
 impl Format {
     /// The format of the file at this working copy path, or `None` if it is not checked.
     pub fn of(path: &str) -> Option<Self> {
@@ -51,16 +63,11 @@ impl Format {
             "environment" => return Some(Self::Environment),
             _ => {}
         }
-        let (_, extension) = name.rsplit_once('.')?;
-        match extension.to_ascii_lowercase().as_str() {
-            "conf" => Some(Self::Configuration),
-            "lua" => Some(Self::Lua),
-            "siv" | "sieve" => Some(Self::Sieve),
-            "json" => Some(Self::Json),
-            "xml" => Some(Self::Xml),
-            "pem" | "crt" | "key" => Some(Self::Pem),
-            _ => None,
-        }
+        let has_ending = |ending: &str| {
+            let start = name.len().saturating_sub(ending.len());
+            name.as_bytes()[start..].eq_ignore_ascii_case(ending.as_bytes())
+        };
+        ENDINGS.iter().find(|(ending, _)| has_ending(ending)).map(|&(_, format)| format)
     }
 
     /// The maximum size of a file that is checked.

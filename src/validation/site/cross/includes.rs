@@ -185,7 +185,8 @@ fn stray_kind(path: &str) -> Option<&'static str> {
         let word = word.trim_end_matches(|c: char| c.is_ascii_digit());
         COPY_WORDS.split(' ').any(|it| it == word)
     };
-    let is_copy = match name.rsplit_once(".conf") {
+    let stem = name.strip_suffix(".conf");
+    let is_copy = match stem.map(|stem| (stem, "")).or_else(|| name.rsplit_once(".conf")) {
         // `old.conf` and `backup.conf` may well be about old domains or a backup MX.
         Some((stem, "")) => {
             // Compares text: these are the names that file managers give to copies.

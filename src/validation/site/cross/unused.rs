@@ -51,9 +51,10 @@ fn unused<'s>(surveys: [&Survey<'s>; 2]) -> Vec<UnusedFile<'s>> {
     let hider = |path: &'s str| {
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
         let script = || {
+            Format::of(path).filter(|&format| format == Format::Lua)?;
             let first = format!("{GLOBAL}/{}", split_top(path).1);
             let (&first, _) = server.used.get_key_value(first.as_str())?;
-            (Format::of(path) == Some(Format::Lua)).then_some(first)
+            Some(first)
         };
         hidden.get(path).or_else(|| hidden.get(directory)).copied().or_else(script)
     };
@@ -95,11 +96,15 @@ impl UnusedFile<'_> {
 
 pub(super) fn check<'s>(server: &Change<'s>, manager: &Change<'s>) -> Vec<FileDiagnostic> {
     let after = [&server.after, &manager.after];
-    let mut new = unused(after);
     let has_main_file = |survey: &Survey<'_>| {
         let configuration = survey.configuration;
         configuration.nodes().all().iter().any(|node| configuration.main_file(node).is_some())
     };
+    // Without a main file nothing is read, and so nothing is hidden.
+    if !after.into_iter().any(has_main_file) {
+        return Vec::new();
+    }
+    let mut new = unused(after);
     let sees_everything = |survey: &&Survey<'_>| {
         let is_opaque = |cause| {
             matches!(
