@@ -7,7 +7,7 @@ use ecconfigd_evaluate::{GapCause, MAIN_FILE};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::{SETTINGS_FILE, ValidationAction, ValidationSettings};
 
-use super::site::{RestartNeeded, changed_routes, limits, restarts};
+use super::site::{FileChecks, RestartNeeded, changed_routes, limits, restarts};
 use super::{FileDiagnostic, Report, Site};
 
 /// The risks that follow from what is not set. They cannot be determined for `global` without a subcluster.
@@ -17,45 +17,9 @@ const RISKS_OF_ABSENCE: [Code; 3] =
 /// Reports the problems that are new in `after`. Existing errors in a changed file become warnings, so that a site
 /// that already has errors can still commit. Other existing problems are not repeated.
 pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings) -> Report {
-    let (old, mut new) = (before.findings(policy), after.findings(policy));
-    let mut diagnostics = Vec::new();
-    // Without a main file, the subcluster is for another mail server, and its files are no surprise.
-    let notes_foreign_files = after.has_only_global()
-        || after.files.keys().any(|path| path.rsplit('/').next() == Some(MAIN_FILE));
-    for (path, analysis) in &after.files {
-        let old_file = before.files.get(path);
-        let is_changed = !old_file.is_some_and(|old| Arc::ptr_eq(old, analysis));
-        if is_foreign(after, path) {
-            let is_new = !is_foreign(before, path);
-            let note = analysis.foreign_note().filter(|_| is_new && notes_foreign_files);
-            let note = note.map(|diagnostic| FileDiagnostic { file: path.clone(), diagnostic });
-            diagnostics.extend(note.and_then(|note| apply(policy, note, false)));
-            continue;
-        }
-        let old_file = old_file.filter(|_| !are_errors_new(before, after, path));
-        let old_findings = old.get(path.as_str()).into_iter().flatten();
-        // A problem is the same if only its line has changed.
-        let mut known = HashMap::<_, usize>::new();
-        for old in old_file.iter().flat_map(|old| &old.diagnostics).chain(old_findings) {
-            *known.entry((old.code, old.message.clone())).or_default() += 1;
-        }
-        let findings = new.remove(path.as_str()).unwrap_or_default();
-        let mut found: Vec<_> = analysis.diagnostics.iter().cloned().chain(findings).collect();
-        found.sort_by_key(|diagnostic| diagnostic.span);
-        for diagnostic in found {
-            let mut is_preexisting = false;
-            if let Some(left @ 1..) = known.get_mut(&(diagnostic.code, diagnostic.message.clone()))
-            {
-                *left -= 1;
-                if !is_changed || diagnostic.severity != Severity::Error {
-                    continue;
-                }
-                is_preexisting = true;
-            }
-            let found = FileDiagnostic { file: path.clone(), diagnostic };
-            diagnostics.extend(apply(policy, found, is_preexisting));
-        }
-    }
+    let old = FileChecks::new(before);
+    let new = FileChecks::new(after);
+    let mut diagnostics = validate_files(&old, &new, &new.affected_since(&old), policy);
     let across_files = super::site::cross::introduced(before, after, policy);
     diagnostics.extend(across_files.into_iter().filter_map(|found| apply(policy, found, false)));
     let mut risks = super::site::risks::introduced(before, after);
@@ -83,6 +47,56 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
         diagnostics.push(FileDiagnostic { file: SETTINGS_FILE.to_owned(), diagnostic });
     }
     Report { diagnostics }
+}
+
+/// Reports the new problems within the files at `paths`.
+pub(crate) fn validate_files(
+    old: &FileChecks<'_>,
+    new: &FileChecks<'_>,
+    paths: &[&str],
+    policy: &ValidationSettings,
+) -> Vec<FileDiagnostic> {
+    let before = old.site;
+    let after = new.site;
+    let mut diagnostics = Vec::new();
+    // Without a main file, the subcluster is for another mail server, and its files are no surprise.
+    let notes_foreign_files = after.has_only_global()
+        || after.files.keys().any(|path| path.rsplit('/').next() == Some(MAIN_FILE));
+    for (path, analysis) in paths.iter().filter_map(|&path| after.files.get_key_value(path)) {
+        let old_file = before.files.get(path);
+        let is_changed = !old_file.is_some_and(|old| Arc::ptr_eq(old, analysis));
+        if is_foreign(after, path) {
+            let is_new = !is_foreign(before, path);
+            let note = analysis.foreign_note().filter(|_| is_new && notes_foreign_files);
+            let note = note.map(|diagnostic| FileDiagnostic { file: path.clone(), diagnostic });
+            diagnostics.extend(note.and_then(|note| apply(policy, note, false)));
+            continue;
+        }
+        let old_file = old_file.filter(|_| !are_errors_new(before, after, path));
+        let old_findings = old.findings(path, policy);
+        // A problem is the same if only its line has changed.
+        let mut known = HashMap::<_, usize>::new();
+        for old in old_file.iter().flat_map(|old| &old.diagnostics).chain(&old_findings) {
+            *known.entry((old.code, old.message.clone())).or_default() += 1;
+        }
+        let findings = new.findings(path, policy);
+        let mut found: Vec<_> = analysis.diagnostics.iter().cloned().chain(findings).collect();
+        found.sort_by_key(|diagnostic| diagnostic.span);
+        for diagnostic in found {
+            let mut is_preexisting = false;
+            if let Some(left @ 1..) = known.get_mut(&(diagnostic.code, diagnostic.message.clone()))
+            {
+                *left -= 1;
+                if !is_changed || diagnostic.severity != Severity::Error {
+                    continue;
+                }
+                is_preexisting = true;
+            }
+            let found = FileDiagnostic { file: path.clone(), diagnostic };
+            diagnostics.extend(apply(policy, found, is_preexisting));
+        }
+    }
+    diagnostics
 }
 
 /// The vendor's files, which may be included from outside the repository or read by one of the vendor's tools.

@@ -24,6 +24,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use cross::UnusedFile;
+pub(crate) use findings::FileChecks;
 pub use reloads::{FollowUps, LoadSummary};
 pub(crate) use restarts::changed_routes;
 pub use restarts::{RestartNeeded, is_read_only_at_start, may_need_restart, restarts, restarts_of};
