@@ -3,6 +3,7 @@
 //! | file | purpose |
 //! |---|---|
 //! | `site_files` | the files of a revision, combined with `global` |
+//! | `directories` | caches the entries of directories |
 //! | `site_cache` | compares two revisions, and keeps the newer one for the next change |
 //! | `secret_key_files` | summarizes the secrets that are used as keys or certificates |
 //! | `known_nodes` | the nodes that have reported, with their search paths |
@@ -16,6 +17,7 @@
 //!
 //! This file contains the cache of per-file results.
 
+mod directories;
 mod effective;
 mod findings;
 mod inspect;
@@ -49,6 +51,7 @@ use ecconfigd_validation::{FileAnalysis, Format, analyze, analyze_oversized};
 use git2::{Oid, Repository};
 use parking_lot::Mutex;
 
+use self::directories::DirectoryCache;
 use self::secret_key_files::SummaryCache;
 use self::site_cache::SiteCache;
 use crate::settings::SettingsCache;
@@ -77,14 +80,19 @@ type FileKey = (Format, Oid);
 pub(crate) struct AnalysisCache {
     cache: BoundedCache<FileKey, Arc<FileAnalysis>>,
     in_use: Mutex<AnalysesInUse>,
+    directories: DirectoryCache,
     /// Held while a file is parsed, to limit peak memory use.
     parse_lock: Mutex<()>,
 }
 
 impl Default for AnalysisCache {
     fn default() -> Self {
-        let (in_use, parse_lock) = Default::default();
-        Self { cache: BoundedCache::new(MAX_ANALYSIS_BYTES), in_use, parse_lock }
+        Self {
+            cache: BoundedCache::new(MAX_ANALYSIS_BYTES),
+            in_use: Mutex::default(),
+            directories: DirectoryCache::default(),
+            parse_lock: Mutex::default(),
+        }
     }
 }
 

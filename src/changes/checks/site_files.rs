@@ -9,15 +9,14 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::{GLOBAL, MAX_DEPTH};
 use ecconfigd_repository::{Error, Store};
 use ecconfigd_validation::{FileAnalysis, Files, Format, KeyFileSummary};
-use git2::{ObjectType, Oid, Repository, Tree};
+use git2::{Oid, Repository};
 
 use super::AnalysisCache;
+use super::directories::EntryTarget;
 use super::secret_key_files::SiteSecrets;
 
 /// Maximum number of files in a subcluster and `global` combined.
 const MAX_FILES: usize = 50_000;
-/// The mode of a symbolic link in a tree.
-const LINK: i32 = 0o120000;
 
 #[derive(Clone, Copy)]
 pub(super) struct RevisionTree<'a> {
@@ -74,38 +73,41 @@ impl<'a> SiteFiles<'a> {
         global: Option<RevisionTree<'a>>,
         cache: &'a AnalysisCache,
     ) -> Result<Self, Error> {
-        let mut site = Self { files: BTreeMap::new(), cache };
+        let mut files = Vec::new();
         for (part, dir) in [(own, String::new()), (global, format!("{GLOBAL}/"))] {
             if let Some(RevisionTree { repository, tree: Some(tree) }) = part {
-                site.add(repository, &repository.find_tree(tree)?, &dir, MAX_DEPTH)?;
+                Self::add(&mut files, cache, repository, tree, &dir, MAX_DEPTH)?;
             }
         }
-        Ok(site)
+        Ok(Self { files: files.into_iter().collect(), cache })
     }
 
     fn add(
-        &mut self,
+        files: &mut Vec<(String, File<'a>)>,
+        cache: &AnalysisCache,
         repository: &'a Repository,
-        tree: &Tree<'_>,
+        tree: Oid,
         dir: &str,
         depth: usize,
     ) -> Result<(), Error> {
-        for entry in tree.iter() {
-            let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
-            if entry.kind() == Some(ObjectType::Tree) {
-                if let Some(depth) = depth.checked_sub(1) {
-                    let tree = repository.find_tree(entry.id())?;
-                    self.add(repository, &tree, &format!("{path}/"), depth)?;
+        for entry in cache.directories.get(repository, tree)?.iter() {
+            let path = [dir, &entry.name].concat();
+            let blob = match entry.target {
+                EntryTarget::File(blob) => Some(blob),
+                EntryTarget::Link => None,
+                EntryTarget::Directory(tree) => {
+                    if let Some(depth) = depth.checked_sub(1) {
+                        Self::add(files, cache, repository, tree, &format!("{path}/"), depth)?;
+                    }
+                    continue;
                 }
-                continue;
-            }
-            if self.files.len() == MAX_FILES {
+            };
+            if files.len() == MAX_FILES {
                 return Err(Error::BadRef(format!(
                     "the subcluster and global together have more than {MAX_FILES} files"
                 )));
             }
-            let blob = (entry.filemode_raw() != LINK).then(|| entry.id());
-            self.files.insert(path, File { repository, blob });
+            files.push((path, File { repository, blob }));
         }
         Ok(())
     }

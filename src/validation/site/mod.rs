@@ -147,12 +147,14 @@ impl Site {
             Configurations::read(paths, known, has_others, &is_searched, &mut load);
         failure.map_or(Ok(()), Err)?;
         // These come last, so that they cannot use up the budget of the files that nodes read.
+        let mut unread = Vec::new();
         for (path, format) in checked {
-            if let Entry::Vacant(entry) = analyses.entry(path) {
-                let analysis = analyze(entry.key(), format)?;
-                entry.insert(analysis);
+            if !analyses.contains_key(&path) {
+                let analysis = analyze(&path, format)?;
+                unread.push((path, analysis));
             }
         }
+        analyses.append(&mut unread.into_iter().collect());
         Ok(Self { files: analyses, configurations, key_files: BTreeMap::new() })
     }
 
