@@ -153,8 +153,13 @@ impl CheckCaches {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use ecconfigd_momentum::config::Code;
     use git2::Repository;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
 
     use super::*;
 
@@ -188,6 +193,52 @@ mod tests {
         assert_eq!(codes("notes.txt", "b"), None::<Vec<Code>>);
         assert_eq!(codes("limits.conf", "# Why"), Some(vec![]));
         assert!(!codes("relay", &listener.replace("false", "true")).unwrap().is_empty());
+    }
+
+    const NAMES: &[&str] = &["ecelerity.conf", "relay", "limits.conf", "notes.txt"];
+    const STATEMENTS: &[&str] = &[
+        MAIN.1,
+        "Domain \"a.test\" { include \"limits.conf\" }",
+        "ESMTP_Listener { Listen \":25\" { Open_Relay = true } }",
+        "Max_Outbound_Connections = 1",
+        "Max_Outbound_Connections = 100",
+        "SpoolBase = \"/var/spool/mail\"",
+        "TLS_Certificate = \"notes.txt\"",
+        "Domain \"unclosed\" {",
+    ];
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(24))]
+
+        #[test]
+        fn findings_equal_those_of_a_check_from_scratch(
+            pushes in vec((select(NAMES), vec(select(STATEMENTS), 0..3), any::<bool>()), 1..20),
+        ) {
+            let dir = tempfile::tempdir().unwrap();
+            let repository = Repository::init_bare(dir.path()).unwrap();
+            let policy = ValidationSettings::default();
+            let warm = CheckCaches::default();
+            let mut live = BTreeMap::from([(MAIN.0, MAIN.1.to_owned())]);
+            for (name, statements, is_accepted) in pushes {
+                let mut pushed = live.clone();
+                pushed.insert(name, statements.join("\n"));
+                pushed.retain(|_, text| !text.is_empty());
+                let sites = [&live, &pushed].map(|files| {
+                    let files = files.iter().map(|(name, text)| (*name, text.as_str()));
+                    trees(&repository, &Vec::from_iter(files))
+                });
+                let report = |caches: &CheckCaches, edited: Option<&[String]>| {
+                    let change = caches.compare("west", None, sites, edited, &policy).unwrap();
+                    change.map(|change| change.report).unwrap_or_default()
+                };
+                let paths = [format!("default/{name}")];
+                let edited = live.keys().eq(pushed.keys()).then_some(&paths[..]);
+                prop_assert_eq!(report(&warm, edited), report(&CheckCaches::default(), None));
+                if is_accepted {
+                    live = pushed;
+                }
+            }
+        }
     }
 
     #[test]

@@ -345,6 +345,7 @@ mod tests {
         ] {
             let compiled = DomainPattern::new(pattern).expect(pattern);
             assert!(compiled.is_match(matching) && !compiled.is_match(other), "{pattern}");
+            assert_eq!([matching, other].map(compiled.matcher()), [true, false], "{pattern}");
         }
     }
 

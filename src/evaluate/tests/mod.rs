@@ -1,6 +1,7 @@
 //! How files become a tree.
 
 mod files;
+mod shared;
 
 pub use self::files::TestSources;
 use super::*;

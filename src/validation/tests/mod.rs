@@ -1,5 +1,6 @@
 //! Fixtures for this crate's tests.
 
+mod affected;
 mod effects;
 mod hostile;
 pub mod keys;
