@@ -41,6 +41,8 @@ class Scale:
     starts: int = 7
     many_subclusters: int = 600
     push_mb: int = 200
+    site_divisor: int = 1
+    """Shrinks the site in large_site.py."""
 
 
 FULL = Scale()
@@ -48,5 +50,5 @@ SHORT = Scale(
     directories=2, subdirectories=2, files=3, revisions=20, rounds=1, seconds=1, connections=4,
     clones=2, nodes=5, commits=2, pushes=20, waiting=(10, 20), changes=2, working_copies=3, swaps=1,
     subclusters=2, long_history=50, starts=2, fleet=12, wide=10, committers=3, branches=10, sites=1, site_nodes=10,
-    many_subclusters=5, push_mb=5,
+    many_subclusters=5, push_mb=5, site_divisor=50,
 )
