@@ -9,7 +9,6 @@ from clients import Clients
 from load import Load
 from peers.apache import HttpBackend, Svn
 from peers.ecconfigd import Ecconfigd
-from peers.nginx import Nginx
 
 
 class Bench:
@@ -50,10 +49,8 @@ class Bench:
         certificates = self.ours.certificates
         self.svn = self.add(Svn(self.directory, certificates, self.scale, self.client_directory))
         self.backend = self.add(HttpBackend(self.directory, certificates, self.history))
-        self.nginx = self.add(Nginx(self.directory, certificates, self.scale))
         self.clients = Clients(self.client_directory, certificates / "server.crt")
         self.head = self.clients.id("boot", self.history)
-        self.head_before = self.clients.id("boot~1", self.history)
         self.ours.process.wait_until_idle()
 
     def add(self, server):

@@ -34,16 +34,6 @@ class Clients:
     def git(self, *args, cwd=None):
         return self.run("git", *(["-C", cwd] if cwd else []), *args)
 
-    def push(self, server, body):
-        """Sends a prepared push with curl."""
-        elapsed = self.run(
-            "curl", "--silent", "--show-error", "--fail", "--cacert", server.certificates / "server.crt",
-            "--header", "Content-Type: application/x-git-receive-pack-request",
-            "--data-binary", f"@{body}", f"{server.clone_url()}/git-receive-pack")
-        if "ok refs/heads/boot" not in self.stdout:
-            raise RuntimeError(f"{body} was rejected: {self.stdout}")
-        return elapsed
-
     def svn(self, *args):
         return self.run("svn", *args, "--non-interactive", "--no-auth-cache", "--quiet",
                         "--trust-server-cert-failures=unknown-ca,cn-mismatch,other")

@@ -59,12 +59,3 @@ def _svn_dump(scale, branch):
             known.add(path)
             yield f"Node-path: {path}\nNode-kind: file\nNode-action: {action}\n".encode()
             yield b"Text-content-length: %d\nContent-length: %d\n\n%s\n\n" % (len(data), len(data), data)
-
-
-def tree(directory, scale):
-    """Writes the files of the newest revision."""
-    for changed in content.revisions(scale):
-        for path, data in changed.items():
-            file = Path(directory, path)
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_bytes(data)

@@ -3,8 +3,6 @@
 import json
 import subprocess
 
-UNSUPPORTED = "unsupported"
-
 
 class Load:
     def __init__(self, program):
@@ -21,22 +19,3 @@ class Load:
         if done.returncode:
             raise RuntimeError(f"{' '.join(map(str, args))} at {server.name}: {done.stderr.strip()}")
         return json.loads(done.stdout.splitlines()[-1])
-
-    def waiting(self, server, count):
-        """Keeps `count` nodes long polling during a `with` block. Yields False if the server does not support it."""
-        return _Waiting(self.command(server, count, "wait"))
-
-
-class _Waiting:
-    def __init__(self, command):
-        self.command = command
-
-    def __enter__(self):
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-        self.client = subprocess.Popen(self.command, **pipes)
-        return json.loads(self.client.stdout.readline() or "null") == "waiting"
-
-    def __exit__(self, *exception):
-        self.client.stdin.close()
-        if self.client.wait() and exception == (None, None, None):
-            raise RuntimeError("the long-polling nodes failed")

@@ -20,7 +20,6 @@ def describe(programs):
             "git": _version("git", "--version"),
             "apache": _version("apache2", "-v"),
             "svn": _version("svn", "--version", "--quiet"),
-            "nginx": _version("nginx", "-v"),
             "etcd": _version("etcd", "--version"),
         },
         "load_before": os.getloadavg()[0],

@@ -44,10 +44,6 @@ class Process:
         """Resident bytes of all its processes. VmHWM gives the peak since `reset_peak`."""
         return sum(_number(pid, "status", kind) * 1024 for pid in self.tree())
 
-    def written(self):
-        """Bytes that its processes have written to disk so far."""
-        return sum(_number(pid, "io", "write_bytes") for pid in self.tree())
-
     def reset_peak(self):
         Path(f"/proc/{self.child.pid}/clear_refs").write_text("5")
 

@@ -21,26 +21,14 @@ class Scale:
     commits: int = 15
     """Per round, with the real client."""
     pushes: int = 300
-    waiting: tuple = (1000, 10000)
+    waiting: int = 1000
     changes: int = 5
     """Commits per round while nodes are long polling."""
     working_copies: int = 200
     fleet: int = 3000
     """Nodes with keys."""
-    wide: int = 50000
-    """Files in one directory."""
-    branches: int = 1000
-    """Per push; there are five pushes."""
-    sites: int = 20
-    """Read replicas."""
-    site_nodes: int = 5000
     committers: int = 50
     swaps: int = 3
-    subclusters: int = 20
-    long_history: int = 10000
-    starts: int = 7
-    many_subclusters: int = 600
-    push_mb: int = 200
     site_divisor: int = 1
     """Shrinks the site in large_site.py."""
 
@@ -48,7 +36,6 @@ class Scale:
 FULL = Scale()
 SHORT = Scale(
     directories=2, subdirectories=2, files=3, revisions=20, rounds=1, seconds=1, connections=4,
-    clones=2, nodes=5, commits=2, pushes=20, waiting=(10, 20), changes=2, working_copies=3, swaps=1,
-    subclusters=2, long_history=50, starts=2, fleet=12, wide=10, committers=3, branches=10, sites=1, site_nodes=10,
-    many_subclusters=5, push_mb=5, site_divisor=50,
+    clones=2, nodes=5, commits=2, pushes=20, waiting=10, changes=2, working_copies=3, swaps=1,
+    fleet=12, committers=3, site_divisor=50,
 )

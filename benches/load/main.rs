@@ -10,7 +10,6 @@ mod notify;
 mod parallel;
 mod peer;
 mod wait;
-mod watchers;
 
 use std::path::PathBuf;
 
@@ -60,11 +59,6 @@ enum Workload {
     PutsToEtcd { bytes: usize },
     /// Like `notify`, with watches and puts in etcd.
     NotifyEtcd { changes: usize },
-    /// Long poll until standard input ends. Prints a line once all nodes are polling.
-    Wait,
-    /// Like `notify`, with node keys and reports as in `eccfg watch`. Prints a line once all nodes are polling, then
-    /// commits once for each line of standard input.
-    Watchers { clone: PathBuf },
     /// Simulate nodes that report and follow rollouts. Reads commands from standard input; see `fleet.rs`.
     Fleet {
         /// Register a key for each node instead of using the account's password.
@@ -101,8 +95,6 @@ fn main() -> Result<(), Failure> {
             Workload::Fleet { keys, subclusters } => {
                 fleet::run(peer, args.count, keys, subclusters).await
             }
-            Workload::Watchers { clone } => watchers::run(peer, &clone, args.count).await,
-            Workload::Wait => wait::until_stdin_closes(peer, args.count).await,
         }
     })?;
     println!("{measured}");

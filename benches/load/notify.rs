@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::{sleep, timeout};
 
@@ -11,7 +11,7 @@ use crate::clock::{micros, sorted};
 use crate::commit::Committer;
 use crate::etcd;
 use crate::peer::{Failure, Peer};
-use crate::wait::{self, Node, UNSUPPORTED};
+use crate::wait::Node;
 
 /// Enough time for all nodes to start their next long poll.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
@@ -27,9 +27,6 @@ pub async fn ecconfigd(
     count: usize,
     changes: usize,
 ) -> Result<Value, Failure> {
-    if !wait::is_supported(&peer).await? {
-        return Ok(json!(UNSUPPORTED));
-    }
     let (sender, mut notifications) = channel(count);
     for _ in 0..count {
         tokio::spawn(Node::new(&peer).await?.keep_waiting(sender.clone()));

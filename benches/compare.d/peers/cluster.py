@@ -25,19 +25,6 @@ class Cluster:
         if count > 1:
             self.wait_for_voters(count)
 
-    def add_read_replicas(self, directory, count):
-        new = [self.bench.add(self._member(directory / f"f{n}", len(self.members) + n)) for n in range(count)]
-        self.members += new
-        self._list_members()
-        for member in new:
-            member.arguments = ["--read-replica"]
-            self._join(member, self.members[0])
-        end = time.monotonic() + TIMEOUT_S + 10 * count
-        while sum(member.get("behind") == 0 for member in self.member_list(self.members[0])) < len(self.members):
-            if time.monotonic() > end:
-                raise RuntimeError(f"{count} read replicas did not catch up")
-            time.sleep(0.5)
-
     def _member(self, directory, number):
         directory.mkdir(parents=True)
         boot = directory / "ecconfigd/opt/msys/ecelerity/etc/cluster.boot"

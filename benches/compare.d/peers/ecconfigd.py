@@ -8,7 +8,6 @@ from process import Process
 
 class Ecconfigd:
     name = "ecconfigd"
-    arguments = ()
 
     def __init__(self, directory, programs, history=None):
         """`history` is the initial bare repository."""
@@ -28,7 +27,7 @@ class Ecconfigd:
         self.account = f"admin:{self.passwords['admin']}"
 
     def command(self):
-        return [self.programs / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}", *self.arguments]
+        return [self.programs / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}"]
 
     def start(self):
         self.process = Process(self.command(), self.directory / "ecconfigd.log")

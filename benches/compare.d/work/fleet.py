@@ -40,21 +40,6 @@ def measure(bench):
     ]
 
 
-def with_sites(bench):
-    """The same rollout in a cluster with read replicas, one of which serves all nodes."""
-    directory = bench.directory / "fleet-sites"
-    cluster = _cluster(bench, directory)
-    cluster.add_read_replicas(directory, bench.scale.sites)
-    site = cluster.members[-1]
-    with start_nodes(bench, site, "--keys") as nodes:
-        send_command(nodes, "connect")
-        send_command(nodes, "poll")
-        lines = _failing_rollout(bench, cluster, site, nodes, f"one of {bench.scale.sites} read replicas")
-    for member in cluster.members:
-        bench.stop(member)
-    return lines
-
-
 def _cluster(bench, directory):
     cluster = Cluster(bench, directory, MEMBERS)
     for member in cluster.members:

@@ -4,7 +4,6 @@ import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import prepared
 import profiles
 from peers.cluster import Cluster
 from peers.ecconfigd import Ecconfigd
@@ -34,9 +33,6 @@ def measure(bench):
         "one": lambda: _commits(bench, cluster, standalone, [standalone]),
         "etcd": lambda: _puts(bench, etcd),
         "one etcd": lambda: _puts(bench, standalone_etcd),
-        "curl to three": lambda: _with_curl(bench, cluster, leader),
-        "curl to one": lambda: _with_curl(bench, cluster, standalone),
-        "etcdctl": lambda: _with_etcdctl(bench, etcd),
     }
     results = interleave(bench.scale.rounds, {name: _when_idle(servers, work) for name, work in workloads.items()})
     elapsed = {name: statistics.median(rounds) for name, rounds in results.items()}
@@ -47,8 +43,6 @@ def measure(bench):
     return [
         _comparison("commit, one server", elapsed["one"], "one etcd member", elapsed["one etcd"], details, 0.9),
         _comparison("commit, three servers", elapsed["three"], "three etcd members", elapsed["etcd"], details, 0.7),
-        _comparison("commit with curl, one server", elapsed["curl to one"], "etcdctl put, three", elapsed["etcdctl"], details),
-        _comparison("commit with curl, three servers", elapsed["curl to three"], "etcdctl put, three", elapsed["etcdctl"], details),
         Line("leader killed -> next commit acknowledged", "s", failover, at_most=3),
         Line("memory of an idle member", "MB", memory, at_most=GOAL_MB),
     ]
@@ -77,18 +71,6 @@ def _commits(bench, cluster, server, members):
 
 def _puts(bench, etcd):
     return _median(bench.load.run(etcd, bench.scale.pushes, "puts-to-etcd", BYTES))
-
-
-def _with_curl(bench, cluster, server):
-    directory, clients = bench.new_directory(), cluster.clients_of(server)
-    directory.mkdir()
-    bodies = prepared.pushes(clients, server.clone_url(), directory, bench.scale.commits)
-    return statistics.median(clients.push(server, body) for body in bodies) * 1e3
-
-
-def _with_etcdctl(bench, member):
-    values = (f"{number:0{BYTES}}" for number in range(bench.scale.commits))
-    return statistics.median(member.put(bench.clients, value) for value in values) * 1e3
 
 
 def _median(times):
