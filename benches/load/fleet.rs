@@ -32,12 +32,11 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Nodes must retry, because the server limits concurrent handshakes.
 const MAX_ATTEMPTS: usize = 50;
 /// The duration of a long poll.
-pub const LONG_POLL: Duration = Duration::from_secs(290);
+const LONG_POLL: Duration = Duration::from_secs(290);
 
 /// A simulated node.
-pub struct Node {
+struct Node {
     name: String,
-    subcluster: String,
     peer: Peer,
     connection: Option<Connection>,
     etag: String,
@@ -82,25 +81,16 @@ impl NodeFiles for Files {
 
 impl Node {
     /// Registers a key if `has_key` is set, but does not poll yet.
-    pub async fn new(peer: &Peer, number: usize, has_key: bool) -> Result<Self, Failure> {
+    async fn new(peer: &Peer, number: usize, has_key: bool) -> Result<Self, Failure> {
         let name = format!("mta{number}");
         let peer = if has_key { peer.with_key(&name).await? } else { peer.clone() };
         let (etag, memory) = ("\"\"".to_owned(), AgentMemory::default());
-        Ok(Self {
-            name,
-            subcluster: SUBCLUSTER.to_owned(),
-            peer,
-            connection: None,
-            etag,
-            assignment: None,
-            memory,
-            files: None,
-        })
+        Ok(Self { name, peer, connection: None, etag, assignment: None, memory, files: None })
     }
 
     /// Acts on the last assignment, reports, and waits for the next one. Returns whether that has another revision of
     /// the subcluster.
-    pub async fn poll(&mut self, wait: Duration) -> Result<bool, Failure> {
+    async fn poll(&mut self, wait: Duration) -> Result<bool, Failure> {
         self.update(true);
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
@@ -109,10 +99,8 @@ impl Node {
         let name = &self.name;
         let wait = wait.as_secs();
         let report = self.report().map(|report| report.to_json()).unwrap_or_default();
-        let path = format!(
-            "/subclusters?name={}&name=global&rollouts={name}&wait={wait}",
-            self.subcluster
-        );
+        let path =
+            format!("/subclusters?name={SUBCLUSTER}&name=global&rollouts={name}&wait={wait}");
         let request = connection.request(&path).method("POST").header(IF_NONE_MATCH, &self.etag);
         let request = request.header(USER_AGENT, format!("eccfg/{VERSION}"));
         let request = request.header(CONTENT_TYPE, "application/json");
@@ -134,7 +122,7 @@ impl Node {
         let Some(assignment) = self.assignment.take() else { return };
         let (memory, current) = (&mut self.memory, assignment.release.id());
         let files = self.files.get_or_insert_with(|| {
-            *memory = AgentMemory::bootstrapped(current, Some((&self.subcluster, &assignment)));
+            *memory = AgentMemory::bootstrapped(current, Some((SUBCLUSTER, &assignment)));
             Files { current, known: Vec::new() }
         });
         for release in [assignment.release, assignment.stable] {
@@ -143,8 +131,7 @@ impl Node {
             }
         }
         let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
-        let Ok(mut run) = AgentRun::start(memory, files, (&self.subcluster, assignment), request)
-        else {
+        let Ok(mut run) = AgentRun::start(memory, files, (SUBCLUSTER, assignment), request) else {
             return;
         };
         loop {
@@ -171,7 +158,7 @@ impl Node {
         let current = self.files.as_ref()?.current;
         Some(NodeReport {
             node: self.name.clone(),
-            subcluster: self.subcluster.clone(),
+            subcluster: SUBCLUSTER.to_owned(),
             instance: 1_234_567,
             version: VERSION.to_owned(),
             agent: self.memory.report(current, true, UpdateMethod::Watch),
@@ -197,21 +184,11 @@ impl Node {
     }
 }
 
-/// Creates `count` nodes and runs commands from standard input until it ends or the command is `follow`. The
-/// nodes are spread evenly over `subclusters` subclusters: `default`, `subcluster1` and so on.
-pub async fn run(
-    peer: Peer,
-    count: usize,
-    has_keys: bool,
-    subclusters: usize,
-) -> Result<Value, Failure> {
+/// Creates `count` nodes and runs commands from standard input until it ends or the command is `follow`.
+pub async fn run(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Failure> {
     let mut nodes = Vec::new();
     for number in 0..count {
-        let mut node = Node::new(&peer, number, has_keys).await?;
-        if let index @ 1.. = number % subclusters.max(1) {
-            node.subcluster = format!("subcluster{index}");
-        }
-        nodes.push(node);
+        nodes.push(Node::new(&peer, number, has_keys).await?);
     }
     while let Some(command) = spawn_blocking(|| io::stdin().lines().next()).await? {
         match &*command? {

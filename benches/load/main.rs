@@ -64,9 +64,6 @@ enum Workload {
         /// Register a key for each node instead of using the account's password.
         #[arg(long)]
         keys: bool,
-        /// Spread the nodes over this many subclusters.
-        #[arg(long, default_value_t = 1, conflicts_with = "keys")]
-        subclusters: usize,
     },
 }
 
@@ -92,9 +89,7 @@ fn main() -> Result<(), Failure> {
                 notify::ecconfigd(peer, &clone, args.count, changes).await
             }
             Workload::NotifyEtcd { changes } => notify::etcd(peer, args.count, changes).await,
-            Workload::Fleet { keys, subclusters } => {
-                fleet::run(peer, args.count, keys, subclusters).await
-            }
+            Workload::Fleet { keys } => fleet::run(peer, args.count, keys).await,
         }
     })?;
     println!("{measured}");
