@@ -64,11 +64,15 @@ async fn collect_times(
     acknowledged: Instant,
     times: &mut Vec<i64>,
 ) -> Result<(), Failure> {
+    let mut arrivals = Vec::with_capacity(count);
     for _ in 0..count {
         let notification = timeout(TIMEOUT, notifications.recv())
             .await?
             .ok_or("all nodes have stopped polling")?;
-        times.push(micros(acknowledged, notification?));
+        arrivals.push(notification?);
     }
+    // An acknowledgment that arrives after the first notifications would make them look fast.
+    let start = arrivals.iter().copied().fold(acknowledged, Instant::min);
+    times.extend(arrivals.into_iter().map(|arrival| micros(start, arrival)));
     Ok(())
 }
