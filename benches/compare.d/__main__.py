@@ -20,7 +20,7 @@ def main():
     parser.add_argument("--programs", type=Path, required=True)
     parser.add_argument("--load", type=Path, required=True)
     parser.add_argument("--result", type=Path, required=True)
-    parser.add_argument("--against", nargs="+", type=Path, default=[], metavar="DIR")
+    parser.add_argument("--against", type=Path, metavar="DIR")
     parser.add_argument("--short", action="store_true")
     parser.add_argument("--only", nargs="+", choices=BENCHMARKS, default=list(BENCHMARKS), metavar="BENCHMARK")
     args = parser.parse_args()
@@ -32,16 +32,16 @@ def main():
     description = machine.describe(args.programs)
     started = time.monotonic()
     lines = []
-    others = [programs.resolve() for programs in args.against]
-    with Bench(SHORT if args.short else FULL, args.programs.resolve(), args.load.resolve(), others) as bench:
-        _report_time("loading the servers", started)
+    other_programs = args.against.resolve() if args.against else None
+    with Bench(SHORT if args.short else FULL, args.programs.resolve(), args.load.resolve(), other_programs) as bench:
+        _report_time("creating the history", started)
         for name in args.only:
             start = time.monotonic()
             lines += _lines(name, bench)
             _report_time(name, start)
     description["seconds"] = round(time.monotonic() - started)
     table.write(args.result.with_suffix(".json"), description, lines)
-    text = table.text(lines)
+    text = table.text(lines, has_other_build=bool(other_programs))
     args.result.with_suffix(".md").write_text(text + "\n")
     print(text)
     return any(line.failed for line in lines)
@@ -54,6 +54,8 @@ def _lines(name, bench):
     except Exception as error:
         traceback.print_exc()
         return [table.Line(name, "", note=f"failed: {error}".splitlines()[0][:60], failed=True)]
+    finally:
+        bench.stop_all()
 
 
 def _report_time(what, start):

@@ -1,7 +1,9 @@
-"""The servers and clients that all benchmarks share."""
+"""What all benchmarks share. Each starts its own servers, so that none depends on those before it."""
 
+import itertools
 import shutil
 import tempfile
+from functools import cached_property
 from pathlib import Path
 
 import histories
@@ -15,18 +17,18 @@ class Bench:
     """Servers store their files on disk. Clients use a tmpfs if there is one, because creating thousands of
     files would otherwise measure only the disk."""
 
-    def __init__(self, scale, programs, load, others=()):
+    def __init__(self, scale, programs, load, other_programs=None):
         self.scale = scale
         self.programs = programs
-        self.others = others
-        """Directories with the programs of other versions."""
+        self.other_programs = other_programs
+        """The directory with the build from `--against`."""
         self.load = Load(load)
         self.directory = Path(tempfile.mkdtemp(prefix="compare-"))
         self.directory.chmod(0o755)
         memory = "/dev/shm" if Path("/dev/shm").is_dir() else None
         self.client_directory = Path(tempfile.mkdtemp(prefix="compare-", dir=memory))
         self.servers = []
-        self._count = 0
+        self._numbers = itertools.count()
 
     def __enter__(self):
         try:
@@ -37,24 +39,40 @@ class Bench:
         return self
 
     def __exit__(self, *_):
-        for server in self.servers:
-            server.process.stop()
+        self.stop_all()
         shutil.rmtree(self.directory, ignore_errors=True)
         shutil.rmtree(self.client_directory, ignore_errors=True)
 
     def _start(self):
         self.history = self.directory / "history"
         histories.git(self.history, self.scale)
-        self.ours = self.add(Ecconfigd(self.directory, self.programs, self.history))
-        certificates = self.ours.certificates
-        self.svn = self.add(Svn(self.directory, certificates, self.scale, self.client_directory))
-        self.backend = self.add(HttpBackend(self.directory, certificates, self.history))
-        self.clients = Clients(self.client_directory, certificates / "server.crt")
-        self.head = self.clients.id("boot", self.history)
-        self.ours.process.wait_until_idle()
+        # The peers use a certificate that ecconfigd has created, so that all handshakes cost the same.
+        server = self.add(Ecconfigd(self.new_server_directory(), self.programs))
+        self.stop(server)
+        self.certificates = server.certificates
+        self.clients = self.clients_of(server)
+
+    @cached_property
+    def _svn_history(self):
+        repository = self.directory / "svn-history"
+        histories.svn(repository, self.scale, self.client_directory)
+        return repository
+
+    def start_ecconfigd(self, programs):
+        server = self.add(Ecconfigd(self.new_server_directory(), programs, self.history))
+        # Keep the slow first password check out of the measurements.
+        self.clients_of(server).git("ls-remote", server.clone_url())
+        server.process.wait_until_idle()
+        return server
+
+    def start_http_backend(self):
+        return self.add(HttpBackend(self.new_server_directory(), self.certificates, self.history))
+
+    def start_svn(self):
+        return self.add(Svn(self.new_server_directory(), self.certificates, self._svn_history))
 
     def add(self, server):
-        """Registers a server to be stopped at the end."""
+        """Registers a server to be stopped at the end of the benchmark."""
         self.servers.append(server)
         return server
 
@@ -62,13 +80,25 @@ class Bench:
         self.servers.remove(server)
         server.process.stop()
 
+    def stop_all(self):
+        while self.servers:
+            self.stop(self.servers[-1])
+
+    def new_server_directory(self):
+        directory = self.directory / f"server{next(self._numbers)}"
+        directory.mkdir()
+        return directory
+
     def new_directory(self):
         """An unused path for a client's directory."""
-        self._count += 1
-        return self.client_directory / f"client{self._count}"
+        return self.client_directory / f"client{next(self._numbers)}"
+
+    def clients_of(self, server):
+        """Clients that trust the server's certificate."""
+        return Clients(self.new_directory(), server.certificates / "server.crt")
 
     def bare_clone(self, server):
-        """A clone to commit from."""
+        """A clone for the load generator to commit from."""
         clone = self.new_directory()
-        self.clients.git("clone", "--quiet", "--bare", server.clone_url(), clone)
+        self.clients_of(server).git("clone", "--quiet", "--bare", server.clone_url(), clone)
         return clone

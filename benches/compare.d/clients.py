@@ -21,7 +21,7 @@ class Clients:
             self.git("config", "--global", *setting.split("="))
 
     def run(self, *command, **options):
-        """Returns the elapsed seconds, and stores the command's output in `stdout`."""
+        """Returns the elapsed seconds, and stores the command's output in `stdout` and `stderr`."""
         started = time.monotonic()
         done = subprocess.run([str(word) for word in command], env=self.environment,
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, **options)
@@ -29,6 +29,7 @@ class Clients:
         if done.returncode:
             raise RuntimeError(f"{' '.join(map(str, command))}: {done.stdout}{done.stderr}")
         self.stdout = done.stdout.strip()
+        self.stderr = done.stderr
         return elapsed
 
     def git(self, *args, cwd=None):

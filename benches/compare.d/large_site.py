@@ -13,6 +13,17 @@ def change(connections):
     return {CHANGED: _domain(1, connections)}
 
 
+def check_is_validated(clone):
+    """Fails unless the server reports a problem that it can only find by following the includes."""
+    original = (clone.directory / CHANGED).read_text()
+    clone.commit({CHANGED: original + _domain(0, connections=4)})
+    clone.push()
+    if "conflicting-value" not in clone.clients.stderr:
+        raise RuntimeError(f"the server did not compare {CHANGED} with the other files:\n{clone.clients.stderr}")
+    clone.commit({CHANGED: original})
+    clone.push()
+
+
 def _domain(number, connections=5):
     name = f"/(^|[.])d{number}[.]example$/" if number % 10 == 9 else f"d{number}.example"
     return (

@@ -9,7 +9,7 @@ def free_port():
         return server.getsockname()[1]
 
 
-def wait_for(port, process, timeout=20):
+def wait_for(port, process, timeout=60):
     """Waits until the port accepts connections."""
     end = time.monotonic() + timeout
     while time.monotonic() < end:

@@ -12,10 +12,8 @@ TICK = 1 / os.sysconf("SC_CLK_TCK")
 class Process:
     """A server that runs in the foreground, and its descendants."""
 
-    def __init__(self, command, log, waits_for_children=True, **options):
-        """A process's CPU time includes that of its children only if it waits for them."""
+    def __init__(self, command, log, **options):
         self.log = log
-        self.waits_for_children = waits_for_children
         with open(log, "ab") as out:
             self.child = subprocess.Popen(
                 [str(word) for word in command], stdin=subprocess.DEVNULL, stdout=out, stderr=out, **options)
@@ -36,16 +34,9 @@ class Process:
         stats = filter(None, map(_stat, self.tree()))
         return sum(sum(map(int, fields[11:15])) for fields in stats) * TICK
 
-    def cpu_since(self, before, count=1):
-        """CPU milliseconds per operation, or None if they cannot be measured."""
-        return (self.cpu() - before) * 1e3 / count if self.waits_for_children else None
-
     def memory(self, kind="VmRSS"):
-        """Resident bytes of all its processes. VmHWM gives the peak since `reset_peak`."""
+        """Resident bytes of all its processes. VmHWM gives the peak."""
         return sum(_number(pid, "status", kind) * 1024 for pid in self.tree())
-
-    def reset_peak(self):
-        Path(f"/proc/{self.child.pid}/clear_refs").write_text("5")
 
     def wait_until_idle(self, seconds=0.5, timeout=60):
         """Waits until the server is idle, so that background work does not affect the next measurement."""

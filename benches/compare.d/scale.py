@@ -10,32 +10,35 @@ class Scale:
     files: int = 10
     """Per subdirectory."""
     revisions: int = 1000
-    rounds: int = 3
-    seconds: int = 3
+    rounds: int = 7
+    long_rounds: int = 3
+    """For benchmarks whose rounds take ten seconds or more."""
+    seconds: int = 1
     """Duration of each wrk run."""
     connections: int = 32
-    clones: int = 10
-    """Per round, with git; svn does a quarter as many. Several are needed because CPU time has 10 ms resolution."""
+    clones: int = 2
+    """Per round."""
     nodes: int = 200
     """Nodes that fetch concurrently."""
     commits: int = 15
     """Per round, with the real client."""
-    pushes: int = 300
+    pushes: int = 100
+    """Per round, on an open connection."""
     waiting: int = 1000
-    changes: int = 5
+    changes: int = 2
     """Commits per round while nodes are long polling."""
     working_copies: int = 200
     fleet: int = 3000
     """Nodes with keys."""
     committers: int = 50
-    swaps: int = 3
+    watch_rounds: int = 9
     site_divisor: int = 1
     """Shrinks the site in large_site.py."""
 
 
 FULL = Scale()
 SHORT = Scale(
-    directories=2, subdirectories=2, files=3, revisions=20, rounds=1, seconds=1, connections=4,
-    clones=2, nodes=5, commits=2, pushes=20, waiting=10, changes=2, working_copies=3, swaps=1,
+    directories=2, subdirectories=2, files=3, revisions=20, rounds=1, long_rounds=1, connections=4,
+    nodes=5, commits=2, pushes=20, waiting=10, changes=1, working_copies=3, watch_rounds=1,
     fleet=12, committers=3, site_divisor=50,
 )

@@ -3,6 +3,9 @@
 import json
 from dataclasses import asdict, dataclass, field
 
+TOLERANCE_PERCENT = 10
+"""A row is marked if it is worse than in the other build by more than this."""
+
 
 @dataclass
 class Line:
@@ -18,6 +21,8 @@ class Line:
     at_most: float | None = None
     """The maximum value, in `unit`."""
     more_is_better: bool = False
+    other_build: float | None = None
+    """The same figure for the build from `--against`."""
     note: str = ""
     """Why it was not measured."""
     failed: bool = False
@@ -42,6 +47,25 @@ class Line:
             goals.append(self.ours <= self.at_most)
         return all(goals) if goals else None
 
+    @property
+    def percent_worse(self):
+        """Relative to the other build, and negative for an improvement."""
+        if self.ours is None or not self.other_build:
+            return None
+        increase = (self.ours - self.other_build) / self.other_build * 100
+        return -increase if self.more_is_better else increase
+
+    @property
+    def has_regressed(self):
+        return self.percent_worse is not None and self.percent_worse > TOLERANCE_PERCENT
+
+    def other_build_cells(self):
+        if self.percent_worse is None:
+            return ["-", "-"]
+        direction = "worse" if self.percent_worse > 0 else "better"
+        change = f"{abs(self.percent_worse):.0f} % {direction}"
+        return [f"{_number(self.other_build)} {self.unit}", change.upper() if self.has_regressed else change]
+
     def cells(self):
         goals = []
         if self.at_least is not None:
@@ -58,10 +82,19 @@ class Line:
 HEAD = ["benchmark", "ours", "theirs", "ratio", "goal", "met"]
 
 
-def text(lines):
-    """Formats the rows as an aligned Markdown table."""
-    rows = [HEAD, *(line.cells() for line in lines)]
-    widths = [max(len(row[column]) for row in rows) for column in range(len(HEAD))]
+def text(lines, has_other_build=False):
+    if not has_other_build:
+        return _aligned([HEAD, *(line.cells() for line in lines)])
+    rows = [[*HEAD, "other build", "ours is"], *(line.cells() + line.other_build_cells() for line in lines)]
+    compared = sum(line.percent_worse is not None for line in lines)
+    regressed = sum(line.has_regressed for line in lines)
+    return (f"{_aligned(rows)}\n\nCompared {compared} of {len(lines)} rows with the other build. "
+            f"More than {TOLERANCE_PERCENT} % worse: {regressed}.")
+
+
+def _aligned(rows):
+    """Formats the rows as a Markdown table."""
+    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
     padded = ["| " + " | ".join(f"{cell:{width}}" for cell, width in zip(row, widths)) + " |" for row in rows]
     padded.insert(1, "|" + "|".join("-" * (width + 2) for width in widths) + "|")
     return "\n".join(padded)

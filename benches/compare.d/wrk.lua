@@ -9,10 +9,10 @@ if file then
     wrk.body = io.open(file, "rb"):read("*a")
 end
 
-function done(summary, latency)
+function done(summary)
     local errors = summary.errors
     io.write(string.format(
-        'RESULT {"requests": %d, "micros": %d, "p50_us": %d, "p99_us": %d, "bytes": %d, "errors": %d}\n',
-        summary.requests, summary.duration, latency:percentile(50), latency:percentile(99), summary.bytes,
+        'RESULT {"requests": %d, "micros": %d, "errors": %d}\n',
+        summary.requests, summary.duration,
         errors.connect + errors.read + errors.write + errors.status + errors.timeout))
 end

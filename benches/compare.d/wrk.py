@@ -42,26 +42,18 @@ class Request:
         return headers
 
 
-def requests_per_second(request, scale, directory, server):
-    """Also measures the server's CPU time per request."""
+def requests_per_second(request, scale, directory):
     body = Path(directory, "wrk.body")
     body.write_bytes(request.body)
     headers = "".join(f"{name}: {value}\n" for name, value in request.all_headers().items())
     environment = {**os.environ, "METHOD": request.method, "HEADERS": headers}
     if request.body:
         environment["BODY"] = str(body)
-    command = ["wrk", "--latency", "-t2", f"-c{scale.connections}", f"-d{scale.seconds}s",
+    command = ["wrk", "-t2", f"-c{scale.connections}", f"-d{scale.seconds}s",
                "-s", Path(__file__).with_name("wrk.lua"), request.url]
-    before = server.process.cpu()
     out = subprocess.run(command, env=environment, check=True, capture_output=True, text=True).stdout
     result = json.loads(out.rpartition("RESULT ")[2])
-    cpu_ms = server.process.cpu_since(before, result["requests"])
     # Apache occasionally closes a persistent connection.
     if result["errors"] * 1000 > result["requests"] + 1000:
         raise RuntimeError(f"wrk reported {result['errors']} errors at {request.url}:\n{out}")
-    return {
-        "per_second": result["requests"] / result["micros"] * 1e6,
-        "cpu_ms": cpu_ms,
-        "p50_us": result["p50_us"], "p99_us": result["p99_us"],
-        "errors": result["errors"],
-    }
+    return result["requests"] / result["micros"] * 1e6

@@ -21,11 +21,10 @@ pub async fn to_branches(
     each: usize,
 ) -> Result<Value, Failure> {
     let source = Source::open(clone)?;
-    let (mut pushers, mut bytes) = (Vec::new(), 0);
+    let mut pushers = Vec::new();
     for number in 0..count {
         let name = format!("refs/heads/{}-{number}", std::process::id());
         let pushes = prepare(&source, &name, each)?;
-        bytes += pushes.iter().map(Bytes::len).sum::<usize>();
         let mut connection = commit::log_in(peer).await?;
         pushers.push(async move {
             for push in pushes {
@@ -34,7 +33,7 @@ pub async fn to_branches(
             Ok(())
         });
     }
-    Ok(json!({ "micros": run_all(pushers).await?, "bytes": bytes / (count * each) }))
+    Ok(json!({ "micros": run_all(pushers).await? }))
 }
 
 /// Like [`to_branches`], with each client putting to its own key in etcd.

@@ -5,7 +5,6 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import histories
 from ports import free_port, wait_for
 from process import Process
 
@@ -16,7 +15,7 @@ COMMON = ["mpm_event", "authn_core", "authz_core", "socache_shmcb", "ssl", "env"
 class Apache:
     """One instance with one application."""
 
-    def __init__(self, directory, certificates, modules, application, waits_for_children=True):
+    def __init__(self, directory, certificates, modules, application):
         self.root = directory
         self.port = free_port()
         self.certificates = certificates
@@ -27,7 +26,7 @@ class Apache:
             subprocess.run(["chown", "-R", "www-data", directory], check=True)
         command = ["apache2", "-f", configuration, "-DFOREGROUND"]
         environment = {**os.environ, "HOME": str(directory)}
-        self.process = Process(command, directory / "apache.log", waits_for_children, env=environment)
+        self.process = Process(command, directory / "apache.log", env=environment)
         wait_for(self.port, self.process)
 
     def _configuration(self, modules):
@@ -64,10 +63,10 @@ class Svn(Apache):
 
     name = "mod_dav_svn"
 
-    def __init__(self, directory, certificates, scale, scratch):
+    def __init__(self, directory, certificates, history):
         directory = directory / "svn"
         directory.mkdir()
-        histories.svn(directory / "repository", scale, scratch)
+        shutil.copytree(history, directory / "repository")
         super().__init__(directory, certificates, ["dav", "dav_svn"], f"""
 SVNInMemoryCacheSize 65536
 <Location /svn>
@@ -83,12 +82,11 @@ SVNInMemoryCacheSize 65536
 
 
 class HttpBackend(Apache):
-    """git http-backend, configured to sync pushes before it responds. mod_cgid is faster than mod_cgi but does
-    not wait for its children, so measuring their CPU time (`measures_cpu`) requires mod_cgi."""
+    """git http-backend, configured to sync pushes before it responds. mod_cgid is faster than mod_cgi."""
 
     name = "git http-backend"
 
-    def __init__(self, directory, certificates, history, measures_cpu=False):
+    def __init__(self, directory, certificates, history):
         directory = directory / "git"
         directory.mkdir(parents=True)
         self.repository = directory / "default"
@@ -96,15 +94,13 @@ class HttpBackend(Apache):
         for setting in ["http.receivepack=true", "core.fsync=all", "core.fsyncMethod=fsync"]:
             subprocess.run(["git", "-C", self.repository, "config", *setting.split("=")], check=True)
         program = subprocess.check_output(["git", "--exec-path"], text=True).strip()
-        super().__init__(directory, certificates, ["cgi" if measures_cpu else "cgid", "alias"], f"""
-<IfModule cgid_module>
-    ScriptSock {directory}/cgid
-</IfModule>
+        super().__init__(directory, certificates, ["cgid", "alias"], f"""
+ScriptSock {directory}/cgid
 SetEnv GIT_PROJECT_ROOT {directory}
 SetEnv GIT_HTTP_EXPORT_ALL
 SetEnvIf Git-Protocol ".*" GIT_PROTOCOL=$0
 ScriptAlias /git/ {program}/git-http-backend/
-""", waits_for_children=measures_cpu)
+""")
         self.url = f"https://localhost:{self.port}/git/default"
 
     def clone_url(self):

@@ -5,7 +5,6 @@ import os
 import subprocess
 import time
 
-from clients import Clients
 from peers.ecconfigd import Ecconfigd
 
 TIMEOUT_S = 60
@@ -14,33 +13,28 @@ TIMEOUT_S = 60
 class Cluster:
     """The first member has the repository before the others join."""
 
-    def __init__(self, bench, directory, count, programs=None):
-        self.bench, self.programs = bench, programs or bench.programs
-        self.members = [self._member(directory / f"m{number}", number) for number in range(count)]
+    def __init__(self, bench, programs, count):
+        self.bench = bench
+        self.programs = programs
+        self.members = [bench.add(self._member(number)) for number in range(count)]
         first = self.members[0]
-        self.clients = self.clients_of(first)
+        self.clients = bench.clients_of(first)
         self._list_members()
         for member in self.members[1:]:
             self._join(member, first)
         if count > 1:
             self.wait_for_voters(count)
 
-    def _member(self, directory, number):
-        directory.mkdir(parents=True)
+    def _member(self, number):
+        directory = self.bench.new_server_directory()
         boot = directory / "ecconfigd/opt/msys/ecelerity/etc/cluster.boot"
         boot.parent.mkdir(parents=True)
         boot.write_text(f"cluster_name=default\nnode_name=m{number}\n")
         return Ecconfigd(directory, self.programs, None if number else self.bench.history)
 
-    def clients_of(self, server):
-        """Clients that trust the server's certificate."""
-        return Clients(self.bench.new_directory(), server.certificates / "server.crt")
-
-    def bare_clone(self, server):
-        """A clone to commit from."""
-        clone = self.bench.new_directory()
-        self.clients_of(server).git("clone", "--quiet", "--bare", server.clone_url(), clone)
-        return clone
+    def wait_until_idle(self):
+        for member in self.members:
+            member.process.wait_until_idle(0.2)
 
     def _list_members(self):
         lines = "".join(f'm{number} = "127.0.0.1:{member.port}"\n' for number, member in enumerate(self.members))
@@ -56,12 +50,9 @@ class Cluster:
         self.clients.git("push", "--quiet", cwd=clone)
 
     def _join(self, member, first):
-        pem = first.certificates / "server.crt"
-        output = subprocess.run(["openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", pem],
-                               capture_output=True, text=True, check=True).stdout
         subprocess.run(
             [self.programs / "eccfg", "--root", member.root, "--username", "admin", "join",
-             "--fingerprint", "SHA256:" + output.strip().partition("=")[2], f"127.0.0.1:{first.port}"],
+             "--fingerprint", first.fingerprint(), f"127.0.0.1:{first.port}"],
             env={**os.environ, "ECCFG_PASSWORD": first.passwords["admin"]}, check=True,
             stdin=subprocess.DEVNULL, capture_output=True)
         member.process.stop()

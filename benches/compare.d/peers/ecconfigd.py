@@ -1,6 +1,8 @@
 """ecconfigd. The repository is copied into place before the first start."""
 
+import hashlib
 import shutil
+import ssl
 
 from ports import free_port, wait_for
 from process import Process
@@ -26,12 +28,14 @@ class Ecconfigd:
         self.passwords = dict(line.split(" ", 1) for line in lines)
         self.account = f"admin:{self.passwords['admin']}"
 
-    def command(self):
-        return [self.programs / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}"]
-
-    def start(self):
-        self.process = Process(self.command(), self.directory / "ecconfigd.log")
+    def start(self, wrapper=()):
+        command = [*wrapper, self.programs / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}"]
+        self.process = Process(command, self.directory / "ecconfigd.log")
         wait_for(self.port, self.process)
+
+    def fingerprint(self):
+        certificate = ssl.PEM_cert_to_DER_cert((self.certificates / "server.crt").read_text())
+        return "SHA256:" + hashlib.sha256(certificate).digest().hex(":")
 
     def clone_url(self):
         return self.url.replace("https://", f"https://{self.account}@")

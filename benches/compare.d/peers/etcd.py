@@ -50,10 +50,11 @@ class Etcd:
         wait_for(self.port, self.process)
 
 
-def etcd_cluster(directory, certificates, count):
-    """Starts an etcd cluster."""
+def start_etcd_cluster(bench, count):
+    """Returns the leader."""
+    directory = bench.new_server_directory()
     cluster = {f"e{number}": f"https://127.0.0.1:{free_port()}" for number in range(count)}
-    members = [Etcd(directory, certificates, name, peer, cluster) for name, peer in cluster.items()]
+    members = [bench.add(Etcd(directory, bench.certificates, name, peer, cluster)) for name, peer in cluster.items()]
     for member in members:
         member.wait()
-    return members
+    return next(member for member in members if member.is_leader(bench.clients))

@@ -12,5 +12,6 @@ BENCHMARKS = {
     "watch": watch.measure,
     "fleet": fleet.measure,
     "replication": replication.measure,
+    "failover": replication.measure_failover,
     "parallel": parallel.measure,
 }

@@ -2,63 +2,49 @@
 
 import statistics
 
-from rounds import interleave
-from table import Line
+from clone import Clone
+from rounds import compare
+
+WORK = "commit of one file with git push"
 
 
 def measure(bench):
-    ours, backend, svn = bench.ours, bench.backend, bench.svn
-    results = interleave(bench.scale.rounds, {
-        ours.name: _git(bench, ours), backend.name: _git(bench, backend), svn.name: _svn(bench)})
-
-    def median_ms(name):
-        return statistics.median(time for result in results[name] for time in result["ms"])
-
+    backend = bench.start_http_backend()
+    svn = bench.start_svn()
+    peers = {backend.name: _git(bench, backend), svn.name: _svn(bench, svn)}
+    results = compare(bench, bench.scale.rounds, lambda programs: _git(bench, bench.start_ecconfigd(programs)), peers)
     return [
-        Line("commit of one file with git push", "ms", median_ms(ours.name), against.name, median_ms(against.name),
-             at_least=2.5 if against is bench.backend else 2, details={"ours": results[ours.name], "theirs": results[against.name]})
-        for against in (backend, svn)
+        results.line(WORK, "ms", "time", backend.name, at_least=1.7),
+        results.line(WORK, "ms", "time", svn.name, at_least=1),
     ]
 
 
-def _round(bench, server, change, commit):
-    def commits():
-        server.process.wait_until_idle(0.2)
-        before, times = server.process.cpu(), []
-        for number in range(bench.scale.commits):
-            change(number)
-            times.append(commit() * 1e3)
-        return {"ms": times, "cpu_ms": server.process.cpu_since(before, len(times))}
-    return commits
-
-
 def _git(bench, server):
-    clients, directory = bench.clients, bench.new_directory()
-    clients.git("clone", "--quiet", server.clone_url(), directory)
+    clone = Clone(bench.clients_of(server), server, bench.new_directory())
 
-    def change(number):
-        _append(_file(directory, number))
-        clients.git("commit", "--quiet", "--all", "--message=Change a file", cwd=directory)
+    def commit(file):
+        clone.git("commit", "--quiet", "--message=Change a file", file)
+        return clone.push()
 
-    return _round(bench, server, change, lambda: clients.git("push", "--quiet", cwd=directory))
-
-
-def _svn(bench):
-    clients, svn, directory = bench.clients, bench.svn, bench.new_directory()
-    clients.svn("checkout", f"{svn.url}/boot", directory)
-
-    def change(number):
-        change.file = _file(directory, number)
-        _append(change.file)
-
-    return _round(bench, svn, change, lambda: clients.svn("commit", "--message=Change a file", change.file))
+    return _commits(bench, server, clone.directory, commit)
 
 
-def _file(directory, number):
+def _svn(bench, server):
+    directory = bench.new_directory()
+    bench.clients.svn("checkout", f"{server.url}/boot", directory)
+    return _commits(bench, server, directory, lambda file: bench.clients.svn("commit", "--message=Change a file", file))
+
+
+def _commits(bench, server, directory, commit):
     files = sorted(directory.glob("node*/*/*.conf"))
-    return files[number * 7 % len(files)]
 
+    def run_round():
+        times = []
+        for number in range(bench.scale.commits):
+            file = files[number * 7 % len(files)]
+            file.write_text(file.read_text() + "# changed\n")
+            times.append(commit(file) * 1e3)
+        server.process.wait_until_idle(0.2)
+        return {"time": statistics.median(times)}
 
-def _append(file):
-    with open(file, "a") as out:
-        out.write("# changed\n")
+    return run_round

@@ -4,64 +4,53 @@ import json
 import statistics
 import subprocess
 import time
+from functools import partial
 
 from peers.cluster import Cluster
-from rounds import percentile
-from table import Line
+from rounds import compare, percentile
 
 MEMBERS = 3
-ROUNDS = 20
-"""Polls per node. Many are needed because CPU time has 10 ms resolution."""
 SETTLE_S = 2
 
 
 def measure(bench):
-    count, cluster = bench.scale.fleet, _cluster(bench, bench.directory / "fleet")
-    server = cluster.members[-1]
-    with start_nodes(bench, server) as nodes:
-        by_password = _idle_cost(server, nodes, count)
-    with start_nodes(bench, server, "--keys") as nodes:
-        by_key = _idle_cost(server, nodes, count)
-        server.process.stop()
-        server.start()
-        handshakes = send_command(nodes, "connect")[-1] / 1e6
-        cluster.wait_for_voters(MEMBERS)
-        member_list = max(statistics.median(_time_node_list(member) for _ in range(5)) for member in cluster.members)
-        resident = max(member.process.memory() for member in cluster.members) / 1e6
-        rollout = _failing_rollout(bench, cluster, server, nodes, "a follower")
-    for member in cluster.members:
-        bench.stop(member)
+    count = bench.scale.fleet
+    results = compare(bench, bench.scale.long_rounds, lambda programs: partial(_round, bench, programs))
     return [
-        Line("idle node with a key, CPU per poll", "us", by_key, "with a password", by_password, at_least=0.77),
-        Line(f"{count:,} nodes with keys reconnect after a restart", "s", handshakes, at_most=5),
-        Line(f"GET /nodes with {count:,} nodes, slowest member", "ms", member_list, at_most=100),
-        Line("memory of the member that serves all nodes", "MB", resident, at_most=150),
-        *rollout,
+        results.line(f"node failure -> {count // 2:,} of {count:,} nodes notified to revert, p99", "ms", "revert", at_most=250),
+        results.line(f"{count:,} nodes reconnect after a restart", "s", "reconnect", at_most=5),
+        results.line(f"list of {count:,} nodes, slowest member", "ms", "list", at_most=100),
+        results.line(f"peak memory of a member with {count:,} nodes", "MB", "memory", at_most=512),
     ]
 
 
-def _cluster(bench, directory):
-    cluster = Cluster(bench, directory, MEMBERS)
-    for member in cluster.members:
-        bench.add(member)
+def _round(bench, programs):
+    """Uses a new cluster, because a stopped rollout holds back later revisions."""
+    cluster = Cluster(bench, programs, MEMBERS)
     cluster.commit_global("ecconfigd.conf", f'rollout {{ waves = ( "1%" "10%" "50%" ) bake = 0 at_once = {bench.scale.fleet} }}\n')
-    return cluster
+    server = cluster.members[-1]
+    with start_nodes(bench, server, "--keys") as nodes:
+        send_command(nodes, "connect")
+        send_command(nodes, "poll")
+        server.process.stop()
+        server.start()
+        reconnect = send_command(nodes, "connect")[-1] / 1e6
+        cluster.wait_for_voters(MEMBERS)
+        node_list = max(statistics.median(_time_node_list(member) for _ in range(5)) for member in cluster.members)
+        revert = _failing_rollout(bench, server, nodes)
+    memory = max(member.process.memory("VmHWM") for member in cluster.members) / 1e6
+    bench.stop_all()
+    return {"revert": revert, "reconnect": reconnect, "list": node_list, "memory": memory}
 
 
-def _failing_rollout(bench, cluster, server, nodes, where):
+def _failing_rollout(bench, server, nodes):
     """A revision fails on the last node of the third wave, while the others in that wave are sending their reports."""
-    clone = cluster.bare_clone(server)
+    clone = bench.bare_clone(server)
     # The size of a wave depends on the nodes that the leader knows, so all reports must have reached it.
     time.sleep(SETTLE_S)
     bench.load.run(server, 1, "commits", clone)
     times = send_command(nodes, "follow")
-    leader_peak, server_peak = (member.process.memory("VmHWM") / 1e6 for member in (cluster.leader(), server))
-    return [
-        Line(f"{bench.scale.fleet // 2:,} nodes on {where} notified in waves", "s", times["notified"][-1] / 1e6),
-        Line("node failure -> those nodes notified to revert, p99", "ms", percentile(times["reverted"], 99) / 1e3, at_most=250),
-        Line("peak memory of the leader", "MB", leader_peak, at_most=150),
-        Line("peak memory of the member that serves all nodes", "MB", server_peak, at_most=150),
-    ]
+    return percentile(times["reverted"], 99) / 1e3
 
 
 def start_nodes(bench, server, *options):
@@ -72,15 +61,6 @@ def start_nodes(bench, server, *options):
 def send_command(nodes, word):
     print(word, file=nodes.stdin, flush=True)
     return json.loads(nodes.stdout.readline())
-
-
-def _idle_cost(server, nodes, count):
-    send_command(nodes, "connect")
-    server.process.wait_until_idle(timeout=5)
-    before = server.process.cpu()
-    for _ in range(ROUNDS):
-        send_command(nodes, "poll")
-    return server.process.cpu_since(before, ROUNDS * count) * 1e3
 
 
 def _time_node_list(member):

@@ -1,26 +1,19 @@
 """Latency from a commit's acknowledgment until long-polling nodes are notified."""
 
 from peers.etcd import Etcd
-from rounds import interleave, percentile
-from table import Line
+from rounds import compare, percentile
 
 
 def measure(bench):
-    count, changes = bench.scale.waiting, bench.scale.changes
-    etcd = bench.add(Etcd(bench.directory, bench.ours.certificates))
-    clone = bench.bare_clone(bench.ours)
-    results = interleave(bench.scale.rounds, {
-        "ours": lambda: bench.load.run(bench.ours, count, "notify", clone, changes),
-        "etcd": lambda: bench.load.run(etcd, count, "notify-etcd", changes),
-    })
-    bench.stop(etcd)
-    work = f"commit -> {count:,} long-polling nodes notified, p99"
-    theirs = _percentiles(results["etcd"])
-    line = Line(work, "ms", None, etcd.name, theirs["p99"], at_least=1, at_most=100, details={"theirs": theirs})
-    line.ours = _percentiles(results["ours"])["p99"]
-    return [line]
+    count = bench.scale.waiting
 
+    def notify(server, *workload):
+        return lambda: {"p99": percentile(bench.load.run(server, count, *workload, bench.scale.changes), 99) / 1e3}
 
-def _percentiles(rounds):
-    times = [micros / 1e3 for result in rounds for micros in result]
-    return {f"p{percent}": percentile(times, percent) for percent in (1, 50, 99, 100)}
+    def prepare(programs):
+        server = bench.start_ecconfigd(programs)
+        return notify(server, "notify", bench.bare_clone(server))
+
+    etcd = bench.add(Etcd(bench.new_server_directory(), bench.certificates))
+    results = compare(bench, bench.scale.rounds, prepare, {etcd.name: notify(etcd, "notify-etcd")})
+    return [results.line(f"commit -> {count:,} long-polling nodes notified, p99", "ms", "p99", etcd.name, at_least=1)]

@@ -1,46 +1,57 @@
 """What validation adds to a git push that changes one value in one file."""
 
-import statistics
+import itertools
 
 import large_site
+from clone import Clone
 from peers.cluster import Cluster
-from table import Line
+from rounds import compare
 
 GOAL = 1 / 1.25
 """Validation adds at most 25 %."""
+UNVALIDATED = "not validated"
 
 
 def measure(bench):
-    count = bench.scale.directories * bench.scale.subdirectories * bench.scale.files
-    included = dict(large_site.files(bench.scale.site_divisor))
-    return [
-        _compare(bench, "not included", _bindings(range(count), 1), lambda value: _bindings([value], value)),
-        _compare(bench, "all included", included, large_site.change),
-    ]
+    return [_line(bench, "none included", _separate_files), _line(bench, "all included", _included_files)]
 
 
-def _compare(bench, kind, files, change):
-    clones = []
-    servers = []
-    for name, settings in [("checked", ""), ("unchecked", "errors = off warnings = off")]:
-        cluster = Cluster(bench, bench.directory / f"{name}-{kind.split()[0]}", 1)
-        servers.append(bench.add(cluster.members[0]))
+def _line(bench, title, push_site):
+    """`push_site` fills a clone and its server, and returns a function from a value to the changed files."""
+    def prepare(programs, is_validated=True):
+        cluster = Cluster(bench, programs, 1)
+        settings = "" if is_validated else "errors = off warnings = off"
         cluster.commit_global("ecconfigd.conf", f"validation {{ {settings} }}\n")
-        git = cluster.clients.git
-        directory = bench.new_directory()
-        git("clone", "--quiet", servers[-1].clone_url(), directory)
-        if kind == "all included":
-            git("rm", "--quiet", "-r", ".", cwd=directory)
-        _push(git, directory, files)
-        clones.append((git, directory))
-    for server in servers:
-        server.process.wait_until_idle()
-    values = range(6, 6 + bench.scale.rounds * bench.scale.commits)
-    times = [[_push(git, directory, change(value)) for git, directory in clones] for value in values]
-    for server in servers:
-        bench.stop(server)
-    checked, unchecked = map(statistics.median, zip(*times))
-    return Line(f"validated push of one file of {len(files):,}, {kind}", "ms", checked, "not validated", unchecked, at_least=GOAL)
+        clone = Clone(cluster.clients, cluster.members[0], bench.new_directory())
+        change = push_site(bench.scale, clone, is_validated)
+        cluster.wait_until_idle()
+        values = itertools.count(6)
+
+        def run_round():
+            clone.commit(change(next(values)))
+            return {"time": clone.push() * 1e3}
+
+        return run_round
+
+    peers = {UNVALIDATED: prepare(bench.programs, is_validated=False)}
+    results = compare(bench, bench.scale.long_rounds * bench.scale.commits, prepare, peers)
+    bench.stop_all()
+    return results.line(f"validated push of one file, {title}", "ms", "time", UNVALIDATED, at_least=GOAL)
+
+
+def _included_files(scale, clone, is_validated):
+    clone.git("rm", "--quiet", "-r", ".")
+    clone.commit(dict(large_site.files(scale.site_divisor)))
+    clone.push()
+    if is_validated:
+        large_site.check_is_validated(clone)
+    return large_site.change
+
+
+def _separate_files(scale, clone, _is_validated):
+    clone.commit(_bindings(range(scale.directories * scale.subdirectories * scale.files), 1))
+    clone.push()
+    return lambda value: _bindings([value], value)
 
 
 def _bindings(numbers, value):
@@ -50,12 +61,3 @@ def _bindings(numbers, value):
             f'Binding "b{number}-{index}" {{\n  Max_Outbound_Connections = {value}\n}}\n' for index in range(8))
         for number in numbers
     }
-
-
-def _push(git, directory, files):
-    for path, text in files.items():
-        (directory / path).parent.mkdir(parents=True, exist_ok=True)
-        (directory / path).write_text(text)
-    git("add", "--all", cwd=directory)
-    git("commit", "--quiet", "--message=Change", cwd=directory)
-    return git("push", "--quiet", cwd=directory) * 1e3

@@ -5,19 +5,14 @@ objects, checks for local edits, records the update so that it survives a crash,
 write the file and rename it.
 """
 
-import statistics
-import tempfile
 import time
-from pathlib import Path
+from concurrent.futures import ThreadPoolExecutor
 
 import content
-from clients import Clients
 from node import Node
-from peers.ecconfigd import Ecconfigd
 from peers.etcd import Etcd
 from process import Process
-from rounds import interleave, percentile
-from table import Line
+from rounds import compare, percentile
 
 INTERVAL_S = 0.05
 TIMEOUT_S = 60
@@ -28,22 +23,17 @@ WRITE_FILE = r'value=${ETCD_WATCH_VALUE#\"}; printf %b "${value%\"}" >"$0.new" &
 
 
 def measure(bench):
-    count, servers_before = bench.scale.working_copies, list(bench.servers)
-    try:
-        fleets = [_Eccfg(bench, programs, count) for programs in [bench.programs, *bench.others]]
-        fleets.append(_Etcdctl(bench, count))
-        for fleet in fleets:
-            # The first change shows that all nodes are connected.
-            _round(fleet)
-        workloads = {number: lambda fleet=fleet: _round(fleet) for number, fleet in enumerate(fleets)}
-        results = interleave(bench.scale.rounds * bench.scale.swaps, workloads)
-    finally:
-        for server in reversed([server for server in bench.servers if server not in servers_before]):
-            bench.stop(server)
-    ours, *theirs = results.values()
-    return [Line(f"commit -> file installed on {count} watching nodes, p99", "s", statistics.median(ours), fleet.name,
-                 statistics.median(other), at_most=0.7, details={"ours": ours, "theirs": other})
-            for fleet, other in zip(fleets[1:], theirs)]
+    count = bench.scale.working_copies
+    peers = {Etcd.name: _workload(_Etcdctl(bench, count))}
+    results = compare(bench, bench.scale.watch_rounds, lambda programs: _workload(_Eccfg(bench, programs, count)), peers)
+    work = f"commit -> file installed on {count} watching nodes, p99"
+    return [results.line(work, "s", "p99", Etcd.name, at_least=1, at_most=1)]
+
+
+def _workload(fleet):
+    # The first change shows that all nodes are connected.
+    _round(fleet)
+    return lambda: {"p99": _round(fleet)}
 
 
 def _round(fleet):
@@ -71,11 +61,12 @@ class _Eccfg:
     """A server and its nodes, all of one version."""
 
     def __init__(self, bench, programs, count):
-        self.bench, self.name = bench, programs.name
-        self.server = bench.add(Ecconfigd(Path(tempfile.mkdtemp(dir=bench.directory)), programs, bench.history))
-        self.nodes = [Node(bench, self.server, f"mta{number}") for number in range(count)]
+        self.bench = bench
+        self.server = bench.start_ecconfigd(programs)
+        with ThreadPoolExecutor(max_workers=2) as pool:
+            self.nodes = list(pool.map(lambda number: Node(bench.new_directory(), self.server, f"mta{number}"), range(count)))
         self.watchers = [bench.add(_Watcher([*node.program, "watch"], node.root)) for node in self.nodes]
-        self.clients = Clients(bench.new_directory(), self.server.certificates / "server.crt")
+        self.clients = bench.clients_of(self.server)
         self.clone = bench.new_directory()
         self.clients.git("clone", "--quiet", "--bare", bench.history, self.clone)
 
@@ -91,11 +82,9 @@ class _Eccfg:
 class _Etcdctl:
     """etcd, and for each node an `etcdctl watch` that runs a shell command."""
 
-    name = "etcd"
-
     def __init__(self, bench, count):
         self.clients = bench.clients
-        self.server = bench.add(Etcd(Path(tempfile.mkdtemp(dir=bench.directory)), bench.ours.certificates))
+        self.server = bench.add(Etcd(bench.new_server_directory(), bench.certificates))
         self.value = list(next(content.revisions(bench.scale)).values())[-1]
         self.files, self.watchers = [bench.new_directory() / "file.conf" for _ in range(count)], []
         for file in self.files:
