@@ -183,6 +183,12 @@ impl Configurations {
         Self { mail_server, manager }
     }
 
+    /// Whether [`Self::read`] loaded this file. That includes files that it only needed to infer the nodes.
+    pub fn depends_on(&self, path: &str) -> bool {
+        let inventory = &self.mail_server.inventory;
+        inventory.file(path).is_some_and(|file| inventory.is_loaded(file))
+    }
+
     /// Whether the mail server or the cluster manager reads this file as configuration on any node.
     pub fn is_read(&self, path: &str) -> bool {
         !self.mail_server.readers(path).is_empty() || !self.manager.readers(path).is_empty()

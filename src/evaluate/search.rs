@@ -100,6 +100,10 @@ impl Inventory {
         }
     }
 
+    pub(super) fn is_loaded(&self, file: u32) -> bool {
+        matches!(&self.contents[file as usize], Content::Plain(loaded) if loaded.get().is_some())
+    }
+
     pub(super) fn file(&self, path: &str) -> Option<u32> {
         self.paths.binary_search_by(|other| other.as_str().cmp(path)).ok().map(narrow)
     }

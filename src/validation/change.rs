@@ -19,14 +19,19 @@ const RISKS_OF_ABSENCE: [Code; 3] =
 pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings) -> Report {
     let old = FileChecks::new(before);
     let new = FileChecks::new(after);
-    let mut diagnostics = validate_files(&old, &new, &new.affected_since(&old), policy);
-    let across_files = super::site::cross::introduced(before, after, policy);
-    diagnostics.extend(across_files.into_iter().filter_map(|found| apply(policy, found, false)));
-    let mut risks = super::site::risks::introduced(before, after);
-    if before.has_only_global() && after.has_only_global() {
-        risks.retain(|risk| !RISKS_OF_ABSENCE.contains(&risk.diagnostic.code));
+    let affected = new.affected_since(&old);
+    let mut diagnostics = validate_files(&old, &new, &affected, policy);
+    let affects_other_files = !after.has_same_references(before, &affected);
+    if affects_other_files {
+        let across_files = super::site::cross::introduced(before, after, policy);
+        diagnostics
+            .extend(across_files.into_iter().filter_map(|found| apply(policy, found, false)));
+        let mut risks = super::site::risks::introduced(before, after);
+        if before.has_only_global() && after.has_only_global() {
+            risks.retain(|risk| !RISKS_OF_ABSENCE.contains(&risk.diagnostic.code));
+        }
+        diagnostics.extend(risks.into_iter().filter_map(|risk| apply(policy, risk, false)));
     }
-    diagnostics.extend(risks.into_iter().filter_map(|risk| apply(policy, risk, false)));
     diagnostics
         .extend(limits::omitted_nodes(before, after).and_then(|it| apply(policy, it, false)));
     diagnostics.extend(limits::hidden_risks(before, after, policy));
@@ -34,7 +39,7 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
         super::removed_peers::find(before, after).and_then(|found| apply(policy, found, false)),
     );
     // A new subcluster needs no restart notes, because its nodes have yet to start their mail servers.
-    if !before.files.is_empty() {
+    if affects_other_files && !before.files.is_empty() {
         let notes = restarts(before, after).into_iter().map(note);
         let notes = notes.chain(routes_note(changed_routes(before, after)));
         diagnostics.extend(notes.filter_map(|note| apply(policy, note, false)));

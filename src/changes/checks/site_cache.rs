@@ -1,13 +1,14 @@
 //! Keeps the last validated revision of each subcluster, which is usually the base of its next change.
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_repository::Error;
 use ecconfigd_settings::ValidationSettings;
-use ecconfigd_validation::{Report, Site, validate_change};
+use ecconfigd_validation::{Files, Report, Site, validate_change};
 use git2::Oid;
 use parking_lot::Mutex;
 
@@ -143,12 +144,26 @@ impl CheckCaches {
         let files = list(new)?;
         let after = match self.sites.get(&key(new)) {
             Some(site) => site,
-            None => Arc::new(Site::read_with_nodes(&files.with_secrets(secrets), nodes)?),
+            None => Arc::new(next_site(&before, &files.with_secrets(secrets), edited, nodes)?),
         };
         let report = validate_change(&before, &after, policy);
         self.sites.insert(subcluster, key(new), Arc::clone(&after), MAX_SITE_BYTES);
         Ok(Some(SiteChange { before, after, files, report }))
     }
+}
+
+fn next_site(
+    before: &Site,
+    files: &dyn Files,
+    edited: Option<&[String]>,
+    nodes: &[NodeProfile],
+) -> io::Result<Site> {
+    if let Some(paths) = edited
+        && let Some(site) = before.with_edits(files, paths)?
+    {
+        return Ok(site);
+    }
+    Site::read_with_nodes(files, nodes)
 }
 
 #[cfg(test)]
@@ -195,9 +210,15 @@ mod tests {
         assert!(!codes("relay", &listener.replace("false", "true")).unwrap().is_empty());
     }
 
-    const NAMES: &[&str] = &["ecelerity.conf", "relay", "limits.conf", "notes.txt"];
+    const NAMES: &[&str] =
+        &["ecelerity.conf", "relay", "limits.conf", "notes.txt", "unread.conf", "policy.lua"];
+    const REFERENCES: &str =
+        "TLS_Key = \"notes.txt\" scriptlet \"s\" { script \"p\" { source = \"policy\" } }";
     const STATEMENTS: &[&str] = &[
         MAIN.1,
+        REFERENCES,
+        "require(\"missing\")",
+        "-----BEGIN PRIVATE KEY-----",
         "Domain \"a.test\" { include \"limits.conf\" }",
         "ESMTP_Listener { Listen \":25\" { Open_Relay = true } }",
         "Max_Outbound_Connections = 1",
@@ -218,7 +239,8 @@ mod tests {
             let repository = Repository::init_bare(dir.path()).unwrap();
             let policy = ValidationSettings::default();
             let warm = CheckCaches::default();
-            let mut live = BTreeMap::from([(MAIN.0, MAIN.1.to_owned())]);
+            let mut live = BTreeMap::from_iter(NAMES.iter().map(|&name| (name, "\n".to_owned())));
+            live.insert(MAIN.0, [MAIN.1, REFERENCES].concat());
             for (name, statements, is_accepted) in pushes {
                 let mut pushed = live.clone();
                 pushed.insert(name, statements.join("\n"));

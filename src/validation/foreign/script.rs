@@ -11,7 +11,7 @@ const MAX_MENTIONS: usize = 2_000;
 const MAX_NAME: usize = 256;
 
 /// The names that a script refers to.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScriptNames {
     pub mentions: Vec<Mention>,
     /// Whether the script changes where `require` looks for modules.
@@ -20,7 +20,7 @@ pub(crate) struct ScriptNames {
     pub computes_bindings: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mention {
     pub kind: Mentioned,
     pub name: Box<str>,

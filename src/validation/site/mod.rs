@@ -72,7 +72,9 @@ pub trait Files {
 pub struct Site {
     /// The files that are checked.
     pub(super) files: BTreeMap<String, Arc<FileAnalysis>>,
-    pub(super) configurations: Configurations,
+    pub(super) configurations: Arc<Configurations>,
+    /// What counts toward [`MAX_ANALYZED_BYTES`].
+    analyzed_bytes: usize,
     /// The files that are used as keys or certificates, with their content if it is known. Secrets lack the suffix.
     key_files: BTreeMap<String, Option<KeyFileSummary>>,
 }
@@ -81,7 +83,12 @@ pub struct Site {
 impl Default for Site {
     fn default() -> Self {
         let configurations = Configurations::read(Vec::new(), &[], true, &|_| false, &mut |_| None);
-        Self { files: BTreeMap::new(), configurations, key_files: BTreeMap::new() }
+        Self {
+            files: BTreeMap::new(),
+            configurations: Arc::new(configurations),
+            analyzed_bytes: 0,
+            key_files: BTreeMap::new(),
+        }
     }
 }
 
@@ -111,6 +118,49 @@ impl Site {
     pub fn read_configuration(files: &dyn Files) -> io::Result<Self> {
         let known = files.nodes();
         Self::read_with(files, &known, known.is_empty(), |_| None)
+    }
+
+    /// The site for `files`, which differ from those of this one only in the content of the `edited` paths. Both share
+    /// their merged trees. Returns `None` if those would differ, so that the site has to be read anew.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub fn with_edits(&self, files: &dyn Files, edited: &[String]) -> io::Result<Option<Self>> {
+        // Beyond the limit, the size of one file decides which others are skipped.
+        if self.analyzed_bytes > MAX_ANALYZED_BYTES
+            || edited.iter().any(|path| self.configurations.depends_on(path))
+        {
+            return Ok(None);
+        }
+        let mut site = Self {
+            files: self.files.clone(),
+            configurations: Arc::clone(&self.configurations),
+            analyzed_bytes: self.analyzed_bytes,
+            key_files: BTreeMap::new(),
+        };
+        for path in edited {
+            let Some(analysis) = site.files.get_mut(path) else { continue };
+            let Some(format) = Format::of(path) else { continue };
+            site.analyzed_bytes -= analysis.size();
+            *analysis = files.analysis(path, format)?;
+            site.analyzed_bytes += analysis.size();
+            if site.analyzed_bytes > MAX_ANALYZED_BYTES {
+                return Ok(None);
+            }
+        }
+        site.with_key_files(files).map(Some)
+    }
+
+    /// Whether both have the same input for the checks across files: the merged trees, the keys, and the names in the
+    /// scripts. `changed` has at least the files that differ.
+    pub(crate) fn has_same_references(&self, other: &Self, changed: &[&str]) -> bool {
+        let has_same_names = |path: &&str| {
+            let versions = self.files.get(*path).zip(other.files.get(*path));
+            versions.is_some_and(|(one, another)| one.script == another.script)
+        };
+        Arc::ptr_eq(&self.configurations, &other.configurations)
+            && self.key_files == other.key_files
+            && changed.iter().all(has_same_names)
     }
 
     /// `format` selects the files to analyze even if no node reads them.
@@ -155,7 +205,12 @@ impl Site {
             }
         }
         analyses.append(&mut unread.into_iter().collect());
-        Ok(Self { files: analyses, configurations, key_files: BTreeMap::new() })
+        Ok(Self {
+            files: analyses,
+            configurations: Arc::new(configurations),
+            analyzed_bytes: size,
+            key_files: BTreeMap::new(),
+        })
     }
 
     /// Reads the files that the configuration uses as keys or certificates, regardless of their names.
@@ -201,10 +256,11 @@ impl Site {
 
     /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
-        let files = self.files.iter().map(|(path, analysis)| 64 + path.len() + analysis.size());
+        let files = self.files.keys().map(|path| 64 + path.len());
         let key_files =
             self.key_files.keys().map(|path| 64 + path.len() + size_of::<KeyFileSummary>());
         files.chain(key_files).sum::<usize>()
+            + self.analyzed_bytes
             + self.configuration().size()
             + self.manager_configuration().size()
     }
