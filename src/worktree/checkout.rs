@@ -1,7 +1,7 @@
 //! One repository of a working copy and the files checked out from it: the node's subcluster at the root of the tree,
 //! or `global` in the directory of that name.
 
-use std::cell::{Ref, RefCell};
+use std::cell::{Ref, RefCell, RefMut};
 use std::path::{Path, PathBuf};
 
 pub use ecconfigd_momentum::GLOBAL;
@@ -37,6 +37,8 @@ pub struct Checkout {
     pub repository: Repository,
     /// The cached index, and the generation that it belongs to.
     index: RefCell<Option<(Generation, Index)>>,
+    /// The last result of [`Self::plain_index`].
+    plain_index: RefCell<Option<PlainIndex>>,
 }
 
 impl Checkout {
@@ -53,7 +55,13 @@ impl Checkout {
         let name = generation.subcluster(&directory).map_or(name, Ok);
         let subcluster =
             name.map_err(|_| Error::damaged(&directory, "does not name a subcluster"))?;
-        Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
+        Ok(Self {
+            subcluster,
+            prefix,
+            repository,
+            index: RefCell::default(),
+            plain_index: RefCell::default(),
+        })
     }
 
     /// Creates an empty repository, replacing any existing one. `server` is the server's base URL.
@@ -72,7 +80,13 @@ impl Checkout {
         config.set_str(ORIGIN_KEY, &format!("{server}/config/{subcluster}"))?;
         config.set_str("remote.origin.fetch", "+refs/heads/boot:refs/remotes/origin/boot")?;
         let subcluster = subcluster.to_owned();
-        Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
+        Ok(Self {
+            subcluster,
+            prefix,
+            repository,
+            index: RefCell::default(),
+            plain_index: RefCell::default(),
+        })
     }
 
     /// Creates an empty repository in `directory` that belongs to no working copy.
@@ -86,6 +100,7 @@ impl Checkout {
             prefix: "",
             repository,
             index: RefCell::default(),
+            plain_index: RefCell::default(),
         })
     }
 
@@ -166,8 +181,13 @@ impl Checkout {
     }
 
     /// The current index, if it is in the form that is quick to read.
-    pub(crate) fn plain_index(&self, generation: Option<Generation>) -> Option<PlainIndex> {
-        generation?.plain_index(self.repository.path())
+    pub(crate) fn plain_index(
+        &self,
+        generation: Option<Generation>,
+    ) -> Option<RefMut<'_, PlainIndex>> {
+        let mut cached = self.plain_index.borrow_mut();
+        *cached = generation?.plain_index(self.repository.path(), cached.take());
+        RefMut::filter_map(cached, Option::as_mut).ok()
     }
 
     /// The current index. It is reread only if the file has changed, because that is slow.

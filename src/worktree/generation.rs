@@ -10,10 +10,9 @@ use std::path::{Component, Path, PathBuf};
 use ecconfigd_base::files::if_present;
 use git2::{Index, Oid};
 
+use crate::Error;
 use crate::paths::remove_file;
 use crate::plain_index::PlainIndex;
-use crate::tree_files::{Difference, index_entry};
-use crate::{Error, disk};
 
 /// The checked-out commit, as a per-worktree reference so that git never prunes it.
 const BASE: &str = "refs/worktree/eccfg";
@@ -142,9 +141,13 @@ impl Generation {
         open_index(&self.directory(repository).join("index"))
     }
 
-    /// Reads the index if that is possible without libgit2.
-    pub(crate) fn plain_index(self, repository: &Path) -> Option<PlainIndex> {
-        PlainIndex::parse(fs::read(self.directory(repository).join("index")).ok()?)
+    /// Reads the index if that is possible without libgit2. See [`PlainIndex::read`] for `known`.
+    pub(crate) fn plain_index(
+        self,
+        repository: &Path,
+        known: Option<PlainIndex>,
+    ) -> Option<PlainIndex> {
+        PlainIndex::read(&self.directory(repository).join("index"), known)
     }
 
     /// Replaces the index atomically. Avoids git's own lock, which would remain if eccfg were killed.
@@ -174,25 +177,11 @@ impl Generation {
         File::open(&new).and_then(|file| file.sync_all()).map_err(Error::file(&new))
     }
 
-    /// Like [`Generation::prepare_index`], for the files that a revision changes.
-    pub fn prepare_entries(self, repository: &Path, changed: &Difference) -> Result<(), Error> {
-        if let [(path, [_, Some(version)])] = Vec::from_iter(changed)[..]
-            && let Some(index) = self.plain_index(repository)
-            && let Some(content) = index.with_version(path, *version)
-        {
-            let new = self.directory(repository).join("index.new");
-            remove_file(&new)?;
-            return write_durably(&new, &content).map_err(Error::file(&new));
-        }
-        self.prepare_index(repository, |index| {
-            for (path, [_, after]) in changed {
-                match after {
-                    Some(version) => index.add(&index_entry(path.clone(), *version, 0))?,
-                    None => index.remove_path(&disk::join("".as_ref(), path))?,
-                }
-            }
-            Ok(())
-        })
+    /// Like [`Generation::prepare_index`], for a complete index file.
+    pub fn prepare_index_file(self, repository: &Path, content: &[u8]) -> Result<(), Error> {
+        let new = self.directory(repository).join("index.new");
+        remove_file(&new)?;
+        write_durably(&new, content).map_err(Error::file(&new))
     }
 
     /// Moves the prepared index into place.

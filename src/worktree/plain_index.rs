@@ -4,8 +4,13 @@
 //! Only the plainest form in `gitformat-index(5)` is supported: version 2, without conflicts or extensions. That is
 //! what a checkout writes. Callers use libgit2 for anything else, including a damaged file.
 
+use std::fs::File;
+use std::io::Read;
 use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
 
+use ecconfigd_git::pack_format::verified;
 use sha1::{Digest, Sha1};
 
 use crate::tree_files::FileVersion;
@@ -22,16 +27,29 @@ const LONG_PATH: usize = 0xfff;
 
 /// An index that has no conflicts.
 pub struct PlainIndex {
-    /// The file without its checksum.
+    /// The file, which ends with its checksum.
     content: Vec<u8>,
     /// The position of each entry's path in `content`.
     paths: Vec<Range<usize>>,
 }
 
 impl PlainIndex {
-    /// Returns `None` unless `content` is an intact index in the supported form.
-    pub fn parse(mut content: Vec<u8>) -> Option<Self> {
-        let checksum = content.split_off(content.len().checked_sub(CHECKSUM_BYTES)?);
+    /// Returns `None` unless the file is an intact index in the supported form. If it has the checksum of `known`, the
+    /// rest is not read again.
+    pub fn read(path: &Path, known: Option<Self>) -> Option<Self> {
+        let mut file = File::open(path).ok()?;
+        let checksum_start = file.metadata().ok()?.len().checked_sub(CHECKSUM_BYTES as u64)?;
+        let mut checksum = [0; CHECKSUM_BYTES];
+        file.read_exact_at(&mut checksum, checksum_start).ok()?;
+        if let Some(known) = known.filter(|known| known.content.ends_with(&checksum)) {
+            return Some(known);
+        }
+        let mut content = Vec::new();
+        file.read_to_end(&mut content).ok()?;
+        Self::parse(content)
+    }
+
+    fn parse(content: Vec<u8>) -> Option<Self> {
         let count = content.strip_prefix(SIGNATURE_AND_VERSION)?.first_chunk()?;
         let (mut paths, mut start) = (Vec::new(), HEADER_BYTES);
         for _ in 0..u32::from_be_bytes(*count) {
@@ -42,7 +60,7 @@ impl PlainIndex {
             // The path is padded with at least one zero byte.
             start += (FLAGS.end + length + 1).next_multiple_of(8);
         }
-        let is_intact = start == content.len() && Sha1::digest(&content)[..] == checksum;
+        let is_intact = start == verified(&content)?.len();
         is_intact.then_some(Self { content, paths })
     }
 
@@ -54,16 +72,17 @@ impl PlainIndex {
         self.paths.iter().map(|path| &self.content[path.clone()])
     }
 
-    /// The index file with another version of `path` and no metadata for it. `None` if the index lacks that path.
-    pub fn with_version(mut self, path: &[u8], version: FileVersion) -> Option<Vec<u8>> {
+    /// Sets the version of `path`, clears its metadata, and returns the new file. `None` if the index lacks that path.
+    pub fn set_version(&mut self, path: &[u8], version: FileVersion) -> Option<&[u8]> {
         let start = self.entry_start(path)?;
         let entry = &mut self.content[start..];
         entry[..ID.start].fill(0);
         entry[MODE].copy_from_slice(&version.mode.to_be_bytes());
         entry[ID].copy_from_slice(version.id.as_bytes());
+        self.content.truncate(self.content.len() - CHECKSUM_BYTES);
         let checksum = Sha1::digest(&self.content);
         self.content.extend_from_slice(&checksum);
-        Some(self.content)
+        Some(&self.content)
     }
 
     fn entry_start(&self, path: &[u8]) -> Option<usize> {
@@ -103,11 +122,43 @@ mod tests {
         let new = version(2, EXECUTABLE);
         for changed in 1..=9 {
             let mut entries = Vec::from_iter((1..=9).map(entry));
-            let index = PlainIndex::parse(written_by_libgit2(&entries)).unwrap();
+            let mut index = PlainIndex::parse(written_by_libgit2(&entries)).unwrap();
             assert!(index.contains(&path(changed)) && !index.contains(b"d"));
             entries.push(index_entry(path(changed), new, 0));
-            assert_eq!(index.with_version(&path(changed), new), Some(written_by_libgit2(&entries)));
+            assert_eq!(
+                index.set_version(&path(changed), new).unwrap(),
+                written_by_libgit2(&entries)
+            );
         }
+    }
+
+    #[test]
+    fn known_index_is_used_only_while_it_matches_the_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("index");
+        let write = |path: &[u8], stage| {
+            let content =
+                written_by_libgit2(&[index_entry(path.to_vec(), version(1, FILE), stage)]);
+            std::fs::write(&file, &content).unwrap();
+            content
+        };
+        let original = write(b"a", 0);
+        let mut index = PlainIndex::read(&file, None).unwrap();
+        // A file that is read again would not have this spare capacity.
+        index.paths.reserve(100);
+        let mut index = PlainIndex::read(&file, Some(index)).unwrap();
+        assert!(index.paths.capacity() > 100);
+
+        index.set_version(b"a", version(2, FILE)).unwrap();
+        let index = PlainIndex::read(&file, Some(index)).unwrap();
+        assert_eq!(index.content, original, "the edit was never installed");
+
+        let replaced = write(b"b", 0);
+        let index = PlainIndex::read(&file, Some(index)).unwrap();
+        assert_eq!(index.content, replaced);
+
+        write(b"b", 2);
+        assert!(PlainIndex::read(&file, Some(index)).is_none(), "the file has a conflict");
     }
 
     #[test]
@@ -116,7 +167,8 @@ mod tests {
         for other in [entry(b"b", 1), entry(b"b", 2), entry(&[b'b'; LONG_PATH + 1], 0)] {
             assert!(PlainIndex::parse(written_by_libgit2(&[entry(b"a", 0), other])).is_none());
         }
-        let mut content = PlainIndex::parse(written_by_libgit2(&[entry(b"a", 0)])).unwrap().content;
+        let mut content = written_by_libgit2(&[entry(b"a", 0)]);
+        content.truncate(content.len() - CHECKSUM_BYTES);
         content.extend(b"TREE\0\0\0\0");
         content.extend(Sha1::digest(&content));
         assert!(PlainIndex::parse(content).is_none());

@@ -25,7 +25,7 @@ use crate::recover::concurrent_edits;
 use crate::recover::intent::{SingleFileChange, UpdateIntent};
 use crate::recover::remove_tree::discard_other_tree;
 use crate::scan::walk;
-use crate::tree_files::{Difference, TreeFiles, difference, is_git_internal, parent_directories};
+use crate::tree_files::{TreeFiles, difference, index_entry, is_git_internal, parent_directories};
 use crate::{
     Checkout, Error, FileStatus, TreeValidator, UpdatedFiles, Validators, WorkingCopy,
     WorkingCopyPaths, disk,
@@ -101,8 +101,7 @@ impl<'a> FileSwap<'a> {
         let Some(metadata) = self.unchanged_file()? else { return Ok(None) };
         let new = self.write_new_file(metadata)?;
         let (generation, repository) = self.git_state();
-        // Omit the file's timestamps from the index: they are too recent for git to detect another change.
-        generation.prepare_entries(repository, &self.affected_files())?;
+        self.prepare_index()?;
         generation.prepare_head(repository, self.change.target)?;
         match is_trial {
             true => self.write_trial(false)?,
@@ -198,10 +197,17 @@ impl<'a> FileSwap<'a> {
         concurrent_edits::carry_over(self.paths, self.checkout, &tracked, &untracked, &plaintexts)
     }
 
-    /// The files that this change affects, by checkout path.
-    fn affected_files(&self) -> Difference {
-        let SingleFileChange { path, before, after, .. } = &self.change;
-        Difference::from([(path.clone(), [Some(*before), Some(*after)])])
+    /// Omits the file's timestamps from the index: they are too recent for git to detect another change.
+    fn prepare_index(&self) -> Result<(), Error> {
+        let SingleFileChange { path, after, .. } = &self.change;
+        let (generation, repository) = self.git_state();
+        if let Some(mut index) = self.checkout.plain_index(Some(generation))
+            && let Some(content) = index.set_version(path, *after)
+        {
+            return generation.prepare_index_file(repository, content);
+        }
+        let entry = index_entry(path.clone(), *after, 0);
+        generation.prepare_index(repository, |index| Ok(index.add(&entry)?))
     }
 
     /// Finishes an update that was killed after the swap. Does nothing if the swap had not happened yet.
@@ -216,7 +222,7 @@ impl<'a> FileSwap<'a> {
             return Ok(Vec::new());
         }
         let (generation, repository) = self.git_state();
-        generation.prepare_entries(repository, &self.affected_files())?;
+        self.prepare_index()?;
         generation.install_index(repository)?;
         generation.set_head(repository, self.change.target)?;
         self.carry_over_edit()
