@@ -254,7 +254,7 @@ impl AgentState {
             return Ok(unsaved.record.clone());
         }
         let Some(text) = text else { return Ok(Self::new()) };
-        let record: Self = serde_json::from_slice(&text)?;
+        let record: Self = serde_json::from_slice(ReservedFile::trim_padding(&text))?;
         match record.format {
             FORMAT => Ok(record),
             other => Err(io::Error::other(format!("unknown format {other}"))),

@@ -71,6 +71,14 @@ impl ReservedFile {
         Ok(())
     }
 
+    /// Strips most of the spaces from the file's content. A JSON parser takes longer for them than for the rest.
+    pub fn trim_padding(mut content: &[u8]) -> &[u8] {
+        while let Some(rest) = content.strip_suffix(&[b' '; 256]) {
+            content = rest;
+        }
+        content
+    }
+
     fn open_spare(&self) -> io::Result<File> {
         File::options().write(true).custom_flags(O_NOFOLLOW).open(&self.spare)
     }
