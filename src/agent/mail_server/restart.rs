@@ -150,8 +150,11 @@ impl PendingRestart {
         working_copy: &WorkingCopy,
         change: &FileChange,
     ) -> Result<Option<Self>, Error> {
+        if reload_command(context)?.is_none() {
+            return Ok(None);
+        }
         let has_options = may_need_restart(working_copy, &change.before, &change.after)?;
-        if !has_options && change.new_directory.is_none() || reload_command(context)?.is_none() {
+        if !has_options && change.new_directory.is_none() {
             return Ok(None);
         }
         let mut pending = Self::read(&working_copy.paths).unwrap_or_else(|| Self {
