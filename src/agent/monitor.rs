@@ -47,12 +47,15 @@ pub fn check_health(context: Context<'_>, max_age: Duration) -> Option<Finding> 
 
 /// Verifies the baseline of the SMTP probe, if the mail server runs an unproven release that has one.
 pub fn probe(context: Context<'_>) -> Option<Finding> {
-    let state = monitored_state(context)?;
+    let state = stored_state(context)?;
     let memory = &state.memory;
     let guard =
         state.probe_guard.as_ref().filter(|guard| memory.installed == Some(guard.release))?;
     let is_running = !memory.reload_pending && memory.health == NodeHealth::Healthy;
     if !is_running || state.watched_until.as_ref()?.has_passed() {
+        return None;
+    }
+    if !is_monitored(context, &state) {
         return None;
     }
     // An edit of `ECCFG_PROBE` must not wait for the next update.
@@ -63,14 +66,19 @@ pub fn probe(context: Context<'_>) -> Option<Finding> {
     Finding { failure: Some(failure), state }.unless_outdated(context)
 }
 
-/// `None` unless the node takes automatic updates, and these reload a mail server.
+fn stored_state(context: Context<'_>) -> Option<AgentState> {
+    Some(AgentState::load(&context.host.working_copy_paths().ok()?.state))
+}
+
 fn monitored_state(context: Context<'_>) -> Option<AgentState> {
-    let state = AgentState::load(&context.host.working_copy_paths().ok()?.state);
-    let is_manual =
-        context.cluster_boot().ok()?.is_some_and(|boot| boot.autoupdate == AutoUpdate::Never);
-    let is_monitored =
-        state.assignment.is_some() && !is_manual && reload::is_enabled(context).ok()?;
-    is_monitored.then_some(state)
+    stored_state(context).filter(|state| is_monitored(context, state))
+}
+
+/// Whether the node takes automatic updates, and these reload a mail server.
+fn is_monitored(context: Context<'_>, state: &AgentState) -> bool {
+    let Ok(boot) = context.cluster_boot() else { return false };
+    let is_manual = boot.is_some_and(|boot| boot.autoupdate == AutoUpdate::Never);
+    state.assignment.is_some() && !is_manual && reload::is_enabled(context).unwrap_or(false)
 }
 
 impl Finding {
