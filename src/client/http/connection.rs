@@ -63,7 +63,10 @@ impl HttpConnection {
         let (sent, length) = (request.body().sent.clone(), request.body().content.len());
         let response = self.sender.try_send_request(request);
         tokio::pin!(response);
-        let (mut sent_before, mut last_progress) = (0, Instant::now());
+        // The connection's task sends a small body at once, so a long poll need not wake up to check its progress.
+        yield_now().await;
+        let mut sent_before = sent.load(Ordering::Relaxed);
+        let mut last_progress = Instant::now();
         loop {
             let wait = match sent_before < length {
                 true => PROGRESS_INTERVAL,
