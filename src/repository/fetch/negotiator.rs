@@ -14,15 +14,14 @@ pub(super) struct Negotiator<'a> {
     odb: Odb<'a>,
     wants: &'a [Oid],
     steps: usize,
+    lookup: OdbLookupFlags,
 }
 
 impl<'a> Negotiator<'a> {
     /// `wants` must be commits.
     pub(crate) fn new(repository: &'a Repository, wants: &'a [Oid]) -> Result<Self, git2::Error> {
         let odb = repository.odb()?;
-        // Refresh once here, or libgit2 would rescan the packs for every `have` that the server lacks.
-        odb.refresh()?;
-        Ok(Self { repository, odb, wants, steps: MAX_STEPS })
+        Ok(Self { repository, odb, wants, steps: MAX_STEPS, lookup: OdbLookupFlags::empty() })
     }
 
     fn reaches(&mut self, want: Oid, common: &HashSet<Oid>) -> Result<bool, git2::Error> {
@@ -43,7 +42,12 @@ impl<'a> Negotiator<'a> {
 
 impl ObjectLookup for Negotiator<'_> {
     fn has(&mut self, id: Id) -> bool {
-        self.odb.exists_ext(id.into(), OdbLookupFlags::NO_REFRESH)
+        let exists = self.odb.exists_ext(id.into(), self.lookup);
+        if !exists {
+            // libgit2 has just rescanned the packs, and would do so again for every `have` that the server lacks.
+            self.lookup = OdbLookupFlags::NO_REFRESH;
+        }
+        exists
     }
 
     fn is_ready(&mut self, common: &[Id]) -> bool {
