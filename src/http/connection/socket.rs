@@ -8,14 +8,14 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio_io_timeout::TimeoutStream;
+use tokio_io_timeout::TimeoutWriter;
 
 use super::read_ahead::ReadAhead;
 use crate::limits::WRITE_TIMEOUT;
 
 /// Writes fail if the peer reads nothing for [`WRITE_TIMEOUT`].
 pub(crate) struct Socket {
-    stream: Pin<Box<TimeoutStream<TcpStream>>>,
+    stream: Pin<Box<TimeoutWriter<TcpStream>>>,
     /// Whether there is output that the kernel has not accepted yet. hyper and rustls flush after the last write.
     pub(crate) has_unsent: Arc<AtomicBool>,
     read_ahead: Arc<ReadAhead>,
@@ -23,8 +23,8 @@ pub(crate) struct Socket {
 
 impl Socket {
     pub(crate) fn new(stream: TcpStream, read_ahead: Arc<ReadAhead>) -> Self {
-        let mut stream = TimeoutStream::new(stream);
-        stream.set_write_timeout(Some(WRITE_TIMEOUT.get()));
+        let mut stream = TimeoutWriter::new(stream);
+        stream.set_timeout(Some(WRITE_TIMEOUT.get()));
         Self { stream: Box::pin(stream), has_unsent: Arc::default(), read_ahead }
     }
 }

@@ -241,6 +241,8 @@ pub(super) async fn wait_for_change(
         } else {
             return Ok(status);
         }
+        // Thousands of nodes wait at once, and the status is cheap to build again.
+        drop(status);
         if has_waited {
             tracing::trace!("long poll has woken up, and keeps waiting");
         } else {
@@ -249,8 +251,8 @@ pub(super) async fn wait_for_change(
         has_waited = true;
         tokio::select! {
             () = changes.changed() => {}
-            () = &mut timed_out => return Ok(status),
-            () = &mut drained => return Ok(status),
+            () = &mut timed_out => return status_list(app, names, node),
+            () = &mut drained => return status_list(app, names, node),
         }
     }
 }
