@@ -176,6 +176,10 @@ fn identity(
 
 /// Removes packs that no entry refers to.
 fn remove_orphaned_packs(inbox: &Inbox, database: &Database) -> io::Result<()> {
+    // The inbox is usually empty, and parsing every entry would delay the start.
+    if inbox.is_empty() {
+        return Ok(());
+    }
     let entries: Vec<RaftEntry> = database.entries(..)?;
     let referenced = packs(&entries);
     inbox.remove_expired(|pack| referenced.contains(pack))
