@@ -1,5 +1,7 @@
 //! Connectivity checks, run at the request of an administrator or another member.
 
+use std::collections::HashSet;
+
 use git2::{Commit, ErrorCode, ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use crate::objects::tree_walk::{self, Seen, TreeVisitor};
@@ -29,16 +31,18 @@ pub(super) fn history_of(
 ) -> Result<(), Error> {
     let check = Check { repository };
     let mut seen = Seen::new();
+    // Refs share nearly all of their history.
+    let mut seen_commits = HashSet::new();
     for (name, id) in refs {
-        let tip = check.tip(&name, id)?;
-        let mut walk = repository.revwalk()?;
-        walk.set_sorting(tree_walk::PARENTS_FIRST)?;
         let on_error =
             |error| missing(error, || format!("a commit is missing from the history of {name}"));
-        walk.push(tip.commit.id()).map_err(on_error)?;
-        for commit in walk {
-            let commit = repository.find_commit(commit.map_err(on_error)?).map_err(on_error)?;
-            check.tree(&name, commit.tree_id(), &mut seen)?;
+        let mut pending = vec![check.tip(&name, id)?.commit.id()];
+        while let Some(id) = pending.pop() {
+            if seen_commits.insert(id) {
+                let commit = repository.find_commit(id).map_err(on_error)?;
+                check.tree(&name, commit.tree_id(), &mut seen)?;
+                pending.extend(commit.parent_ids());
+            }
         }
     }
     Ok(())
