@@ -4,7 +4,7 @@
 //! them is removed. `git gc` may run concurrently. Unreachable objects are kept, because a push may be about to refer
 //! to them. Only git prunes them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
@@ -48,8 +48,10 @@ pub(crate) fn repack(subcluster: &Subcluster, is_quiet: bool) -> Result<RepackOu
     if small.len() == all.len() {
         replace_packs(subcluster, &all, &merged(&all)?)
     } else if is_urgent {
-        let new = subcluster
-            .read(|repository| write_deltified_pack(repository, &subcluster.objects(), &all))?;
+        let number = |commit| subcluster.revision_number(commit);
+        let new = subcluster.read(|repository| {
+            write_deltified_pack(repository, &subcluster.objects(), &all, number)
+        })?;
         replace_packs(subcluster, &all, &new)
     } else {
         let old = pack_list::choose(small);
@@ -108,15 +110,15 @@ fn write_deltified_pack(
     repository: &Repository,
     objects: &Path,
     old: &[PackFile],
+    revision_number: impl Fn(Oid) -> Option<u64>,
 ) -> Result<PackFile, Error> {
-    let mut wanted: HashMap<Oid, Option<String>> = HashMap::new();
+    let mut wanted: HashSet<Oid> = HashSet::new();
     for pack in old {
-        wanted.extend(pack.index()?.0.into_iter().map(|(id, _)| (id, None)));
+        wanted.extend(pack.index()?.0.into_iter().map(|(id, _)| id));
     }
-    find_names(repository, &mut wanted)?;
     let mut builder = repository.packbuilder()?;
-    for (id, name) in &wanted {
-        builder.insert_object(*id, name.as_deref())?;
+    for NamedObject { id, name } in newest_first(repository, &wanted, revision_number)? {
+        builder.insert_object(id, name.as_deref())?;
     }
     // Readers must not see the pack before it is complete.
     let cache_dir = repository.path().join(segments::DIR);
@@ -129,7 +131,7 @@ fn write_deltified_pack(
     })?;
     let stem = format!("pack-{name}");
     let new = PackFile::at(dir.path().join(&stem))?;
-    let found = new.index()?.0.iter().filter(|(id, _)| wanted.contains_key(id)).count();
+    let found = new.index()?.0.iter().filter(|(id, _)| wanted.contains(id)).count();
     if found != wanted.len() {
         return Err(git2::Error::from_str(
             "internal error: repacking the repository produced an incomplete pack",
@@ -141,52 +143,66 @@ fn write_deltified_pack(
     Ok(PackFile::at(objects.join("pack").join(stem))?)
 }
 
-/// Finds the file name of each tree and blob. libgit2 uses it as a hint for choosing delta bases.
-fn find_names(
+/// An object with its file name, which libgit2 uses as a hint for choosing delta bases.
+struct NamedObject {
+    id: Oid,
+    name: Option<String>,
+}
+
+/// Lists all `wanted` objects, newest first. libgit2 compares an object only with its neighbors by name and size, and
+/// then by this order. Most versions of a directory have the same size, so in any other order they get no useful delta.
+fn newest_first(
     repository: &Repository,
-    wanted: &mut HashMap<Oid, Option<String>>,
-) -> Result<(), Error> {
+    wanted: &HashSet<Oid>,
+    revision_number: impl Fn(Oid) -> Option<u64>,
+) -> Result<Vec<NamedObject>, Error> {
     let odb = repository.odb()?;
     let mut commits = Vec::new();
-    for &id in wanted.keys() {
+    for &id in wanted {
         if odb.read_header(id)?.1 == ObjectType::Commit {
             commits.push(repository.find_commit(id)?);
         }
     }
+    commits.sort_by_cached_key(|commit| (revision_number(commit.id()), commit.time().seconds()));
+    let mut list = ObjectList { unlisted: wanted.clone(), listed: Vec::new() };
     let mut seen = Seen::new();
     for commit in commits {
         let bases: Vec<Oid> = commit.parents().map(|parent| parent.tree_id()).collect();
-        tree_walk::walk_new(repository, commit.tree_id(), &bases, &mut seen, &mut Names(wanted))?;
+        tree_walk::walk_new(repository, commit.tree_id(), &bases, &mut seen, &mut list)?;
+        list.add(commit.id(), b"");
     }
-    Ok(())
+    let others = list.unlisted.into_iter().map(|id| NamedObject { id, name: None });
+    Ok(list.listed.into_iter().rev().chain(others).collect())
 }
 
-struct Names<'a>(&'a mut HashMap<Oid, Option<String>>);
+struct ObjectList {
+    unlisted: HashSet<Oid>,
+    listed: Vec<NamedObject>,
+}
 
-impl Names<'_> {
-    fn set(&mut self, id: Oid, path: &[u8]) {
-        if let (Some(name), Ok(path)) = (self.0.get_mut(&id), std::str::from_utf8(path)) {
-            *name = path.rsplit('/').next().map(str::to_owned);
+impl ObjectList {
+    fn add(&mut self, id: Oid, path: &[u8]) {
+        if self.unlisted.remove(&id) {
+            let name = std::str::from_utf8(path).ok().and_then(|path| path.rsplit('/').next());
+            self.listed.push(NamedObject { id, name: name.map(str::to_owned) });
         }
     }
 }
 
-impl TreeVisitor for Names<'_> {
+impl TreeVisitor for ObjectList {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
-        self.set(tree.id(), path);
+        self.add(tree.id(), path);
         Ok(())
     }
 
     fn file(&mut self, entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
-        self.set(entry.id(), path);
+        self.add(entry.id(), path);
         Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::HashSet;
-
     use proptest::prelude::*;
 
     use super::*;
@@ -227,6 +243,42 @@ mod tests {
             let distinct: HashSet<u8> = files.concat().into_iter().collect();
             prop_assert_eq!(again.pushed().objects as usize, distinct.len());
         }
+    }
+
+    #[test]
+    fn repacked_revision_takes_the_space_of_its_change() {
+        const FILES: usize = 40;
+        const REVISIONS: usize = 400;
+        let dir = tempfile::tempdir().unwrap();
+        let objects = dir.path().join("objects");
+        let source = Repository::init_bare(&dir).unwrap();
+        let source = crate::incoming::new_objects::in_memory(source).unwrap();
+        let author = git2::Signature::new("a", "a@localhost", &git2::Time::new(0, 0)).unwrap();
+        let mut files = source.treebuilder(None).unwrap();
+        let mut builder = source.packbuilder().unwrap();
+        let mut numbers = HashMap::new();
+        let mut parent = None;
+        for number in 0..REVISIONS {
+            let blob = source.blob(number.to_string().as_bytes()).unwrap();
+            files.insert(format!("{}.conf", number % FILES), blob, 0o100644).unwrap();
+            let tree = source.find_tree(files.write().unwrap()).unwrap();
+            let parents = Vec::from_iter(&parent);
+            let commit = source.commit(None, &author, &author, "", &tree, &parents).unwrap();
+            builder.insert_commit(commit).unwrap();
+            numbers.insert(commit, number as u64);
+            parent = Some(source.find_commit(commit).unwrap());
+        }
+        builder.insert_object(source.blob(b"unreachable").unwrap(), None).unwrap();
+        builder.write(&objects.join("pack"), 0o440).unwrap();
+
+        let repository = Repository::open_bare(&dir).unwrap();
+        let old = pack_list::list(&objects).unwrap();
+        let number = |commit| numbers.get(&commit).copied();
+        let new = write_deltified_pack(&repository, &objects, &old, number).unwrap();
+        assert_eq!(new.objects, old[0].objects);
+        // A whole tree takes about 1,000 bytes.
+        let per_revision = new.bytes() / REVISIONS as u64;
+        assert!(per_revision < 350, "{per_revision} bytes");
     }
 
     #[test]
