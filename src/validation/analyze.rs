@@ -158,19 +158,24 @@ fn mask_quotations(analysis: &mut FileAnalysis, text: &str) {
 pub fn analyze_oversized(format: Format, size: usize) -> Option<FileAnalysis> {
     (size > format.max_size()).then(|| match format {
         Format::Settings => InvalidSettings::too_large().errors.into(),
-        _ => vec![too_large(format)].into(),
+        _ => {
+            vec![not_checked(&format!("it is larger than {} MiB", format.max_size() >> 20))].into()
+        }
     })
 }
 
-fn too_large(format: Format) -> Diagnostic {
-    let message =
-        format!("file was not checked because it is larger than {} MiB", format.max_size() >> 20);
+/// The note about a file that exceeds a limit.
+pub(super) fn not_checked(reason: &str) -> Diagnostic {
+    let message = format!("file was not checked because {reason}");
     let warning = Diagnostic::warning(Span::default(), Code::TooLarge, message);
     Diagnostic { severity: Severity::Note, ..warning }
 }
 
 fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -> FileAnalysis {
     let syntax = parse(text);
+    if let Some(limit) = syntax.diagnostics.iter().find(|found| found.code == Code::TooLarge) {
+        return vec![not_checked(&format!("the {}", limit.message))].into();
+    }
     for diagnostic in &mut diagnostics {
         if syntax.is_in_comment(diagnostic.span) {
             diagnostic.severity = Severity::Warning;
@@ -190,12 +195,10 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
     diagnostics.extend_from_slice(&syntax.warnings);
 
     let acknowledgments = Acknowledgments::new(&syntax.tokens, text);
-    let analysis = FileAnalysis {
-        outline: outline(&syntax.scope),
-        source,
-        acknowledgments,
-        ..diagnostics.into()
-    };
+    let outline = outline(&syntax.scope);
+    // Reading the peers parses the file again.
+    drop(syntax);
+    let analysis = FileAnalysis { outline, source, acknowledgments, ..diagnostics.into() };
     match format {
         Format::MsgcServer => analysis.with_peers(peers::read_msgc_server(text)),
         _ => analysis,

@@ -165,9 +165,11 @@ impl Diagnostic {
         Self { severity: Severity::Warning, ..Self::error(span, code, message) }
     }
 
-    /// Sets the suggested fix.
+    /// Sets the suggested fix, unless it quotes too much of the file to be of use.
     pub fn with_help(self, help: impl Into<String>) -> Self {
-        Self { help: Some(help.into()), ..self }
+        const MAX_HELP: usize = 4 << 10;
+        let help = help.into();
+        Self { help: (help.len() <= MAX_HELP).then_some(help), ..self }
     }
 
     /// Adds a labeled secondary location.

@@ -24,6 +24,9 @@ pub fn decode(bytes: &[u8]) -> (Cow<'_, str>, Vec<Diagnostic>) {
         if let [byte, ..] = chunk.invalid() {
             let start = text.len();
             text.push(char::REPLACEMENT_CHARACTER);
+            if diagnostics.len() == MAX_ERRORS {
+                continue;
+            }
             let message = format!("invalid UTF-8 byte 0x{byte:02X}");
             let error = Diagnostic::error(Span { start, end: text.len() }, Code::NotUtf8, message);
             diagnostics.push(error.with_help(
@@ -31,6 +34,5 @@ pub fn decode(bytes: &[u8]) -> (Cow<'_, str>, Vec<Diagnostic>) {
             ));
         }
     }
-    diagnostics.truncate(MAX_ERRORS);
     (Cow::Owned(text), diagnostics)
 }

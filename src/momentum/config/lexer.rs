@@ -7,6 +7,10 @@ use super::token::{Kind, TYPOGRAPHIC, Token};
 /// Maximum number of lexer errors reported per file.
 const MAX_ERRORS: usize = 50;
 
+/// Maximum number of tokens in a file, including whitespace. Parsing takes up to about 120 bytes for each. Ordinary
+/// configuration has about as many in 4 MiB.
+const MAX_TOKENS: usize = 800_000;
+
 /// Whether to use line breaks and indentation as evidence of the author's intent. They are insignificant in a valid
 /// file, but help to locate a missing quotation mark or bracket in an invalid one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -16,7 +20,7 @@ pub(crate) enum LexerLayout {
 }
 
 /// Tokenizes a file. The last token is [`Kind::End`]. With `has_escapes`, a quotation mark after a backslash does not
-/// end a string.
+/// end a string. A file with too many tokens is a single blank one, with the error [`Code::TooLarge`].
 pub(crate) fn tokens(
     text: &str,
     layout: LexerLayout,
@@ -32,11 +36,15 @@ pub(crate) fn tokens(
         last_invisible_line: None,
         layout,
         has_escapes,
-        tokens: Vec::with_capacity(text.len() / 4 + 1),
+        tokens: Vec::with_capacity(MAX_TOKENS.min(text.len() / 4) + 1),
         diagnostics: Vec::new(),
     };
     while lexer.at < text.len() {
-        lexer.token();
+        if lexer.tokens.len() < MAX_TOKENS {
+            lexer.token();
+        } else {
+            lexer.discard_file();
+        }
     }
     lexer.push(Kind::End, 0);
     (lexer.tokens, lexer.diagnostics)
@@ -61,6 +69,14 @@ struct Lexer<'t> {
 impl<'t> Lexer<'t> {
     fn rest(&self) -> &'t str {
         &self.text[self.at..]
+    }
+
+    fn discard_file(&mut self) {
+        let message = format!("file has more than {MAX_TOKENS} tokens");
+        self.diagnostics = vec![Diagnostic::error(Span::default(), Code::TooLarge, message)];
+        self.tokens = Vec::new();
+        self.at = 0;
+        self.push(Kind::Blank, self.text.len());
     }
 
     fn token(&mut self) {
@@ -126,6 +142,10 @@ impl<'t> Lexer<'t> {
         let mut length = word_length(rest);
         while let Some(quote) = self.quote_in_word(&rest[length..]) {
             let end = length + 1 + word_length(&rest[length + 1..]);
+            length = end;
+            if self.diagnostics.len() == MAX_ERRORS {
+                continue;
+            }
             let message = "unmatched quotation mark inside a word";
             let text =
                 if quote == '"' { rest[..end].replace('"', "") } else { rest[..end].to_owned() };
@@ -135,7 +155,6 @@ impl<'t> Lexer<'t> {
                 message,
                 format!("quote the entire value: \"{text}\""),
             );
-            length = end;
         }
         if !rest.as_bytes()[..length].is_ascii() && rest[..length].contains(TYPOGRAPHIC) {
             self.report_typographic(length);

@@ -7,6 +7,10 @@ use full_moon::tokenizer::{Lexer, LexerResult, Symbol, Token, TokenType, Tokeniz
 use full_moon::{Error, LuaVersion, parse_fallible};
 
 use super::invalid;
+use crate::analyze::not_checked;
+
+/// Maximum number of tokens in a script that is parsed, including whitespace. Each takes up to a kilobyte.
+const MAX_TOKENS: usize = 100_000;
 
 /// Maximum nesting depth of expressions and blocks, which is Lua's own limit.
 const MAX_DEPTH: usize = 200;
@@ -21,6 +25,9 @@ const STACK: usize = 16 << 20;
 pub(crate) fn lua(text: &str) -> Option<Diagnostic> {
     let standard = standard_lua(text);
     // A panic in the parser must not block changes to the script.
+    if catch_unwind(|| has_too_many_tokens(&standard)).ok()? {
+        return Some(not_checked(&format!("it has more than {MAX_TOKENS} tokens")));
+    }
     let error = catch_unwind(|| first_error(&standard)).ok()??;
     let message = match &error {
         Error::AstError(error) => error.error_message().to_owned(),
@@ -109,6 +116,14 @@ fn long_string_length(text: &str) -> Option<usize> {
     let inner = after.trim_start_matches('=').strip_prefix('[')?;
     let closer = format!("]{}]", &after[..after.len() - inner.len() - 1]);
     Some(inner.find(&closer).map_or(text.len(), |at| text.len() - inner.len() + at + closer.len()))
+}
+
+fn has_too_many_tokens(text: &str) -> bool {
+    if text.len() < MAX_TOKENS {
+        return false;
+    }
+    let mut lexer = Lexer::new_lazy(text, LuaVersion::lua51());
+    std::iter::from_fn(|| lexer.process_next()).nth(MAX_TOKENS).is_some()
 }
 
 fn first_error(text: &str) -> Option<Error> {

@@ -18,6 +18,8 @@ use serde::de::IgnoredAny;
 pub(super) use lua::lua;
 pub(super) use script::{Mentioned, ScriptNames};
 
+use crate::analyze::not_checked;
+
 /// Maximum number of problems reported per file.
 const MAX_ERRORS: usize = 20;
 
@@ -44,15 +46,32 @@ pub(crate) fn json(text: &str) -> Option<Diagnostic> {
     Some(invalid(text, offset(text, line, column), Code::InvalidJson, message))
 }
 
-/// Maximum number of XML nodes to parse. The rest of a larger file is not checked.
+/// Maximum number of XML nodes to parse.
 const MAX_NODES: u32 = 200_000;
+
+/// Maximum memory for the entities and namespaces of an XML file, in bytes.
+const MAX_EXPANSION: usize = 64 << 20;
+
+/// An upper bound of that memory. The parser expands each reference with up to 255 nested ones, and copies the
+/// namespaces in scope for each element that declares another.
+fn xml_expansion(text: &str) -> usize {
+    let references = if text.contains("<!ENTITY") { text.matches('&').count() } else { 0 };
+    let namespaces = text.matches("xmlns").count();
+    references * 256 * text.len() + namespaces * namespaces
+}
 
 /// The first syntax error in an XML file.
 pub(crate) fn xml(text: &str) -> Option<Diagnostic> {
+    if xml_expansion(text) > MAX_EXPANSION {
+        return Some(not_checked("it has too many entity references or namespaces"));
+    }
     let options = ParsingOptions { allow_dtd: true, nodes_limit: MAX_NODES, entity_resolver: None };
     let error = match Document::parse_with_options(text, options) {
         // An entity may be defined in a file that is not read here.
-        Ok(_) | Err(Error::NodesLimitReached | Error::UnknownEntityReference(..)) => return None,
+        Ok(_) | Err(Error::UnknownEntityReference(..)) => return None,
+        Err(Error::NodesLimitReached) => {
+            return Some(not_checked(&format!("it has more than {MAX_NODES} nodes")));
+        }
         Err(error) => error,
     };
     let position = error.pos();

@@ -62,9 +62,16 @@ pub fn parse(text: &str) -> Syntax<'_> {
     if escaped.diagnostics.is_empty() || !text.contains("\\\"") && !text.contains("\\'") {
         return escaped;
     }
+    // Only one tree is in memory at a time.
+    let escaped_errors = escaped.diagnostics.len();
+    drop(escaped);
     // The manuals define no escapes, so a string may also end with a backslash.
     let literal = parse_in(text, Dialect::Tolerant);
-    if literal.diagnostics.len() < escaped.diagnostics.len() { literal } else { escaped }
+    if literal.diagnostics.len() < escaped_errors {
+        return literal;
+    }
+    drop(literal);
+    parse_in(text, Dialect::WithEscapes)
 }
 
 /// Like [`parse`], but accepts only the documented grammar. This is for the files that ecconfigd itself acts on, which
@@ -78,6 +85,7 @@ fn parse_in(text: &str, dialect: Dialect) -> Syntax<'_> {
     if strict.diagnostics.is_empty() {
         return strict;
     }
+    drop((strict.tokens, strict.scope));
     let mut lenient = parse_with(text, LexerLayout::Trusted, dialect);
     if lenient.diagnostics.is_empty() {
         lenient.diagnostics = strict.diagnostics;
@@ -223,6 +231,15 @@ impl<'t> Parser<'t> {
                 _ => is_text && third.kind == Kind::Mark('{'),
             }
     }
+}
+
+/// Appends a statement or a list item. A `Vec` would start with room for four, which multiplies the memory of deeply
+/// nested text.
+fn append<T>(parts: &mut Vec<T>, part: Option<T>) {
+    if parts.is_empty() {
+        parts.reserve_exact(1);
+    }
+    parts.extend(part);
 }
 
 fn is_include(word: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Parses a sequence of statements: a file, or the body of a stanza.
 
 use super::brackets;
-use super::{LexerLayout, Parsed, Parser};
+use super::{LexerLayout, Parsed, Parser, append};
 use crate::config::diagnostic::{Code, Diagnostic};
 use crate::config::span::Span;
 use crate::config::token::{Kind, Token};
@@ -51,7 +51,7 @@ impl<'t> Parser<'t> {
                     brackets::wrong_closer(self, brace, next, '}')?;
                     return Ok(scope);
                 }
-                Kind::Word | Kind::Quoted => scope.statements.extend(self.statement()?),
+                Kind::Word | Kind::Quoted => append(&mut scope.statements, self.statement()?),
                 Kind::Mark(_) => self.unexpected_mark()?,
                 Kind::Blank => {
                     self.bump();

@@ -1,6 +1,6 @@
 //! Values: text, lists and dictionaries.
 
-use super::{Parsed, Parser, brackets, errors, lookahead, tolerated};
+use super::{Parsed, Parser, append, brackets, errors, lookahead, tolerated};
 use crate::config::diagnostic::Code;
 use crate::config::token::{Kind, Token};
 use crate::config::tree::{OptionAssignment, Value};
@@ -60,7 +60,7 @@ impl<'t> Parser<'t> {
                     }
                 }
                 _ if errors::is_comma(self, next) => errors::stray_comma(self, next)?,
-                _ => values.extend(self.value()?),
+                _ => append(&mut values, self.value()?),
             }
         }
         Ok(Value::List(values, opener.span))
