@@ -26,14 +26,12 @@ const MAX_ITEMS: usize = 1_000_000;
 const ITEM_TEXT: usize = 64;
 /// Maximum product of the items and the walks, which bounds the cost of finding all winners.
 const MAX_ITEM_WALKS: usize = 500_000_000;
-/// The number of stanzas after which no more files are added.
-const MAX_STANZAS: usize = 200_000;
+/// Maximum number of options, stanzas and includes in the tree. Each takes about 200 bytes, and more to compare.
+const MAX_STATEMENTS: usize = 150_000;
 /// Maximum number of pairs of a file and a stanza that includes it.
 const MAX_INSTANCES: usize = 100_000;
 /// The number of gaps after which each stanza gets only one more.
 const MAX_GAPS: usize = 10_000;
-/// Maximum number of include statements in the tree.
-const MAX_INCLUDES: usize = 500_000;
 /// Maximum number of files, includes and segments that one walk visits, and that all walks visit together.
 const MAX_WALK_STEPS: usize = 500_000;
 const MAX_STEPS: usize = 8_000_000;
@@ -100,6 +98,7 @@ struct Builder<'l, 'i> {
     shared: BTreeMap<(u32, u32, usize), SharedReading>,
     segments_read: u32,
     items: usize,
+    statements: usize,
     max_items: usize,
     steps: usize,
 }
@@ -189,6 +188,7 @@ impl<'l, 'i> Builder<'l, 'i> {
             shared: BTreeMap::new(),
             segments_read: 0,
             items: 0,
+            statements: 0,
             max_items: 0,
             steps: 0,
         };
@@ -422,13 +422,13 @@ impl<'l, 'i> Builder<'l, 'i> {
         let source = self.linker.load(file);
         let size = source.len() as usize + source.text_len() / ITEM_TEXT;
         if self.items + size > self.max_items
-            || self.tree.stanzas.len() > MAX_STANZAS
-            || self.tree.includes.len() > MAX_INCLUDES
+            || self.statements + source.statements > MAX_STATEMENTS
             || self.tree.stanzas[stanza as usize].depth > MAX_STANZA_DEPTH
         {
             return Err(GapCause::Limit);
         }
         self.items += size;
+        self.statements += source.statements;
         let mut steps = Vec::new();
         // The stanzas of this file that are open, with the index at which each ends.
         let mut open: Vec<(u32, u32)> = Vec::new();

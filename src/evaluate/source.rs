@@ -15,6 +15,8 @@ pub struct Source {
     items: Box<[Item]>,
     /// The texts of all items.
     texts: Box<str>,
+    /// The number of options, stanzas and includes.
+    pub(super) statements: usize,
     /// Why the statements are unknown.
     pub unreadable: Option<GapCause>,
 }
@@ -54,15 +56,30 @@ impl Default for Source {
 impl Source {
     /// Copies the statements of a file that has no syntax errors.
     pub fn new(text: &str, scope: &Scope<'_>) -> Self {
-        let mut writer =
-            Writer { file: text, position: (0, 1), items: Vec::new(), texts: String::new() };
+        let mut writer = Writer {
+            file: text,
+            position: (0, 1),
+            items: Vec::new(),
+            texts: String::new(),
+            statements: 0,
+        };
         writer.scope(scope);
-        Self { items: writer.items.into(), texts: writer.texts.into(), unreadable: None }
+        Self {
+            items: writer.items.into(),
+            texts: writer.texts.into(),
+            statements: writer.statements,
+            unreadable: None,
+        }
     }
 
     /// A file whose statements are unknown.
     pub fn unreadable(cause: GapCause) -> Self {
-        Self { items: Box::default(), texts: Box::default(), unreadable: Some(cause) }
+        Self {
+            items: Box::default(),
+            texts: Box::default(),
+            statements: 0,
+            unreadable: Some(cause),
+        }
     }
 
     /// The heap memory in use, in bytes.
@@ -186,11 +203,13 @@ struct Writer<'t> {
     position: (usize, u32),
     items: Vec<Item>,
     texts: String,
+    statements: usize,
 }
 
 impl Writer<'_> {
     fn scope(&mut self, scope: &Scope<'_>) {
         for statement in &scope.statements {
+            self.statements += 1;
             match statement {
                 Statement::Option(option) => self.option(option),
                 Statement::Include(include) => self.add(ItemKind::Include, include.path, 0, |_| {}),

@@ -263,3 +263,10 @@ fn long_value_that_is_included_many_times_ends_in_a_gap() {
     let site = TestSources::new(&[(MAIN, &main), ("default/long", &long)]).site();
     assert!(site.mail_server.gaps().any(|gap| gap.cause == GapCause::Limit));
 }
+
+#[test]
+fn statements_count_in_each_stanza_that_includes_them() {
+    let main = String::from_iter((0..160).map(|n| format!("s {n} {{ include \"many\" }}\n")));
+    let site = TestSources::new(&[(MAIN, &main), ("default/many", &"a = 1\n".repeat(1000))]).site();
+    assert!(site.mail_server.gaps().any(|gap| gap.cause == GapCause::Limit));
+}

@@ -11,7 +11,7 @@ use crate::{FileAnalysis, FileDiagnostic};
 
 /// The memory that the analyses of a site's files may take, in bytes. An analysis can be 20 times as large as its file,
 /// and a small pack can contain thousands of large files.
-pub(super) const MAX_ANALYZED_BYTES: usize = 128 << 20;
+pub(super) const MAX_ANALYZED_BYTES: usize = 24 << 20;
 
 /// The analysis of every file beyond [`MAX_ANALYZED_BYTES`].
 pub(super) fn skipped() -> Arc<FileAnalysis> {

@@ -63,6 +63,24 @@ fn huge_files_are_reported_as_unchecked() {
 }
 
 #[test]
+fn small_files_that_expand_in_memory_are_reported_as_unchecked() {
+    let entities = format!("<!DOCTYPE a [<!ENTITY e 'x'>]><a>{}</a>", "&e;".repeat(1_000));
+    let namespaces = format!("<a>{}</a>", "<b xmlns='u'/>".repeat(9_000));
+    for (format, text) in
+        [(Format::Lua, "a=1;".repeat(26_000)), (Format::Xml, entities), (Format::Xml, namespaces)]
+    {
+        let found = analyze(format, text.as_bytes()).diagnostics;
+        assert!(matches!(&found[..], [note] if note.code == Code::TooLarge), "{text:.40}");
+    }
+}
+
+#[test]
+fn errors_do_not_multiply_the_text_that_they_quote() {
+    let text = "a".repeat(20_000) + &"'a".repeat(60);
+    assert!(analyze(Format::Configuration, text.as_bytes()).size() < 3 * text.len());
+}
+
+#[test]
 fn pathological_patterns_are_bounded() {
     let nested = format!("{}a{}", "(".repeat(5_000), ")".repeat(5_000));
     let patterns =
@@ -94,7 +112,8 @@ fn limits_cannot_switch_off_refused_risks() {
     let large = with(vec![("default/0.conf".into(), " ".repeat(5 << 20) + relay)]);
     let wide = with((0..2_000).map(|it| (format!("mta{it}/0.conf"), "#".into())).collect());
     let wide = wide.with(&[("default/0.conf", ""), ("z/0.conf", relay)]);
-    for after in [deep, large, wide] {
+    let dense = with(vec![("default/0.conf".into(), "a{}".repeat(340_000) + relay)]);
+    for after in [deep, large, wide, dense] {
         let (before, after) = (before.site(), after.site());
         let worst = |before, policy| {
             let found = validate_change(before, &after, policy).diagnostics.into_iter();
@@ -124,7 +143,7 @@ fn memory_for_all_files_is_bounded_and_those_that_nodes_read_come_first() {
     let text = format!("Hostname = \"{}\"", "a".repeat(300_000));
     let copies = Copies(Arc::new(analyze(Format::Configuration, text.as_bytes())));
     let site = Site::read(&copies).unwrap();
-    assert!(site.size() < 130 << 20, "{}", site.size());
+    assert!(site.size() < 26 << 20, "{}", site.size());
     assert_eq!(site.configuration().gaps().count(), 0);
     assert_eq!(site.files["default/999.conf"].diagnostics[0].code, Code::TooLarge);
 }

@@ -90,7 +90,7 @@ fn unfollowed(change: &Change<'_>) -> Vec<FileDiagnostic> {
             ),
             GapCause::Limit => (
                 Code::TooLarge,
-                "includes are too many or too deeply nested, so parts of the configuration were not checked",
+                "included files are too many, too large or too deeply nested, so parts of the configuration were not checked",
                 "include fewer files, or include them in fewer stanzas".to_owned(),
             ),
             _ => {
