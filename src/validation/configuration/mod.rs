@@ -32,7 +32,7 @@ use ecconfigd_evaluate::{StatementScope, normalized_argument};
 use self::duplicates::SeenOptions;
 
 /// Maximum number of problems reported per file, which bounds the cost of a hostile file.
-const MAX_PROBLEMS: usize = 100;
+pub(super) const MAX_PROBLEMS: usize = 100;
 
 /// Maximum number of unknown names per file for which a suggestion is computed.
 const MAX_COMPARED_NAMES: usize = 300;

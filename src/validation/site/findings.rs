@@ -10,7 +10,7 @@ use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use ecconfigd_settings::ValidationSettings;
 
 use super::Site;
-use crate::configuration::{TopLevel, wrong_scope};
+use crate::configuration::{MAX_PROBLEMS, TopLevel, wrong_scope};
 use crate::foreign::Flaw;
 
 /// The files that belong at the top level, even if no node reads them.
@@ -64,7 +64,7 @@ impl<'s> FileChecks<'s> {
         let misplaced = analysis.outline.top_level.iter().filter_map(|statement| {
             top_level(statement, &scopes).filter(|_| !policy.allows_unknown(&statement.name))
         });
-        found.extend(misplaced);
+        found.extend(misplaced.take(MAX_PROBLEMS));
         found.extend(other_certificate(self.site, path));
         found
     }
