@@ -30,8 +30,8 @@ pub enum Format {
 }
 
 /// Maximum size of a configuration file that is checked. The largest known files have one stanza per domain and reach a
-/// few megabytes. Parsing a hostile file takes about sixty times its size in memory.
-const MAX_CONFIGURATION: usize = 4 << 20;
+/// few megabytes.
+pub const MAX_CONFIGURATION: usize = 4 << 20;
 
 /// Maximum size of any other file that is checked.
 const MAX_OTHER: usize = 1 << 20;

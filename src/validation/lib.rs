@@ -41,13 +41,13 @@ pub use drift::{
     running_differences,
 };
 pub use foreign::KeyFileSummary;
-pub use format::Format;
+pub use format::{Format, MAX_CONFIGURATION};
 pub use inspect::{
     InspectionError, SiteQuery, UnknownNode, effective_diff, inspect, inspect_change,
     inspect_nodes, origins_to_blame, profile_of, unaffected_nodes,
 };
 pub use private_key::{MAX_KEY_SEARCH, new_private_key};
-pub use render::{Content, ReportFormat, TextStyle, human, human_styled};
+pub use render::{Content, MAX_LISTED, ReportFormat, TextStyle, human, human_styled};
 pub use report::{FileDiagnostic, Report, counted};
 pub use site::{
     Files, FollowUps, LoadSummary, RestartNeeded, Site, UnusedFile, is_read_only_at_start,

@@ -1,5 +1,6 @@
 //! The result of validation.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use ecconfigd_momentum::config::{Diagnostic, Severity};
@@ -37,6 +38,16 @@ impl Report {
     /// The number of diagnostics with this severity.
     pub fn count(&self, severity: Severity) -> usize {
         self.diagnostics.iter().filter(|found| found.diagnostic.severity == severity).count()
+    }
+
+    /// All diagnostics in their order, or else the `limit` most severe ones.
+    pub(crate) fn most_severe(&self, limit: usize) -> Vec<&FileDiagnostic> {
+        let mut found: Vec<_> = self.diagnostics.iter().collect();
+        if found.len() > limit {
+            found.sort_by_key(|found| Reverse(found.diagnostic.severity));
+            found.truncate(limit);
+        }
+        found
     }
 
     /// The totals, such as `3 errors, 1 warning in 2 files`.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::{GLOBAL, MAX_DEPTH};
 use ecconfigd_repository::{Error, Store};
-use ecconfigd_validation::{FileAnalysis, Files, Format, KeyFileSummary};
+use ecconfigd_validation::{FileAnalysis, Files, Format, KeyFileSummary, MAX_CONFIGURATION};
 use git2::{Oid, Repository};
 
 use super::AnalysisCache;
@@ -127,6 +127,13 @@ impl<'a> SiteFiles<'a> {
 
     pub(super) fn content(&self, path: &str) -> Option<Vec<u8>> {
         let File { repository, blob } = self.files.get(path)?;
+        // No diagnostic quotes a file that is too large to be checked.
+        repository
+            .odb()
+            .ok()?
+            .read_header((*blob)?)
+            .ok()
+            .filter(|(size, _)| *size <= MAX_CONFIGURATION)?;
         Some(repository.find_blob((*blob)?).ok()?.content().to_owned())
     }
 }

@@ -14,8 +14,8 @@ use ecconfigd_momentum::include_path::WORKING_COPY;
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings, ValidationSettings};
 use ecconfigd_validation::{
-    Format, MAX_KEY_SEARCH, Report, Site, inspect_change, inspect_nodes, new_private_key,
-    validate_all, validate_change,
+    Format, MAX_CONFIGURATION, MAX_KEY_SEARCH, Report, Site, inspect_change, inspect_nodes,
+    new_private_key, validate_all, validate_change,
 };
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
@@ -213,10 +213,8 @@ impl<'r> Comparison<'r> {
     ) -> Result<Report, Error> {
         for (path, file) in &self.after {
             let old = before.get(path);
-            if old.is_none_or(|old| old.id != file.id)
-                && file.repository.odb()?.read_header(file.id)?.0 <= MAX_KEY_SEARCH
-            {
-                let old = || old?.content().ok();
+            if old.is_none_or(|old| old.id != file.id) && file.size()? <= MAX_KEY_SEARCH {
+                let old = || old?.checked_content();
                 report.diagnostics.extend(new_private_key(path, old, &file.content()?, policy));
             }
         }
@@ -241,10 +239,10 @@ impl<'r> Comparison<'r> {
         work(&ComparisonSide { files: &self.after, parsed_files, working_copy: None })
     }
 
-    /// The contents of a file after the change.
+    /// The contents of a file after the change, for quoting it in a diagnostic.
     pub fn content(&self, path: &str) -> Option<Vec<u8>> {
         let path = format!("{}{path}", self.hidden_prefix());
-        self.after.get(&path)?.content().ok()
+        self.after.get(&path)?.checked_content()
     }
 
     /// The prefix to strip from validated paths, since a checkout of `global` itself has no `global/` directory.
@@ -354,6 +352,22 @@ impl<'r> Part<'r> {
 }
 
 impl File<'_> {
+    /// The size of the blob, in bytes.
+    ///
+    /// # Errors
+    /// If the repository is damaged.
+    pub fn size(&self) -> Result<usize, git2::Error> {
+        Ok(self.repository.odb()?.read_header(self.id)?.0)
+    }
+
+    /// The content, unless the file is too large for any check.
+    fn checked_content(&self) -> Option<Vec<u8>> {
+        if self.size().ok()? > MAX_CONFIGURATION {
+            return None;
+        }
+        self.content().ok()
+    }
+
     /// Reads the blob.
     ///
     /// # Errors

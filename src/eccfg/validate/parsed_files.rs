@@ -7,7 +7,9 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::{io, thread};
 
-use ecconfigd_validation::{self as validation, FileAnalysis, Format, KeyFileSummary, analyze};
+use ecconfigd_validation::{
+    self as validation, FileAnalysis, Format, KeyFileSummary, analyze, analyze_oversized,
+};
 use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
 
@@ -15,6 +17,9 @@ use super::comparison::FilesByPath;
 
 /// Parsing fewer files than this is faster than starting a thread.
 const MIN_FILES_PER_THREAD: usize = 100;
+/// Maximum total size of the files that are parsed in advance, in bytes. The others are parsed one at a time, as far as
+/// the limits of validation allow.
+const MAX_IN_ADVANCE: usize = 512 << 10;
 
 type Contents = HashMap<(Oid, Format), Vec<u8>>;
 
@@ -25,15 +30,20 @@ pub struct ParsedFiles {
 }
 
 impl ParsedFiles {
-    /// Parses every file that has a known format.
+    /// Parses the first files that have a known format.
     ///
     /// # Errors
     /// If a file cannot be read.
     pub fn of(sides: &[&FilesByPath<'_>]) -> Result<Self, git2::Error> {
         let mut contents = Contents::new();
+        let mut size = 0;
         for (path, file) in sides.iter().flat_map(|files| files.iter()) {
             let Some(format) = Format::of(path).filter(|_| !file.is_link) else { continue };
             if let Entry::Vacant(entry) = contents.entry((file.id, format)) {
+                size += file.size()?;
+                if size > MAX_IN_ADVANCE {
+                    break;
+                }
                 entry.insert(file.content()?);
             }
         }
@@ -91,12 +101,15 @@ impl validation::Files for ComparisonSide<'_> {
         let Some(file) = self.files.get(path).filter(|file| !file.is_link) else {
             return Ok(Arc::default());
         };
-        // An included file is configuration whatever its name, so it may not have been parsed yet.
         Ok(match self.parsed_files.analysis.borrow_mut().entry((file.id, format)) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(new) => {
-                let content = file.content().map_err(io::Error::other)?;
-                new.insert(analyze(format, &content).into()).clone()
+                let analysis =
+                    match analyze_oversized(format, file.size().map_err(io::Error::other)?) {
+                        Some(too_large) => too_large,
+                        None => analyze(format, &file.content().map_err(io::Error::other)?),
+                    };
+                new.insert(analysis.into()).clone()
             }
         })
     }

@@ -2,14 +2,14 @@
 
 use ecconfigd_momentum::config::Severity;
 
-use super::{Content, SourceCache};
+use super::{Content, MAX_LISTED, SourceCache};
 use crate::Report;
 
 /// The report as workflow commands. `content` returns the content of a file that the report names.
 pub fn github(report: &Report, content: &Content<'_>) -> String {
     let mut sources = SourceCache::new(content);
     let mut commands = String::new();
-    for found in &report.diagnostics {
+    for found in report.most_severe(MAX_LISTED) {
         let (file, diagnostic) = (&found.file, &found.diagnostic);
         let (start, end) = sources.positions(file, diagnostic.span);
         let command = match diagnostic.severity {

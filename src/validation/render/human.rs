@@ -1,7 +1,5 @@
 //! Renders a report as text, with a source line and carets for each diagnostic.
 
-use std::cmp::Reverse;
-
 use codespan_reporting::diagnostic as shown;
 use codespan_reporting::term::{self, Chars, Config};
 use ecconfigd_base::print::printable_char;
@@ -42,11 +40,7 @@ pub fn human(report: &Report, content: &Content<'_>) -> String {
 /// Like [`human`], but styled and followed by a summary line. Empty if there are no diagnostics. If there are too many,
 /// only the most severe are shown.
 pub fn human_styled(report: &Report, content: &Content<'_>, style: TextStyle) -> String {
-    let mut found: Vec<_> = report.diagnostics.iter().collect();
-    if found.len() > MAX_SHOWN {
-        found.sort_by_key(|found| Reverse(found.diagnostic.severity));
-        found.truncate(MAX_SHOWN);
-    }
+    let found = report.most_severe(MAX_SHOWN);
     let text = show_all(&found, content, style);
     match report.diagnostics.len() {
         0 => text,

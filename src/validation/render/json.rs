@@ -3,13 +3,14 @@
 use ecconfigd_momentum::config::Severity;
 use serde_json::{Value, json};
 
-use super::{Content, SourceCache};
+use super::{Content, MAX_LISTED, SourceCache};
 use crate::{FileDiagnostic, Report};
 
 /// The report as JSON. `content` returns the content of a file that the report names.
 pub fn json(report: &Report, content: &Content<'_>) -> Value {
     let mut sources = SourceCache::new(content);
-    let diagnostics = report.diagnostics.iter().map(|found| shown(found, &mut sources));
+    let diagnostics =
+        report.most_severe(MAX_LISTED).into_iter().map(|found| shown(found, &mut sources));
     json!({
         "diagnostics": diagnostics.collect::<Value>(),
         "errors": report.count(Severity::Error),

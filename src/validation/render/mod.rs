@@ -18,6 +18,9 @@ pub use human::{TextStyle, human, human_styled};
 pub use json::json;
 pub use sarif::sarif;
 
+/// Maximum number of diagnostics in the formats for programs.
+pub const MAX_LISTED: usize = 5_000;
+
 /// Returns the content of a file that a report names.
 pub type Content<'c> = dyn Fn(&str) -> Option<Vec<u8>> + 'c;
 

@@ -6,7 +6,7 @@ use ecconfigd_momentum::config::Span;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
-use super::{Content, SourceCache};
+use super::{Content, MAX_LISTED, SourceCache};
 use crate::{FileDiagnostic, Report};
 
 /// The characters to percent-encode in a URI path.
@@ -103,7 +103,11 @@ pub fn sarif(report: &Report, content: &Content<'_>) -> String {
         runs: [Run {
             tool: Tool { driver: Driver { name: "eccfg", version, rules } },
             column_kind: "unicodeCodePoints",
-            results: report.diagnostics.iter().map(|found| finding(found, &mut sources)).collect(),
+            results: report
+                .most_severe(MAX_LISTED)
+                .into_iter()
+                .map(|found| finding(found, &mut sources))
+                .collect(),
         }],
     };
     serde_json::to_string_pretty(&log).expect("all keys are strings")

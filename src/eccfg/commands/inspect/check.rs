@@ -5,7 +5,7 @@ use std::env;
 use std::io::stdout;
 use std::path::Path;
 
-use ecconfigd_validation::{Report, ReportFormat, counted};
+use ecconfigd_validation::{MAX_LISTED, Report, ReportFormat, counted};
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 
 use crate::Error;
@@ -126,6 +126,9 @@ fn check(
         Some(content) => Some(content.to_vec()),
         None => comparison?.content(file),
     };
+    if options.format != ReportFormat::Human && report.diagnostics.len() > MAX_LISTED {
+        session.output.warn(format_args!("{} (only {MAX_LISTED} listed)", report.summary()));
+    }
     let text = options.format.show(&report, &content, Colors::text_style(&stdout()));
     match options.format {
         ReportFormat::Human => session.output.print_styled(&text)?,
