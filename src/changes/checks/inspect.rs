@@ -92,6 +92,7 @@ impl InspectionRequest {
         nodes: &[NodeProfile],
         [own, global]: [Option<RevisionTree<'_>>; 2],
     ) -> Result<Result<Inspection, InspectionError>, Error> {
+        let _guard = store.checks.summary_lock.lock();
         let files = SiteFiles::list(own, global, &store.checks.analyses)?;
         Ok(inspect(&files, nodes, self.node.as_deref(), &self.query))
     }
@@ -104,6 +105,7 @@ impl InspectionRequest {
 pub fn scope_names(store: &ConfigStore, name: &str) -> Result<[BTreeSet<String>; 2], Error> {
     let subcluster = store.get(name)?;
     let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
+    let _guard = store.checks.summary_lock.lock();
     subcluster.read(|repository| {
         with_global(store, |global| {
             let own = RevisionTree::of(repository, head)?;

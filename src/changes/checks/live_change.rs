@@ -111,6 +111,7 @@ impl LiveChange<'_> {
     /// # Errors
     /// If a file cannot be read.
     pub(crate) fn check(&self) -> Result<Findings, Error> {
+        let _guard = self.store.checks.validation_lock.lock();
         let old = RevisionTree::of(self.repository, self.old)?;
         let new = RevisionTree::of(self.repository, self.new)?;
         let is_global = self.subcluster.name().as_str() == GLOBAL;

@@ -62,8 +62,10 @@ pub(crate) struct CheckCaches {
     analyses: AnalysisCache,
     secret_key_files: SummaryCache,
     sites: SiteCache,
-    /// Held while a change is summarized, which any reader can request and which builds two sites.
+    /// Held while a change is summarized or a query runs, which any reader can request and which builds up to two sites.
     summary_lock: Mutex<()>,
+    /// Held while a change is validated, which also builds two sites.
+    validation_lock: Mutex<()>,
     comparisons: effective::RecentComparisons,
     pub(crate) settings: SettingsCache,
 }

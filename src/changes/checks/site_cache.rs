@@ -115,7 +115,11 @@ impl CheckCaches {
         let as_reported =
             |node: &NodeProfile| reported.remove(&node.name).unwrap_or_else(|| Some(node.clone()));
         let corrected: Vec<_> = nodes.iter().filter_map(as_reported).collect();
-        if corrected == nodes { Ok(change) } else { compare_for(&corrected) }
+        if corrected == nodes {
+            return Ok(change);
+        }
+        drop(change);
+        compare_for(&corrected)
     }
 
     fn compare_for<'a>(

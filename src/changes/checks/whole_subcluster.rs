@@ -92,6 +92,7 @@ pub fn check_new(
     let repository = prepared.quarantine.standalone_repository()?;
     let own = RevisionTree::of(&repository, boot.new)?;
     let active = active_settings(store)?;
+    let _guard = store.checks.validation_lock.lock();
     with_global(store, |global| {
         let policy = active.settings.validation.of(name.as_str());
         let files = match name.as_str() {
