@@ -11,6 +11,8 @@ pub mod file_history;
 #[cfg(feature = "libgit2")]
 pub mod libgit2;
 #[cfg(feature = "libgit2")]
+pub mod lines;
+#[cfg(feature = "libgit2")]
 pub mod merge;
 #[cfg(feature = "libgit2")]
 pub mod pack_format;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use ecconfigd_base::time::unix_now;
+use ecconfigd_git::lines::{is_comparable, read_comparable};
 use ecconfigd_git::protocol::Id;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
@@ -193,9 +194,16 @@ fn has_discarded(
     let lines = |content: &[u8]| -> BTreeSet<Vec<u8>> {
         content.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect()
     };
-    let committed = lines(repository.find_blob(committed.id)?.content());
-    let recorded = lines(repository.find_blob(recorded.id)?.content());
-    let current = lines(&working_copy.content(change)?.unwrap_or_default());
+    let committed = read_comparable(repository, committed.id)?;
+    let recorded = read_comparable(repository, recorded.id)?;
+    let current = working_copy.content(change)?.unwrap_or_default();
+    let Some((committed, recorded)) = committed.zip(recorded).filter(|_| is_comparable(&current))
+    else {
+        // Any line may have been taken back.
+        return Ok(true);
+    };
+    let [committed, recorded, current] =
+        [committed.content(), recorded.content(), &current].map(lines);
     Ok(recorded
         .symmetric_difference(&committed)
         .any(|line| current.contains(line) != recorded.contains(line)))

@@ -10,7 +10,7 @@ use ecconfigd_validation::TextStyle;
 use terminal_size::terminal_size_of;
 
 /// The role of a piece of text, which determines its color.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Highlight {
     /// The heading of a revision.
     Revision,
@@ -56,7 +56,16 @@ impl PaintedText {
     pub fn paint(&mut self, highlight: Highlight, text: impl AsRef<[u8]>) {
         let start = self.bytes.len();
         self.push(text);
-        self.highlights.push((start..self.bytes.len(), highlight));
+        let end = self.bytes.len();
+        match self.highlights.last_mut() {
+            Some((range, last)) if *last == highlight && range.end == start => range.end = end,
+            _ => self.highlights.push((start..end, highlight)),
+        }
+    }
+
+    /// The memory in use, in bytes.
+    pub fn size(&self) -> usize {
+        self.bytes.len() + size_of_val(&*self.highlights)
     }
 
     pub fn append(&mut self, other: Self) {

@@ -1,10 +1,13 @@
 //! Formats the differences between two trees as git does.
 
 use ecconfigd_base::json;
-use ecconfigd_base::print::{for_terminal, printable};
+use ecconfigd_base::print::{self, for_terminal, printable};
 use ecconfigd_git::diff::{Diff, PatchPart};
+use ecconfigd_git::lines::read_comparable;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
-use git2::{Delta, DiffFindOptions, DiffOptions, DiffStatsFormat, Tree};
+use git2::{
+    Delta, DiffDelta, DiffFindOptions, DiffOptions, DiffStatsFormat, Patch, Repository, Tree,
+};
 use serde_json::Value;
 
 use super::changes::file_json;
@@ -14,6 +17,8 @@ use crate::history::reversal;
 
 /// The width of a diffstat, in columns.
 const SUMMARY_WIDTH: usize = 80;
+/// The memory of a patch after which further files are only named, in bytes.
+const MAX_PATCH: usize = 16 << 20;
 
 /// How much detail a patch shows for each file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,16 +89,76 @@ impl PatchFormat {
             }
             return Ok(patch);
         }
-        if self == Self::Counts {
-            if diff.deltas().len() == 0 {
-                return Ok(patch);
-            }
-            let summary = diff.stats()?.to_buf(DiffStatsFormat::FULL, SUMMARY_WIDTH)?;
-            patch.push(&*summary);
+        if self == Self::Lines {
+            return changed_lines(checkout, &diff);
+        }
+        if diff.deltas().len() == 0 {
             return Ok(patch);
         }
-        Ok(painted(&Diff::exact(&diff)?))
+        let mut excessive = Vec::new();
+        for delta in diff.deltas() {
+            excessive.extend(excessive_size(repository, &delta)?);
+        }
+        if let Some(smallest) = excessive.into_iter().min() {
+            // libgit2 shows the sizes of larger files in place of their lines.
+            options.max_size(smallest as i64 - 1);
+            diff = repository.diff_tree_to_tree(before, after, Some(&mut options))?;
+            diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
+        }
+        patch.push(&*diff.stats()?.to_buf(DiffStatsFormat::FULL, SUMMARY_WIDTH)?);
+        Ok(patch)
     }
+}
+
+/// The size of a version of this file that is too large to compare, if there is one.
+fn excessive_size(repository: &Repository, delta: &DiffDelta<'_>) -> Result<Option<usize>, Error> {
+    for id in [delta.old_file().id(), delta.new_file().id()] {
+        if !id.is_zero() && read_comparable(repository, id)?.is_none() {
+            return Ok(Some(repository.odb()?.read_header(id)?.0));
+        }
+    }
+    Ok(None)
+}
+
+/// What git would print, as input for patch(1). Nothing is masked.
+fn changed_lines(checkout: &Checkout, diff: &git2::Diff<'_>) -> Result<PaintedText, Error> {
+    let mut text = PaintedText::default();
+    let mut omitted = 0;
+    for (index, delta) in diff.deltas().enumerate() {
+        let reason = if text.size() > MAX_PATCH {
+            "is not shown, because the diff is too long"
+        } else if excessive_size(&checkout.repository, &delta)?.is_some() {
+            "is too large to show"
+        } else {
+            if let Some(patch) = Patch::from_diff(diff, index)? {
+                paint_file(patch, &mut text)?;
+            }
+            continue;
+        };
+        let path = checkout.tree_path(delta.new_file().path_bytes().unwrap_or_default());
+        text.paint(Highlight::FileHeader, format!("File {} {reason}\n", printable(&path)));
+        omitted += 1;
+    }
+    // patch(1) would ignore those lines.
+    if omitted > 0 {
+        print::warning(format_args!("the diff is incomplete (files not shown: {omitted})"));
+    }
+    Ok(text)
+}
+
+fn paint_file(mut patch: Patch<'_>, text: &mut PaintedText) -> Result<(), git2::Error> {
+    patch.print(&mut |_, _, line| {
+        let content = line.content();
+        match line.origin() {
+            'F' | 'B' => text.paint(Highlight::FileHeader, content),
+            'H' => text.paint(Highlight::HunkHeader, content),
+            '-' => text.paint(Highlight::Removed, [b"-", content].concat()),
+            '+' => text.paint(Highlight::Added, [b"+", content].concat()),
+            ' ' => text.push([b" ", content].concat()),
+            _ => text.push(content),
+        }
+        true
+    })
 }
 
 /// Highlights the headers and the changed lines.

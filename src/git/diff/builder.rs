@@ -6,17 +6,14 @@ use std::collections::BTreeSet;
 
 use ecconfigd_base::secret_path;
 use ecconfigd_momentum::masking::{MASK, mask_change};
-use git2::{DiffFormat, DiffOptions, Error, Patch, Repository};
+use git2::{DiffOptions, Error, Patch, Repository};
 
 use super::{Diff, DiffLine, FileDiff, Hunk, PatchEntry, PatchNote, escape, is_invisible};
+use crate::lines::{MAX_TEXT, is_comparable, lines_of};
 use crate::tree_files::{FILE, FileVersion, LINK, TreeFiles};
 
 /// Maximum size of a diff as text, and of a file that is shown to a reviewer, in bytes.
 pub(super) const MAX_PATCH: usize = 1 << 20;
-/// Maximum size of a file that is shown to other readers, in bytes.
-const MAX_FILE: usize = 4 << 20;
-/// Maximum number of lines in such a file. Comparing a line takes many times its size in memory.
-const MAX_LINES: usize = 200_000;
 /// Maximum total size of the files that are compared, in bytes.
 const MAX_READ: usize = 32 << 20;
 /// Maximum number of [`Diff::notes`] about individual files.
@@ -111,31 +108,12 @@ impl Diff {
         builder.diff.files.push(file);
         Ok(builder.finish())
     }
-
-    /// Exactly what git would print, as input for patch(1). It has no limits and no notes, and nothing is masked.
-    ///
-    /// # Errors
-    /// If a blob cannot be read.
-    pub fn exact(compared: &git2::Diff<'_>) -> Result<Self, Error> {
-        let mut files: Vec<FileDiff> = Vec::new();
-        compared.print(DiffFormat::Patch, |_, _, line| {
-            if line.origin() == 'F' {
-                files.push(FileDiff::default());
-            }
-            if let Some(file) = files.last_mut() {
-                file.push(&line, line.content());
-            }
-            true
-        })?;
-        Ok(Self { files, ..Self::default() })
-    }
 }
 
 impl FileDiff {
     /// Adds a line that libgit2 has printed, with `content` in place of its own.
     fn push(&mut self, line: &git2::DiffLine<'_>, content: &[u8]) {
         match (line.origin(), self.hunks.last_mut()) {
-            ('F' | 'B', _) => self.header.extend_from_slice(content),
             ('H', _) => self.hunks.push(Hunk { header: content.to_vec(), lines: Vec::new() }),
             ('+' | '-' | ' ', Some(hunk)) => hunk.lines.push(DiffLine {
                 old_number: line.old_lineno(),
@@ -269,7 +247,7 @@ impl DiffBuilder {
         let [before, after] =
             ids.map(|id| id.map_or(Ok(0), |id| odb.read_header(id).map(|(size, _)| size)));
         let sizes = [before?, after?];
-        let limit = if self.audience == Audience::Reader { MAX_FILE } else { MAX_PATCH };
+        let limit = if self.audience == Audience::Reader { MAX_TEXT } else { MAX_PATCH };
         if sizes.iter().any(|size| *size > limit) {
             self.add_too_large(file, sizes);
             return Ok(());
@@ -286,7 +264,7 @@ impl DiffBuilder {
     fn add_content(&mut self, file: &mut FileDiff, mut versions: [&[u8]; 2]) -> Result<(), Error> {
         let sizes = versions.map(<[u8]>::len);
         let is_reader = self.audience == Audience::Reader;
-        if is_reader && versions.iter().any(|version| lines_of(version).count() > MAX_LINES) {
+        if !versions.into_iter().all(is_comparable) {
             self.add_too_large(file, sizes);
             return Ok(());
         }
@@ -413,10 +391,6 @@ impl DiffBuilder {
 
 fn escape_path(path: &[u8]) -> String {
     escape(path).replace('\t', "<U+0009>").replace('\n', "<U+000A>")
-}
-
-fn lines_of(content: &[u8]) -> impl Iterator<Item = &[u8]> {
-    content.split_inclusive(|byte| *byte == b'\n')
 }
 
 fn describe([before, after]: [usize; 2]) -> String {

@@ -17,13 +17,15 @@ pub struct MergeConflict {
     pub upstream: Option<(Vec<u8>, FileVersion)>,
     /// Whether one side has a directory at this path.
     pub is_directory_on_one_side: bool,
+    /// Whether a version is too large to be merged by line.
+    pub is_too_large: bool,
 }
 
 impl MergeConflict {
     pub(super) fn at(path: &[u8], sides: MergeSides) -> Self {
         let [base, local, upstream] =
             sides.versions.map(|version| version.map(|version| (path.to_vec(), version)));
-        Self { base, local, upstream, is_directory_on_one_side: false }
+        Self { base, local, upstream, is_directory_on_one_side: false, is_too_large: false }
     }
 
     /// The path to show to the user.
@@ -37,6 +39,9 @@ impl MergeConflict {
         match (&self.base, &self.local, &self.upstream) {
             _ if self.is_directory_on_one_side => "a file on one side, a directory on the other",
             (None, Some(_), Some(_)) => "added both locally and upstream",
+            (_, Some(_), Some(_)) if self.is_too_large => {
+                "changed both locally and upstream, and too large to merge"
+            }
             (_, Some(_), Some(_)) => "changed both locally and upstream",
             (_, Some(_), None) => "changed locally, deleted or renamed upstream",
             (_, None, Some(_)) => "deleted or renamed locally, changed upstream",
@@ -73,6 +78,7 @@ pub fn index_conflicts(index: &Index) -> Result<Vec<MergeConflict>, git2::Error>
         local: side(entries.our),
         upstream: side(entries.their),
         is_directory_on_one_side: false,
+        is_too_large: false,
     };
     index.conflicts()?.map(|entries| entries.map(conflict)).collect()
 }

@@ -1,16 +1,19 @@
 //! Merges the content and the mode of one file.
 
 use git2::{Error, FileFavor, MergeFileOptions, Oid, Repository};
+use parking_lot::Mutex;
 
 use super::MergeStrategy;
 use super::adjacent::merge_adjacent;
+use crate::lines::read_comparable;
 use crate::tree_files::{FILE, FileVersion, index_entry};
 
 /// The length of git's conflict markers, in characters.
 pub const MARKER_SIZE: u16 = 7;
 
 /// Merges a file that exists on both sides, and possibly in their common ancestor. Also returns whether the merge was
-/// clean. On a conflict, text files get markers of the given size, and links and binary files keep the local version.
+/// clean. On a conflict, text files get markers of the given size, and links, binary files and those that are too
+/// large to compare keep the local version.
 pub fn merge_versions(
     repository: &Repository,
     base: Option<FileVersion>,
@@ -29,7 +32,7 @@ pub fn merge_versions(
     // A link has no lines in common with a regular file, so treat both sides as new if the type has changed.
     let base = base.filter(|base| base.is_link() == local.is_link());
     for version in [base, Some(local), Some(upstream)].into_iter().flatten() {
-        if version.is_link() || is_binary(repository, version)? {
+        if version.is_link() || is_opaque(repository, version)? {
             let (id, is_chosen) = match strategy {
                 MergeStrategy::Mine => (local.id, true),
                 MergeStrategy::Theirs => (upstream.id, true),
@@ -54,10 +57,10 @@ fn merge_modes(
     }
 }
 
-/// Uses git's heuristic: a NUL byte near the start.
-fn is_binary(repository: &Repository, version: FileVersion) -> Result<bool, git2::Error> {
+/// Whether a file is too large to compare, or binary by git's heuristic: a NUL byte near the start.
+fn is_opaque(repository: &Repository, version: FileVersion) -> Result<bool, git2::Error> {
     const EXAMINED_BYTES: usize = 8000;
-    let blob = repository.find_blob(version.id)?;
+    let Some(blob) = read_comparable(repository, version.id)? else { return Ok(true) };
     Ok(blob.content().iter().take(EXAMINED_BYTES).any(|&byte| byte == 0))
 }
 
@@ -68,6 +71,9 @@ fn merge_lines(
     strategy: MergeStrategy,
     marker_size: u16,
 ) -> Result<(Oid, bool), Error> {
+    /// Merging the largest files takes about 80 MB.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _guard = ONE_AT_A_TIME.lock();
     let mut options = MergeFileOptions::new();
     options
         .ancestor_label("base")

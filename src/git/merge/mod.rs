@@ -15,6 +15,7 @@ use git2::{Error, ObjectType, Oid, Repository};
 pub use self::conflict::{ConflictSide, MergeConflict, index_conflicts, take_side};
 pub use self::content::merge_file;
 use self::content::{MARKER_SIZE, merge_versions};
+use crate::lines::read_comparable;
 use crate::tree_files::{FileVersion, TreeFiles, blocking_file, parent_directories, read_tree};
 
 /// The result of [`merge`].
@@ -52,7 +53,11 @@ pub fn merge(
         let (version, is_clean) = merge_path(repository, sides, strategy)?;
         files.extend(version.map(|version| (path.clone(), version)));
         if !is_clean {
-            conflicts.push(MergeConflict::at(path, sides));
+            let mut conflict = MergeConflict::at(path, sides);
+            for version in sides.versions.into_iter().flatten() {
+                conflict.is_too_large |= read_comparable(repository, version.id)?.is_none();
+            }
+            conflicts.push(conflict);
         }
     }
     let local = repository.find_tree(trees[LOCAL])?;

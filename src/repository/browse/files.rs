@@ -1,15 +1,11 @@
 //! Reads a path at a revision, for display.
 
+use ecconfigd_git::lines::read_comparable;
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
 
 use super::revision::commit_of;
 use crate::{Error, Subcluster};
-
-/// Maximum size of a file that is displayed as text, in bytes.
-pub const MAX_TEXT: usize = 4 << 20;
-/// Maximum number of lines in a file that is displayed as text, because a diff needs memory for each line.
-const MAX_LINES: usize = 200_000;
 
 /// The content at a path.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,11 +35,8 @@ impl BrowsedPath {
             };
             return Ok(Self::Directory(repository.find_tree(id)?.iter().map(name).collect()));
         }
-        let is_shown = |content: &[u8]| {
-            !content.contains(&0) && content.split(|&byte| byte == b'\n').count() <= MAX_LINES
-        };
-        Ok(match (size <= MAX_TEXT).then(|| repository.find_blob(id)).transpose()? {
-            Some(blob) if is_shown(blob.content()) => {
+        Ok(match read_comparable(repository, id)? {
+            Some(blob) if !blob.content().contains(&0) => {
                 Self::Text(String::from_utf8_lossy(blob.content()).into())
             }
             _ => Self::Opaque(id.into(), size),

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use git2::{DiffOptions, Patch};
+use ecconfigd_git::lines::undo;
 
-use super::files::{content, object_at};
+use super::files::{BrowsedPath, content, object_at};
 use crate::{Error, Subcluster};
 
 /// A search that exceeds this limit returns partial results.
@@ -34,7 +34,8 @@ pub fn history(
     })
 }
 
-/// The revision that last changed each line of a file, or `None` if the time limit was reached first. Blocks.
+/// The revision that last changed each line of a file, or `None` if the time limit or a version that cannot be
+/// compared was reached first. Blocks.
 ///
 /// # Errors
 /// [`Error::NotFound`] if the revision does not exist.
@@ -47,55 +48,13 @@ pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Opt
     while blamed.contains(&None) && started.elapsed() < TIME_LIMIT {
         let Some(revision) = history(subcluster, next, path, 1)?.0.pop() else { break };
         let before = content(subcluster, revision - 1, path)?;
-        lines = undo(before.text(), file.text(), &lines, |line| blamed[line] = Some(revision))?;
+        if matches!(before, BrowsedPath::Opaque(..)) {
+            break;
+        }
+        lines = undo(before.text().as_bytes(), file.text().as_bytes(), &lines, |line| {
+            blamed[line] = Some(revision)
+        })?;
         (file, next) = (before, revision - 1);
     }
     Ok(blamed)
-}
-
-/// Translates the line mapping from `new` to `old`, and calls `added` for each line that `new` added.
-fn undo(
-    old: &str,
-    new: &str,
-    lines: &[Option<usize>],
-    mut added: impl FnMut(usize),
-) -> Result<Vec<Option<usize>>, Error> {
-    let mut options = DiffOptions::new();
-    let patch = Patch::from_buffers(
-        old.as_bytes(),
-        None,
-        new.as_bytes(),
-        None,
-        Some(options.context_lines(0).force_text(true)),
-    )?;
-    let (mut before, mut done) = (Vec::new(), 0);
-    for number in 0..patch.num_hunks() {
-        let (hunk, _) = patch.hunk(number)?;
-        let count = hunk.new_lines() as usize;
-        // In a hunk that only deletes, the start is the preceding line.
-        let start = hunk.new_start() as usize - count.min(1);
-        before.extend(&lines[done..start]);
-        before.extend((0..hunk.old_lines()).map(|_| None));
-        lines[start..start + count].iter().flatten().for_each(|line| added(*line));
-        done = start + count;
-    }
-    before.extend(&lines[done..]);
-    Ok(before)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    proptest::proptest! {
-        #[test]
-        fn every_line_is_either_added_or_mapped(old in "[ab\n]{0,30}", new in "[ab\n]{0,30}") {
-            let new_lines: Vec<&str> = new.lines().collect();
-            let (lines, mut added) = (Vec::from_iter((0..new_lines.len()).map(Some)), 0);
-            let before = undo(&old, &new, &lines, |_| added += 1).unwrap();
-            assert_eq!(before.len(), old.lines().count());
-            assert_eq!(before.iter().flatten().count() + added, new_lines.len());
-            assert!(old.lines().zip(before).all(|(text, line)| line.is_none_or(|line| new_lines[line] == text)));
-        }
-    }
 }

@@ -9,7 +9,8 @@ mod revision;
 mod search;
 
 pub use authors::{author_name, author_of, logged_pushers, matches_account};
-pub use files::{BrowsedPath, MAX_TEXT, content};
+pub use ecconfigd_git::lines::MAX_TEXT;
+pub use files::{BrowsedPath, content};
 pub use history::{TIME_LIMIT, blame, history};
 pub use pattern::{PatternOptions, SearchPattern, SearchPatternError};
 pub use revision::{

@@ -200,9 +200,11 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
     let mut page = page_at(&at, format!("Blame of {}", at.path), Some("Blame"));
     let BrowsedPath::Text(text) = browse::content(&at.subcluster, at.revision, at.path)? else {
-        return Err(
-            repository::Error::NotFound(format!("{} is not a text file", at.title())).into()
-        );
+        return Err(repository::Error::NotFound(format!(
+            "{} is not a text file, or is too large",
+            at.title()
+        ))
+        .into());
     };
     if is_secret(at.path) {
         page.add(secret_placeholder());

@@ -1,5 +1,7 @@
 //! `eccfg blame`: shows who last changed each line of a file.
 
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::ffi::OsStr;
 use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
@@ -7,18 +9,22 @@ use std::path::Path;
 
 use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
-use ecconfigd_worktree::{Checkout, WorkingCopy, write_tree};
-use git2::{Blame, Oid, Repository, Signature};
+use ecconfigd_git::lines::{MAX_LINES, MAX_TEXT, lines_of, read_comparable, undo};
+use ecconfigd_worktree::{WorkingCopy, write_tree};
+use git2::{Commit, ObjectType, Oid, Repository, Signature};
+use serde::Serialize;
 
 use crate::Error;
 use crate::cli::args::BlameOptions;
 use crate::cli::paths::{resolve, shell_quoted};
 use crate::cli::selection::take_revisions;
-use crate::history::{History, decode, format_time};
+use crate::history::{History, changed_paths, decode, format_time};
 use crate::session::Session;
 
 /// Shown as the author of uncommitted lines.
 const UNCOMMITTED: &str = "(not committed)";
+/// Maximum length of an author's name, which is repeated on every line, in characters.
+const MAX_AUTHOR: usize = 100;
 
 pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
@@ -36,39 +42,55 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
         Some(revision) => history.find(revision)?.commit.id(),
         None => commit_of_current_file(&working_copy, number, path, &history)?,
     };
-    let file = Path::new(OsStr::from_bytes(path));
-    let tree = checkout.repository.find_commit(newest)?.tree()?;
-    let blob = tree.get_path(file).and_then(|entry| checkout.repository.find_blob(entry.id()));
-    let blob = blob.map_err(|_| {
+    let repository = &checkout.repository;
+    let hint = format!("to see its history, run `eccfg log {}`", shell_quoted(&tree_path));
+    let blob = blob_at(&repository.find_commit(newest)?, path)?.ok_or_else(|| {
         Error::refused(
             format!("file {} not found in this revision", printable(&tree_path)),
-            [&format!("to see its history, run `eccfg log {}`", shell_quoted(&tree_path))],
+            [&hint],
         )
     })?;
-    let mut lines = blamed_lines(checkout, &history, file, newest)?;
-    let text: Vec<&[u8]> = blob.content().split_inclusive(|&byte| byte == b'\n').collect();
-    let (first, last) = line_range(options.lines.as_deref(), text.len())?;
-    lines.resize(text.len(), (String::new(), String::new(), String::new()));
+    let too_large = || {
+        let message = format!(
+            "{} or an earlier version of it is too large to blame\nthe limit is {} MiB and {MAX_LINES} lines",
+            printable(&tree_path),
+            MAX_TEXT >> 20
+        );
+        Error::refused(message, [&hint])
+    };
+    let blob = read_comparable(repository, blob)?.ok_or_else(too_large)?;
+    let (first, last) = line_range(options.lines.as_deref(), lines_of(blob.content()).count())?;
+    let commits = blame(repository, path, newest, first..=last)?.ok_or_else(too_large)?;
+    let mut origins = HashMap::new();
+    for &commit in &commits {
+        if let Entry::Vacant(entry) = origins.entry(commit) {
+            entry.insert(LineOrigin::of(&repository.find_commit(commit)?, &history));
+        }
+    }
+    let lines =
+        commits.iter().map(|commit| &origins[commit]).zip(lines_of(blob.content()).skip(first - 1));
     if json::is_requested() {
-        let numbered = (1..).zip(lines.iter().zip(&text)).take(last).skip(first - 1);
-        let entries = numbered.map(|(line, ((revision, author, _), text)): (usize, _)| {
-            let revision = revision.parse::<u64>().ok();
-            serde_json::json!({
-                "line": line, "revision": revision, "author": revision.map(|_| author),
-                "text": String::from_utf8_lossy(text.strip_suffix(b"\n").unwrap_or(text)),
-            })
+        let entries = (first..).zip(lines).map(|(line, (origin, text))| BlamedLine {
+            author: origin.revision.map(|_| origin.author.as_str()),
+            line,
+            revision: origin.revision,
+            text: String::from_utf8_lossy(text.strip_suffix(b"\n").unwrap_or(text)).into_owned(),
         });
-        json::print(&entries.collect::<Vec<_>>());
+        // `json::print` would take a kilobyte for each line.
+        let document = serde_json::to_string_pretty(&Vec::from_iter(entries));
+        json::print_rendered(&document.expect("numbers and strings are valid JSON"));
         return Ok(());
     }
-    let width = |column: fn(&(String, String, String)) -> &String| {
-        lines.iter().map(|line| column(line).chars().count()).max().unwrap_or_default()
-    };
-    let (numbers, names) = (width(|line| &line.0), width(|line| &line.1));
+    let numbers = origins.values().map(|origin| origin.number().len()).max().unwrap_or(0);
+    let names = origins.values().map(|origin| origin.author.chars().count()).max().unwrap_or(0);
     let mut shown = Vec::new();
-    for (line, text) in lines.iter().zip(&text).take(last).skip(first - 1) {
-        let (number, name, date) = line;
-        let origin = format!("{number:>numbers$}  {name:<names$}  {date:<10}  ");
+    for (origin, text) in lines {
+        let origin = format!(
+            "{:>numbers$}  {:<names$}  {:<10}  ",
+            origin.number(),
+            origin.author,
+            origin.date
+        );
         shown.extend([origin.as_bytes(), text].concat());
     }
     if !shown.ends_with(b"\n") && !shown.is_empty() {
@@ -76,6 +98,39 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     }
     session.start_paging()?;
     session.output.print_bytes(&shown)
+}
+
+#[derive(Serialize)]
+struct BlamedLine<'a> {
+    author: Option<&'a str>,
+    line: usize,
+    revision: Option<usize>,
+    text: String,
+}
+
+struct LineOrigin {
+    /// `None` for an uncommitted line.
+    revision: Option<usize>,
+    author: String,
+    date: String,
+}
+
+impl LineOrigin {
+    fn of(commit: &Commit<'_>, history: &History<'_>) -> Self {
+        let revision = history.number_of(commit.id());
+        if revision.is_none() {
+            return Self { revision, author: UNCOMMITTED.to_owned(), date: String::new() };
+        }
+        let author = decode(commit, commit.author().name_bytes());
+        let author = printable(author.as_bytes()).to_string().chars().take(MAX_AUTHOR).collect();
+        let time = format_time(commit.time());
+        let date = time.split(' ').next().unwrap_or_default().to_owned();
+        Self { revision, author, date }
+    }
+
+    fn number(&self) -> String {
+        self.revision.map_or("-".to_owned(), |number| number.to_string())
+    }
 }
 
 /// The commit to start from: a revision that has the file's current contents, or else an in-memory commit on top of the
@@ -104,45 +159,54 @@ pub(super) fn uncommitted(repository: &Repository, tree: Oid, parent: Oid) -> Re
     Ok(repository.commit(None, &signature, &signature, "", &tree, &[&parent])?)
 }
 
-/// The commits that last changed these lines, or all of them.
-pub(super) fn blame<'r>(
-    repository: &'r Repository,
-    file: &Path,
+/// The commit that last changed each of the `wanted` lines, or `None` if that depends on a version that is too large to
+/// compare. libgit2's blame has no such limit, and keeps every version that contributes a line in memory.
+pub(super) fn blame(
+    repository: &Repository,
+    path: &[u8],
     newest: Oid,
-    lines: Option<RangeInclusive<usize>>,
-) -> Result<Blame<'r>, Error> {
-    let mut options = git2::BlameOptions::new();
-    // Only first-parent commits are revisions.
-    options.newest_commit(newest).first_parent(true);
-    if let Some(lines) = lines {
-        options.min_line(*lines.start()).max_line(*lines.end());
+    wanted: RangeInclusive<usize>,
+) -> Result<Option<Vec<Oid>>, Error> {
+    let mut path = path.to_vec();
+    let mut commit = repository.find_commit(newest)?;
+    let Some(id) = blob_at(&commit, &path)? else { return Ok(Some(Vec::new())) };
+    let Some(mut blob) = read_comparable(repository, id)? else { return Ok(None) };
+    let index_of = |number| wanted.contains(&number).then(|| number - wanted.start());
+    let mut lines: Vec<_> = (1..=lines_of(blob.content()).count()).map(index_of).collect();
+    let mut remaining = lines.iter().flatten().count();
+    let mut blamed = vec![newest; remaining];
+    while remaining > 0 && commit.parent_count() > 0 {
+        // Only first-parent commits are revisions.
+        let parent = commit.parent(0)?;
+        let Some(id) = blob_at(&parent, &path)? else {
+            let changed = changed_paths(repository, &commit)?;
+            let added = changed.into_iter().find(|changed| changed.path == path);
+            let Some(old_path) = added.and_then(|added| added.renamed_from) else { break };
+            path = old_path;
+            continue;
+        };
+        if id != blob.id() {
+            let Some(old) = read_comparable(repository, id)? else { return Ok(None) };
+            lines = undo(old.content(), blob.content(), &lines, |index| {
+                blamed[index] = commit.id();
+                remaining -= 1;
+            })?;
+            blob = old;
+        }
+        commit = parent;
     }
-    Ok(repository.blame_file(file, Some(&mut options))?)
+    for index in lines.into_iter().flatten() {
+        blamed[index] = commit.id();
+    }
+    Ok(Some(blamed))
 }
 
-/// The revision, author and date of each line.
-fn blamed_lines(
-    checkout: &Checkout,
-    history: &History<'_>,
-    file: &Path,
-    newest: Oid,
-) -> Result<Vec<(String, String, String)>, Error> {
-    let blame = blame(&checkout.repository, file, newest, None)?;
-    let mut lines = Vec::new();
-    for hunk in blame.iter() {
-        let commit = checkout.repository.find_commit(hunk.final_commit_id())?;
-        let author = decode(&commit, commit.author().name_bytes());
-        let line = match history.number_of(commit.id()) {
-            Some(number) => {
-                let time = format_time(commit.time());
-                let date = time.split(' ').next().unwrap_or_default().to_owned();
-                (number.to_string(), printable(author.as_bytes()).to_string(), date)
-            }
-            None => ("-".to_owned(), UNCOMMITTED.to_owned(), String::new()),
-        };
-        lines.extend(std::iter::repeat_n(line, hunk.lines_in_hunk()));
+fn blob_at(commit: &Commit<'_>, path: &[u8]) -> Result<Option<Oid>, Error> {
+    match commit.tree()?.get_path(Path::new(OsStr::from_bytes(path))) {
+        Ok(entry) => Ok((entry.kind() == Some(ObjectType::Blob)).then(|| entry.id())),
+        Err(error) if error.code() == git2::ErrorCode::NotFound => Ok(None),
+        Err(error) => Err(error.into()),
     }
-    Ok(lines)
 }
 
 /// The first and last line to show, starting at 1.

@@ -1,7 +1,5 @@
 //! Selects the revision to evaluate, and finds out who set a value.
 
-use std::path::Path;
-
 use ecconfigd_api::{Inspection, InspectionResult, ValueOrigin};
 use ecconfigd_validation::origins_to_blame;
 use ecconfigd_worktree::{read_tree, write_tree};
@@ -89,8 +87,7 @@ fn add_author(
     newest: Oid,
 ) -> Result<(), Error> {
     let lines = origin.line as usize..=origin.last_line as usize;
-    let blame = blame(part.repository, Path::new(path), newest, Some(lines))?;
-    let commits = blame.iter().map(|hunk| hunk.final_commit_id());
+    let commits = blame(part.repository, path.as_bytes(), newest, lines)?.into_iter().flatten();
     let is_uncommitted = |id: Oid| id == newest && Some(id) != part.base;
     let age = |&id: &Oid| (is_uncommitted(id), history.number_of(id).unwrap_or(usize::MAX));
     if let Some(id) = commits.max_by_key(age).filter(|&id| !is_uncommitted(id)) {
