@@ -15,8 +15,12 @@ const OBJECT_CACHE: isize = 16 << 20;
 /// would be inflated and hashed again for every push check.
 const MAX_CACHED_TREE: usize = 4 << 20;
 /// Maximum size of an object in a pushed pack, in bytes. Reading an object takes this much memory, and resolving a
-/// delta takes twice as much.
-pub const MAX_OBJECT: usize = 128 << 20;
+/// delta takes up to three times as much.
+pub const MAX_OBJECT: usize = 64 << 20;
+/// The size of the parts in which packs are mapped, and of all of them, in bytes. By default, every page that was ever
+/// read stays resident, up to 8 GiB.
+const PACK_WINDOW: usize = 4 << 20;
+const MAPPED_PACKS: usize = 32 << 20;
 /// Maximum number of objects in a pushed pack.
 pub const MAX_OBJECTS: usize = 2_000_000;
 
@@ -32,6 +36,8 @@ pub fn configure() -> Result<(), Error> {
     let options = [
         (raw::GIT_OPT_SET_PACK_MAX_OBJECTS, MAX_OBJECTS),
         (raw::GIT_OPT_SET_PACK_MAX_OBJECT_SIZE, MAX_OBJECT),
+        (raw::GIT_OPT_SET_MWINDOW_SIZE, PACK_WINDOW),
+        (raw::GIT_OPT_SET_MWINDOW_MAPPED_LIMIT, MAPPED_PACKS),
     ];
     for (option, value) in options {
         set(option as libc_int, value)?;

@@ -39,8 +39,8 @@ fn node_pushes_are_limited_by_unpacked_size() {
         assert!(output.contains(expected), "{case}: {output}");
         assert!(start.elapsed() < Duration::from_secs(20), "{case} took {:?}", start.elapsed());
     }
-    // Administrators may push entire histories. Three of these objects exceed both of a node's size limits.
-    let output = push(&server, "admin", &many(scaled(3, 5), 1800)).text();
+    // Administrators may push entire histories. Five of these objects exceed both of a node's size limits.
+    let output = push(&server, "admin", &many(scaled(5, 9), 1000)).text();
     assert!(!output.contains("limit") && !output.contains("corrupt pack"), "{output}");
 }
 

@@ -329,10 +329,10 @@ fn decompression_bombs_do_not_exhaust_memory() {
     let server = Server::start();
     let before = state(&server);
     let (_, commit) = valid_pack();
-    let zeros = vec![0; 100 << 20];
+    let zeros = vec![0; 64 << 20];
     let packed = zlib(&zeros);
     let base = Oid::hash_object(ObjectType::Blob, &zeros).unwrap();
-    let twice = delta(zeros.len(), 2 * zeros.len(), &[0xb0, 0, 0].repeat(3200));
+    let twice = delta(zeros.len(), 2 * zeros.len(), &[0xb0, 0, 0].repeat(2048));
     let peak = Memory::watch(&server, || {
         let unpacks_to_more = Pack::new().raw(BLOB, 10, &packed).bytes();
         let reply = push(&server, commit, &unpacks_to_more);
@@ -350,7 +350,7 @@ fn decompression_bombs_do_not_exhaust_memory() {
         let reply = post(curl, &request_type("receive-pack"), gzip(&body));
         assert!(reply.text().contains("bad signature"), "{reply:?}");
     });
-    assert!(peak < 100 << 20, "the server used {} MiB", peak >> 20);
+    assert!(peak < 64 << 20, "the server used {} MiB", peak >> 20);
     assert_eq!(state(&server), before);
     assert_healthy(&server);
 }

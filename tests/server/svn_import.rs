@@ -113,7 +113,7 @@ fn forbidden_files_stop_an_import_only_if_they_are_live() {
         ".git has",
         "global uses a path that is reserved",
         ".gitattributes enables",
-        "big is larger than 128 MiB",
+        "big is larger than 64 MiB",
     ] {
         assert!(printed.contains(omitted), "{printed}");
     }

@@ -29,7 +29,7 @@ impl PackLimits {
         object: MAX_OBJECT as u64,
         unpacked: 8 << 30,
         work: 1 << 40,
-        base_memory: 512 << 20,
+        base_memory: 2 * MAX_OBJECT as u64,
         ref_deltas: MAX_OBJECTS,
     };
     /// The limits for node accounts, which push only their running configuration.
@@ -60,6 +60,7 @@ impl ReceiveOptions<'static> {
     pub(crate) const HISTORY: Self = Self {
         limits: PackLimits {
             unpacked: PackLimits::ADMINISTRATOR.work,
+            base_memory: 512 << 20,
             ..PackLimits::ADMINISTRATOR
         },
         should_continue: &|| true,

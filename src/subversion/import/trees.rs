@@ -52,7 +52,7 @@ impl Trees {
             return Ok(Some("is Subversion metadata".into()));
         }
         if node.text == TextId::TOO_LARGE {
-            return Ok(Some("is larger than 128 MiB, or is a delta against such a file".into()));
+            return Ok(Some("is larger than 64 MiB, or is a delta against such a file".into()));
         }
         let may_be_link = node.properties != TextId::EMPTY && !self.converted.contains_key(&node);
         let (mode, content) = match may_be_link || path.ends_with(".gitattributes") {
@@ -60,7 +60,7 @@ impl Trees {
             _ => (FileMode::Blob, Vec::new()),
         };
         if content.len() > MAX_TEXT {
-            return Ok(Some("is larger than 128 MiB after line ending conversion".into()));
+            return Ok(Some("is larger than 64 MiB after line ending conversion".into()));
         }
         Ok(entry_rejection_reason(&self.subcluster, path, mode, &content))
     }
