@@ -10,6 +10,7 @@ use git2::{Oid, Repository};
 use super::negotiator::Negotiator;
 use super::selection::{Selection, Wants, annotated_tags};
 use super::shallow::{self, ShallowBoundary};
+use crate::objects::large::LargeObjectGuard;
 use crate::segments::SegmentQuery;
 use crate::spool::SpoolWriter;
 use crate::{Error, Snapshot, Spool, Subcluster};
@@ -151,16 +152,16 @@ impl Fetch<'_> {
             client_shallow: &client_shallow,
             include_tag: self.request.include_tag,
         };
+        let mut large = LargeObjectGuard::default();
         let mut builder = self.repository.packbuilder()?;
         builder.set_progress_callback(|_, _, _| should_continue())?;
-        selection.visit(
-            self.repository,
-            self.snapshot,
-            &mut |id, name| match should_continue() {
-                true => Ok(builder.insert_object(id, name)?),
-                false => Err(Error::Cancelled),
-            },
-        )?;
+        selection.visit(self.repository, self.snapshot, &mut |id, name| {
+            if !should_continue() {
+                return Err(Error::Cancelled);
+            }
+            large.admit(self.repository, id)?;
+            Ok(builder.insert_object(id, name)?)
+        })?;
         spool(&mut builder, spool_dir, should_continue)
     }
 }

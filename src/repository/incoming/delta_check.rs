@@ -16,6 +16,7 @@ use flate2::bufread::ZlibDecoder;
 use git2::{ObjectType, Odb, Oid};
 use sha1::{Digest, Sha1};
 
+use crate::objects::large::LargeObjectGuard;
 use crate::{Error, ReceiveOptions};
 
 const READ_BUFFER: usize = 16 << 10;
@@ -51,11 +52,12 @@ pub(crate) fn check(
     entries: &[PackEntry],
     odb: &Odb<'_>,
     options: &ReceiveOptions<'_>,
+    large: &mut LargeObjectGuard,
 ) -> Result<(), Error> {
     if entries.iter().all(|entry| matches!(entry.encoding, Encoding::Full(_))) {
         return Ok(());
     }
-    let mut deltas = Deltas::new(pack, entries, options);
+    let mut deltas = Deltas::new(pack, entries, options, large);
     for (number, entry) in entries.iter().enumerate() {
         if let Encoding::Full(kind) = entry.encoding {
             deltas.full(number, kind)?;
@@ -68,6 +70,7 @@ struct Deltas<'a> {
     pack: &'a File,
     entries: &'a [PackEntry],
     options: &'a ReceiveOptions<'a>,
+    large: &'a mut LargeObjectGuard,
     offset_deltas: HashMap<usize, Vec<usize>>,
     ref_deltas: HashMap<Oid, Vec<usize>>,
     ids: HashSet<Oid>,
@@ -75,7 +78,12 @@ struct Deltas<'a> {
 }
 
 impl<'a> Deltas<'a> {
-    fn new(pack: &'a File, entries: &'a [PackEntry], options: &'a ReceiveOptions<'a>) -> Self {
+    fn new(
+        pack: &'a File,
+        entries: &'a [PackEntry],
+        options: &'a ReceiveOptions<'a>,
+        large: &'a mut LargeObjectGuard,
+    ) -> Self {
         let (mut offset_deltas, mut ref_deltas) = (HashMap::new(), HashMap::new());
         for (number, entry) in entries.iter().enumerate() {
             let dependents: &mut Vec<usize> = match entry.encoding {
@@ -89,6 +97,7 @@ impl<'a> Deltas<'a> {
             pack,
             entries,
             options,
+            large,
             offset_deltas,
             ref_deltas,
             ids: HashSet::new(),
@@ -115,6 +124,7 @@ impl<'a> Deltas<'a> {
         match dependents.is_empty() {
             true => Ok(()),
             false => {
+                self.large.admit_bytes(entry.length);
                 let content = self.content(entry)?;
                 self.resolve(kind, content, dependents)
             }
@@ -135,6 +145,7 @@ impl<'a> Deltas<'a> {
                     "pack contains a change to an object that is too large".into(),
                 ));
             }
+            self.large.admit_bytes(length as u64);
             self.add_id(base)?;
             outside.insert(base, (kind, dependents));
         }
@@ -160,7 +171,10 @@ impl<'a> Deltas<'a> {
             if !(self.options.should_continue)() {
                 return Err(Error::Cancelled);
             }
+            self.large.admit_bytes(self.entries[number].length);
             let delta = self.content(&self.entries[number])?;
+            let Some(length) = result_length(&delta) else { continue };
+            self.large.admit_bytes(self.base_memory.get() + length as u64);
             let Some(content) = apply_delta(&base.content, &delta) else { continue };
             drop(base);
             let id = Oid::hash_object(kind, &content)?;
@@ -241,6 +255,12 @@ impl Read for FileReader<'_> {
 
 fn duplicate_object() -> Error {
     Error::BadPack("corrupt pack: duplicate object".into())
+}
+
+/// The size of the object that a delta produces, which follows that of its base.
+fn result_length(mut delta: &[u8]) -> Option<usize> {
+    read_varint(&mut delta)?;
+    read_varint(&mut delta)
 }
 
 /// Applies a delta to its base (gitformat-pack(5)). Returns `None` if the delta is invalid.

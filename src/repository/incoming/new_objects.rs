@@ -8,6 +8,7 @@ use git2::{FileMode, Oid, Repository};
 
 use crate::fetch::response;
 use crate::fetch::selection::{Selection, Wants};
+use crate::objects::large::LargeObjectGuard;
 use crate::{Error, Quarantine, Snapshot, Subcluster};
 
 /// Higher than the priority of the disk backends, so that libgit2 writes to memory.
@@ -40,11 +41,14 @@ pub fn quarantine(
         client_shallow: &HashSet::new(),
         include_tag: false,
     };
+    let mut large = LargeObjectGuard::default();
     let mut builder = repository.packbuilder()?;
     selection.visit(repository, &Snapshot::default(), &mut |id, name| {
+        large.admit(repository, id)?;
         Ok(builder.insert_object(id, name)?)
     })?;
     let pack = response::spool(&mut builder, spool_dir, &|| true)?;
+    drop(large);
     Quarantine::receive_trusted(subcluster, BufReader::new(pack.reader()))
 }
 

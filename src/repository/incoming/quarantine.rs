@@ -13,6 +13,7 @@ use tempfile::TempDir;
 
 use super::delta_check;
 use super::pack_check::{CheckedPack, write_error};
+use crate::objects::large::LargeObjectGuard;
 use crate::segments::PushedPack;
 use crate::subclusters::handles::ReadLease;
 use crate::subclusters::store::TEMP_PREFIX;
@@ -258,9 +259,12 @@ fn index_pack(
     let mut writer = BufWriter::with_capacity(WRITE_BUFFER, indexer);
     let (objects, length) = pack.copy_to(&mut writer)?;
     let indexer = writer.into_inner().map_err(|error| write_error(error.into_error()))?;
+    // The indexer resolves the same deltas as the check, and maps all of a thin pack to hash it again.
+    let mut large = LargeObjectGuard::default();
+    large.admit_bytes(length);
     // Until the indexer has finished, the directory contains only the pack, under a temporary name.
     if let Some(file) = fs::read_dir(dir)?.next() {
-        delta_check::check(&File::open(file?.path())?, &objects, odb, options)?;
+        delta_check::check(&File::open(file?.path())?, &objects, odb, options, &mut large)?;
     }
     Ok(PushedPack { pack: indexer.commit()?, objects: objects.len() as u32, length })
 }

@@ -3,6 +3,7 @@
 //! Small packs are combined in the background (`repack`).
 
 pub(crate) mod changed_paths;
+pub(super) mod large;
 pub(super) mod pack_list;
 pub(super) mod pack_reuse;
 pub(super) mod reachable;

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
+use super::large::LargeObjectGuard;
 use crate::Error;
 
 /// How blobs are checked. All other objects are always read and verified against their IDs.
@@ -54,7 +55,11 @@ pub(crate) fn walk(
                 let tag = repository.find_tag(id).map_err(missing)?;
                 todo.push((tag.target_id(), tag.target_type()));
             }
-            _ if blobs == BlobCheck::Read => drop(odb.read(id).map_err(missing)?),
+            _ if blobs == BlobCheck::Read => {
+                let mut large = LargeObjectGuard::default();
+                large.admit(repository, id).map_err(missing)?;
+                odb.read(id).map_err(missing)?;
+            }
             _ if odb.exists(id) => {}
             _ => return Err(missing_object(id)),
         }

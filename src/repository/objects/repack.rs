@@ -15,6 +15,7 @@ use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use super::pack_list::{self, PackFile};
 use super::tree_walk::{self, Seen, TreeVisitor};
+use crate::objects::large::LargeObjectGuard;
 use crate::{Error, Subcluster, segments};
 
 /// Packs up to this total size are merged in memory. Larger sets get a delta search, which produces a smaller pack but
@@ -116,8 +117,10 @@ fn write_deltified_pack(
     for pack in old {
         wanted.extend(pack.index()?.0.into_iter().map(|(id, _)| id));
     }
+    let mut large = LargeObjectGuard::default();
     let mut builder = repository.packbuilder()?;
     for NamedObject { id, name } in newest_first(repository, &wanted, revision_number)? {
+        large.admit(repository, id)?;
         builder.insert_object(id, name.as_deref())?;
     }
     // Readers must not see the pack before it is complete.

@@ -6,6 +6,7 @@ use std::path::Path;
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, Tree};
 
+use crate::objects::large::LargeObjectGuard;
 use crate::{BOOT, Error, Spool, SpoolWriter, Subcluster};
 
 /// Minimum length of an abbreviated commit ID. Anything shorter is a revision number.
@@ -149,6 +150,8 @@ impl Subcluster {
     /// If the object cannot be read or written.
     pub fn spool_file(&self, id: Id, spool_dir: &Path) -> Result<(Spool, bool), Error> {
         self.read(|repository| {
+            let mut large = LargeObjectGuard::default();
+            large.admit(repository, id.into())?;
             let blob = repository.find_blob(id.into())?;
             let mut writer = SpoolWriter::new(spool_dir);
             writer.write_all(blob.content())?;

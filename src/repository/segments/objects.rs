@@ -9,6 +9,7 @@ use super::assemble::{PackPart, join};
 use super::table::Table;
 use crate::fetch::response;
 use crate::fetch::selection::{Selection, Wants};
+use crate::objects::large::LargeObjectGuard;
 use crate::objects::pack_reuse::StoredEntries;
 use crate::{Error, Snapshot, Spool, SpoolWriter};
 
@@ -77,8 +78,10 @@ impl Objects {
 
     /// Builds a pack with a full delta search.
     pub(super) fn build(&self, repository: &Repository, spool_dir: &Path) -> Result<Spool, Error> {
+        let mut large = LargeObjectGuard::default();
         let mut builder = repository.packbuilder()?;
         for (id, name) in &self.list {
+            large.admit(repository, *id)?;
             builder.insert_object(*id, name.as_deref())?;
         }
         response::spool(&mut builder, spool_dir, &|| true)

@@ -122,6 +122,8 @@ const FILES_PER_THREAD: usize = 64;
 const MAX_THREADS: usize = 4;
 /// Limits how many files' contents are held in memory.
 const MAX_QUEUED_FILES: usize = 32;
+/// Maximum size of a file that is queued, in bytes.
+const MAX_QUEUED_SIZE: usize = 1 << 20;
 
 type Job = (Vec<u8>, NewFile);
 type JobResult = (Vec<u8>, Result<ScannedFile, Error>);
@@ -151,7 +153,8 @@ impl ParallelWriter {
 
     /// Writes a file, or queues it for a thread. `path` is returned with the result.
     pub fn write(&mut self, path: Vec<u8>, file: NewFile) -> Result<(), Error> {
-        let Some(jobs) = &self.jobs else {
+        let Some(jobs) = self.jobs.as_ref().filter(|_| file.content.len() <= MAX_QUEUED_SIZE)
+        else {
             self.written.push((path, file.write()?));
             return Ok(());
         };
