@@ -162,16 +162,15 @@ pub const HASH_BYTES: usize = 19 << 20;
 #[cfg(test)]
 mod tests {
     use ecconfigd_changes::{MAX_ANALYSIS_BYTES, MAX_SITE_BYTES};
-    use ecconfigd_git::libgit2::MAX_OBJECT;
     use ecconfigd_http::limits::*;
     use ecconfigd_replication::{MAX_PUSHERS, PUSHER_BYTES};
-    use ecconfigd_repository::{InlinePack, PackLimits};
+    use ecconfigd_repository::InlinePack;
 
     use super::*;
     use crate::login::REJECTED_BYTES;
 
-    /// The base and the result of the largest delta that a node may push.
-    const DELTA_BYTES: usize = 2 * PackLimits::NODE.object as usize;
+    /// The bound that `benches/memory` enforces.
+    const CONTENT_BYTES: usize = 512_000_000;
     const UNIT: &str = include_str!("../../systemd/ecconfigd.service");
 
     /// The worst-case memory use that the limits allow.
@@ -196,9 +195,8 @@ mod tests {
         ("most recently validated files", MAX_SITE_BYTES),
         ("responses", MAX_RESPONSE_BYTES),
         ("small responses", MAX_SMALL_RESPONSE_BYTES),
-        ("large files being copied", MAX_CONCURRENT_LARGE_READS * MAX_OBJECT),
+        ("unpacking, validating and showing files", CONTENT_BYTES),
         ("pushes waiting for the log", MAX_PROPOSED_PUSHES * InlinePack::MAX_BYTES as usize),
-        ("deltas in pushes from nodes", (MAX_CONCURRENT_PUSHES - RESERVED_PUSHES) * DELTA_BYTES),
     ];
 
     fn setting(name: &str) -> usize {
