@@ -21,6 +21,12 @@ use crate::{MergedOption, MergedStanza, NodeId, NodeSet, TreeKey, normalize};
 /// The cost of keeping a row, in steps, which bounds their number.
 const ROW_COST: usize = 200;
 
+/// The cost of keeping sets over so many units and targets. A step for each byte bounds their
+/// memory, which grows with the square of the changed stanzas.
+fn set_cost(indexes: usize) -> usize {
+    indexes / 8
+}
+
 /// The layer in each place of [`Family::places`], before and after the change.
 type Chains = [[Option<usize>; 7]; 2];
 
@@ -255,7 +261,9 @@ impl<'c> OptionComparison<'_, 'c> {
                     let cells = row.targets.len() * units.len() * nodes.len();
                     let row = Row { units: units.clone(), nodes: nodes.clone(), cells, ..row };
                     if cells > 0 && rows.add((row.transition, row.cause), row) {
-                        self.sides.spend(ROW_COST);
+                        self.sides.spend(
+                            ROW_COST + set_cost(subject.units.len() + self.targets.matches.len()),
+                        );
                     }
                 }
             }
@@ -293,6 +301,9 @@ impl<'c> OptionComparison<'_, 'c> {
             let nodes = &unit.nodes & suspects;
             let class = *indexes.entry((places, nodes.clone())).or_insert(classes.len());
             if class == classes.len() {
+                if !self.sides.spend(set_cost(first)) {
+                    break;
+                }
                 classes.push((places, nodes, IndexSet::default()));
             }
             classes[class].2.insert(NodeId(first));
@@ -350,7 +361,9 @@ impl<'c> OptionComparison<'_, 'c> {
                 row.transition.is_overlap = true;
             }
             row.targets.insert(NodeId(target));
-            rows.add((row.transition, row.cause), row);
+            if rows.add((row.transition, row.cause), row) {
+                self.sides.spend(ROW_COST + set_cost(self.targets.matches.len()));
+            }
         }
         rows.rows
     }

@@ -193,6 +193,13 @@ fn cluster_manager_is_compared_too() {
 }
 
 #[test]
+fn memory_of_changed_stanzas_counts_as_work() {
+    let domains =
+        String::from_iter((0..12_000).map(|n| format!("Domain d{n} {{ Blackhole = true }}\n")));
+    assert_eq!(diff_of(&[(MAIN, "\n")], &[(MAIN, &domains)]).notes[0].code, "limit");
+}
+
+#[test]
 fn large_site_is_not_enumerated() {
     let set = |value: usize| format!("Max_Outbound_Connections = {value}");
     let bindings = (0..1_000)
