@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ecconfigd_base::bounded_cache::BoundedCache;
 use git2::{ObjectType, Oid, Repository};
 
-/// Size limit of the cache, in bytes.
-const MAX_BYTES: usize = 4 << 20;
+/// Size limit of the cache of directories, in bytes.
+pub const MAX_DIRECTORY_BYTES: usize = 4 << 20;
 /// The memory overhead of an allocation or of a cache entry, in bytes.
 const OVERHEAD: usize = 32;
 /// The mode of a symbolic link in a tree.
@@ -30,7 +30,7 @@ pub(super) struct DirectoryCache(BoundedCache<Oid, Arc<[DirectoryEntry]>>);
 
 impl Default for DirectoryCache {
     fn default() -> Self {
-        Self(BoundedCache::new(MAX_BYTES))
+        Self(BoundedCache::new(MAX_DIRECTORY_BYTES))
     }
 }
 

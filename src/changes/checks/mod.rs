@@ -30,6 +30,7 @@ mod site_cache;
 mod site_files;
 mod whole_subcluster;
 
+pub use directories::MAX_DIRECTORY_BYTES;
 pub use effective::{
     compare_proposal, compare_revisions, preview_commit, summarize_proposal, summarize_revisions,
 };

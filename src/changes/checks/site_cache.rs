@@ -17,8 +17,8 @@ use super::secret_key_files::SiteSecrets;
 use super::site_files::{RevisionTree, SiteFiles};
 use super::{CheckCaches, ClusterFacts};
 
-/// Size limit of the cache of validated revisions, in bytes.
-pub const MAX_SITE_BYTES: usize = 14 << 20;
+/// Size limit of the cache of validated revisions, in bytes. A site that does not fit is parsed again for each change.
+pub const MAX_SITE_BYTES: usize = 32 << 20;
 
 /// The revisions of a subcluster and of `global` that make up a site.
 pub(super) type SiteTrees<'a> = [Option<RevisionTree<'a>>; 2];
