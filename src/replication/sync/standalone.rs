@@ -30,6 +30,8 @@ pub(crate) async fn start(local: &Member) -> io::Result<()> {
     }
     let caught_up = async {
         wait_applied_to(local, local.machine.state.last_index_at_start).await;
+        // With nothing to replay, the election may still be running, and only a leader can append.
+        let _ = local.raft.wait(None).current_leader(local.id, "the start").await;
         adopt_differences(local).await;
     };
     // After the timeout, the replay continues while clients are served.
