@@ -29,7 +29,7 @@ impl Subcluster {
     /// that other clients may be waiting for is always finished.
     ///
     /// # Errors
-    /// [`Error::InProgress`] if another request is building the same pack, in which case the caller should wait and
+    /// [`Error::InProgress`] if the pack has to wait for another one, in which case the caller should wait and
     /// retry. Other errors if the request is invalid or an object cannot be read.
     pub fn fetch(
         &self,
@@ -159,7 +159,7 @@ impl Fetch<'_> {
             if !should_continue() {
                 return Err(Error::Cancelled);
             }
-            large.admit(self.repository, id)?;
+            large.try_admit(self.repository, id)?;
             Ok(builder.insert_object(id, name)?)
         })?;
         spool(&mut builder, spool_dir, should_continue)

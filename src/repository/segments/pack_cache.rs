@@ -9,6 +9,7 @@ use sha1::{Digest, Sha1};
 use tokio::sync::RwLock;
 
 use super::objects::sorted;
+use crate::objects::large;
 use crate::{Error, Spool};
 
 /// The limits on the number of cached packs and their total size. Large packs are held in unnamed files.
@@ -51,17 +52,28 @@ struct CachedPack {
 
 /// A pack that another request is building.
 #[derive(Debug)]
-pub struct PackInProgress(Arc<RwLock<Option<Spool>>>);
+pub enum PackInProgress {
+    /// It is the pack that this request needs.
+    Same(Arc<RwLock<Option<Spool>>>),
+    /// Both have a large object, and there is memory for only one.
+    LargeObject,
+}
 
 impl PackInProgress {
     /// Waits until the build succeeds or fails.
     pub async fn finished(self) {
-        drop(self.0.read().await);
+        match self {
+            Self::Same(slot) => drop(slot.read().await),
+            Self::LargeObject => large::released().await,
+        }
     }
 
     /// Like [`PackInProgress::finished`], for threads that may block.
     pub fn wait(self) {
-        drop(self.0.blocking_read());
+        match self {
+            Self::Same(slot) => drop(slot.blocking_read()),
+            Self::LargeObject => large::wait_for_release(),
+        }
     }
 }
 
@@ -83,7 +95,7 @@ impl PackCache {
             return Ok(spool.clone());
         }
         let Ok(mut response) = slot.try_write() else {
-            return Err(Error::InProgress(PackInProgress(slot)));
+            return Err(Error::InProgress(PackInProgress::Same(slot)));
         };
         if let Some(spool) = &*response {
             return Ok(spool.clone());

@@ -99,7 +99,7 @@ async fn fetch(
             let _ = sender.send(found);
         };
         match app.pools.packs.run_with_sender(caller, work).await? {
-            // Another fetch is building the same pack. Wait for it without occupying a worker.
+            // Wait for the other pack without occupying a worker.
             Err(repository::Error::InProgress(build)) => {
                 app.pools.packs.wait_for(caller, build.finished()).await?;
             }
