@@ -9,9 +9,7 @@ use ecconfigd_momentum::config::Severity;
 use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::{Error, Subcluster, changed_paths};
 use ecconfigd_settings::{RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem};
-use ecconfigd_validation::{
-    FileDiagnostic, MAX_KEY_SEARCH, Report, counted, new_private_key, validate_change,
-};
+use ecconfigd_validation::{FileDiagnostic, MAX_KEY_SEARCH, Report, counted, new_private_key};
 use git2::{ObjectType, Repository};
 
 use super::Findings;
@@ -111,7 +109,6 @@ impl LiveChange<'_> {
     /// # Errors
     /// If a file cannot be read.
     pub(crate) fn check(&self) -> Result<Findings, Error> {
-        let _guard = self.store.checks.validation_lock.lock();
         let old = RevisionTree::of(self.repository, self.old)?;
         let new = RevisionTree::of(self.repository, self.new)?;
         let is_global = self.subcluster.name().as_str() == GLOBAL;
@@ -235,7 +232,7 @@ impl LiveChange<'_> {
         });
         let name = if is_global { other.subcluster.name() } else { self.subcluster.name() };
         let change = self.store.checks.compare(name.as_str(), self.cluster, trees, None, policy)?;
-        let Some(SiteChange { mut report, files, .. }) = change else {
+        let Some(SiteChange { mut report, files }) = change else {
             return Ok(Default::default());
         };
         // A subcluster's files can cause problems in those of `global`, whose policy may be more lenient.
@@ -276,17 +273,17 @@ impl LiveChange<'_> {
             let result: Result<(), Error> = subcluster.read(|repository| {
                 let own = RevisionTree::of(repository, head.commit)?;
                 let trees = globals.map(|global| [Some(own), Some(global)]);
-                let change = self.store.checks.compare(name.as_str(), self.cluster, trees, edited, policy)?;
-                let Some(SiteChange { before, after, files, mut report }) = change else {
+                let compare = |policy| {
+                    self.store.checks.compare(name.as_str(), self.cluster, trees, edited, policy)
+                };
+                let Some(SiteChange { files, mut report }) = compare(policy)? else {
                     return Ok(());
                 };
                 // A subcluster's stricter policy must not block `global`.
                 let rejects = !findings.has_errors
                     && report.diagnostics.iter().any(is_global_error)
-                    && validate_change(&before, &after, self.settings.validation.of(GLOBAL))
-                        .diagnostics
-                        .iter()
-                        .any(is_global_error);
+                    && compare(self.settings.validation.of(GLOBAL))?
+                        .is_some_and(|change| change.report.diagnostics.iter().any(is_global_error));
                 if !rejects && findings.is_full() {
                     return Ok(());
                 }

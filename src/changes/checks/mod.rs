@@ -50,7 +50,7 @@ use ecconfigd_base::bounded_cache::BoundedCache;
 use ecconfigd_repository::Error;
 use ecconfigd_validation::{FileAnalysis, Format, analyze, analyze_oversized};
 use git2::{Oid, Repository};
-use parking_lot::Mutex;
+use parking_lot::{FairMutex, Mutex};
 
 use self::directories::DirectoryCache;
 use self::secret_key_files::SummaryCache;
@@ -65,8 +65,9 @@ pub(crate) struct CheckCaches {
     sites: SiteCache,
     /// Held while a change is summarized or a query runs, which any reader can request and which builds up to two sites.
     summary_lock: Mutex<()>,
-    /// Held while a change is validated, which also builds two sites.
-    validation_lock: Mutex<()>,
+    /// Held while two sites are built and compared. It is fair, so that an urgent commit gets its turn between the
+    /// subclusters with which a change to `global` is validated.
+    validation_lock: FairMutex<()>,
     comparisons: effective::RecentComparisons,
     pub(crate) settings: SettingsCache,
 }

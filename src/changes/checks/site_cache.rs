@@ -72,8 +72,6 @@ impl SiteCache {
 
 /// A validated change to a site.
 pub(super) struct SiteChange<'a> {
-    pub(super) before: Arc<Site>,
-    pub(super) after: Arc<Site>,
     /// The files after the change.
     pub(super) files: SiteFiles<'a>,
     pub(super) report: Report,
@@ -131,6 +129,7 @@ impl CheckCaches {
         edited: Option<&[String]>,
         policy: &ValidationSettings,
     ) -> Result<Option<SiteChange<'a>>, Error> {
+        let _guard = self.validation_lock.lock();
         let list = |[own, global]: SiteTrees<'a>| SiteFiles::list(own, global, &self.analyses);
         let key = |trees: SiteTrees<'_>| SiteKey {
             trees: trees.map(|revision| revision?.tree),
@@ -151,8 +150,8 @@ impl CheckCaches {
             None => Arc::new(next_site(&before, &files.with_secrets(secrets), edited, nodes)?),
         };
         let report = validate_change(&before, &after, policy);
-        self.sites.insert(subcluster, key(new), Arc::clone(&after), MAX_SITE_BYTES);
-        Ok(Some(SiteChange { before, after, files, report }))
+        self.sites.insert(subcluster, key(new), after, MAX_SITE_BYTES);
+        Ok(Some(SiteChange { files, report }))
     }
 }
 
