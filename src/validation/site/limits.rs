@@ -4,10 +4,11 @@ use std::sync::{Arc, LazyLock};
 
 use ecconfigd_evaluate::{Configuration, GapCause};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
-use ecconfigd_settings::ValidationSettings;
+use ecconfigd_momentum::peers;
+use ecconfigd_settings::{SETTINGS_FILE, ValidationSettings};
 
 use super::Site;
-use crate::{FileAnalysis, FileDiagnostic};
+use crate::{FileAnalysis, FileDiagnostic, counted};
 
 /// The memory that the analyses of a site's files may take, in bytes. An analysis can be 20 times as large as its file,
 /// and a small pack can contain thousands of large files.
@@ -20,6 +21,28 @@ pub(super) fn skipped() -> Arc<FileAnalysis> {
         Arc::new(vec![Diagnostic::warning(Span::default(), Code::TooLarge, message)].into())
     });
     Arc::clone(&SKIPPED)
+}
+
+/// Repeats the warning about skipped files. They all have the same analysis, so an edit of one would pass in silence.
+pub(crate) fn still_skipped(before: &Site, after: &Site) -> Option<FileDiagnostic> {
+    let skipped = skipped();
+    let mut paths = after.files.iter().filter(|(path, analysis)| {
+        Arc::ptr_eq(analysis, &skipped)
+            && before.files.get(*path).is_some_and(|old| Arc::ptr_eq(old, &skipped))
+    });
+    let (first, _) = paths.next()?;
+    let message = format!(
+        "{} still not checked, starting with this one, because the files are too large in total",
+        counted(1 + paths.count(), "file")
+    );
+    let diagnostic = Diagnostic::warning(Span::default(), Code::TooLarge, message);
+    Some(FileDiagnostic { file: first.clone(), diagnostic })
+}
+
+/// Whether the servers themselves act on this file, so that it is checked even beyond [`MAX_ANALYZED_BYTES`].
+pub(super) fn is_always_analyzed(path: &str) -> bool {
+    path == SETTINGS_FILE
+        || path.strip_prefix("global/").is_some_and(|name| peers::FILES.contains(&name))
 }
 
 /// Warns if a change leaves the directories of some nodes unchecked.

@@ -33,7 +33,7 @@ pub use risks::smtp_listeners;
 use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile};
 
-use self::limits::{MAX_ANALYZED_BYTES, skipped};
+use self::limits::{MAX_ANALYZED_BYTES, is_always_analyzed, skipped};
 use super::{FileAnalysis, Format, KeyFileSummary};
 
 /// The files of a revision or a working copy, by working copy path. The files of `global` are under `global/`.
@@ -175,7 +175,7 @@ impl Site {
         let checked: Vec<_> = checked.collect();
         let mut size = 0;
         let mut analyze = |path: &str, format| {
-            if size > MAX_ANALYZED_BYTES && format != Format::Settings {
+            if size > MAX_ANALYZED_BYTES && !is_always_analyzed(path) {
                 return Ok(skipped());
             }
             files.analysis(path, format).inspect(|analysis| size += analysis.size())

@@ -133,7 +133,10 @@ fn memory_for_all_files_is_bounded_and_those_that_nodes_read_come_first() {
     struct Copies(Arc<FileAnalysis>);
     impl Files for Copies {
         fn paths(&self) -> Vec<String> {
-            (0..1_000).map(|it| format!("default/{it}.conf")).chain([MAIN.into()]).collect()
+            (0..1_000)
+                .map(|it| format!("default/{it}.conf"))
+                .chain([MAIN.into(), "global/mbus.conf".into()])
+                .collect()
         }
 
         fn analysis(&self, _: &str, _: Format) -> io::Result<Arc<FileAnalysis>> {
@@ -146,6 +149,9 @@ fn memory_for_all_files_is_bounded_and_those_that_nodes_read_come_first() {
     assert!(site.size() < 26 << 20, "{}", site.size());
     assert_eq!(site.configuration().gaps().count(), 0);
     assert_eq!(site.files["default/999.conf"].diagnostics[0].code, Code::TooLarge);
+    assert!(Arc::ptr_eq(&site.files["global/mbus.conf"], &copies.0));
+    let next_change = validate_change(&site, &site, &Default::default()).diagnostics;
+    assert!(matches!(&next_change[..], [found] if found.diagnostic.code == Code::TooLarge));
 }
 
 #[test]
