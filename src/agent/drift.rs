@@ -154,7 +154,11 @@ pub fn compare_running(
     let drifted = match ignored_variables(context)?.is_empty() {
         true => drifted_options(running, &own_profile(context)?, find),
         // The mail server may be reading entirely different files.
-        false => Vec::new(),
+        false => Ok(Vec::new()),
+    };
+    let Ok(drifted) = drifted else {
+        context.emit(AgentEvent::RunningNotCompared);
+        return Ok(());
     };
     // The name of an option includes those of its scopes, which may come from a secret.
     let redactor = load_redactor(context)?;

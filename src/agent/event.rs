@@ -48,6 +48,8 @@ pub enum AgentEvent<'a> {
     DriftReverted { path: &'a [u8], backup: Option<&'a [u8]> },
     /// An uncommitted change could not be reverted.
     DriftNotReverted(&'a Error),
+    /// The running configuration is too large to look for drift in it.
+    RunningNotCompared,
     /// An update that was interrupted before it passed its checks has been reverted.
     InterruptedUpdateReverted,
     /// After that, the mail server could not be asked to reload.

@@ -12,7 +12,7 @@ use ecconfigd_evaluate::{
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::assumptions::IMPLICIT_SETTINGS;
-use ecconfigd_momentum::config::{Severity, decode, parse};
+use ecconfigd_momentum::config::{Code, Severity, decode, parse};
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_momentum::masking::{MASK, mask};
 
@@ -37,22 +37,30 @@ pub struct DriftedOption {
     running: Vec<String>,
 }
 
+/// The running configuration is one text for the whole site, and exceeds the limits of the parser or the evaluator.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the running configuration is too large to compare with the committed files")]
+pub struct RunningTooLarge;
+
 /// Compares a running configuration with the files that a node reads. Returns an empty list if either side cannot be
 /// parsed, or if the node may read other files.
 ///
 /// `find` looks up a path in the working copy. The path of a directory is empty or ends with a slash.
+///
+/// # Errors
+/// As for [`running_configuration`].
 pub fn drifted_options(
     running: &[u8],
     node: &NodeProfile,
     find: &mut dyn FnMut(&str) -> Option<IncludeTarget>,
-) -> Vec<DriftedOption> {
-    let Some(running) = running_configuration(running).filter(|_| !node.searches_outside()) else {
-        return Vec::new();
+) -> Result<Vec<DriftedOption>, RunningTooLarge> {
+    let Some(running) = running_configuration(running)?.filter(|_| !node.searches_outside()) else {
+        return Ok(Vec::new());
     };
-    let Some(paths) = list(find) else { return Vec::new() };
+    let Some(paths) = list(find) else { return Ok(Vec::new()) };
     let files = NodeFiles { node, paths, find: RefCell::new(find) };
-    let Ok(site) = Site::read_configuration(&files) else { return Vec::new() };
-    running_differences(&running, site.configuration())
+    let Ok(site) = Site::read_configuration(&files) else { return Ok(Vec::new()) };
+    Ok(running_differences(&running, site.configuration()))
 }
 
 /// Compares a [`running_configuration`] with that of the first node of `committed`.
@@ -115,18 +123,24 @@ fn is_implicit(option: MergedOption<'_>) -> bool {
 
 /// Parses the output of `config showrecurse`, which may be larger than a file that is checked. `None` if it
 /// has a syntax error.
-pub fn running_configuration(content: &[u8]) -> Option<Configuration> {
+///
+/// # Errors
+/// If it has too many tokens or statements.
+pub fn running_configuration(content: &[u8]) -> Result<Option<Configuration>, RunningTooLarge> {
     let (text, _) = decode(content);
     let syntax = parse(&text);
+    if syntax.diagnostics.iter().any(|found| found.code == Code::TooLarge) {
+        return Err(RunningTooLarge);
+    }
     if syntax.diagnostics.iter().any(|found| found.severity == Severity::Error) {
-        return None;
+        return Ok(None);
     }
     let source = Arc::new(Source::new(&text, &syntax.scope));
     let paths = vec![format!("{GLOBAL}/{MAIN_FILE}")];
     let load = &mut |_: &str| Some(Arc::clone(&source));
     let running = Configurations::read(paths, &[], true, &|_| false, load).mail_server;
     let is_read = running.gaps().all(|gap| gap.include.is_some());
-    is_read.then_some(running)
+    if is_read { Ok(Some(running)) } else { Err(RunningTooLarge) }
 }
 
 /// The stanzas that lead to an option, such as `domain "example.com" > `, unless they are too long.
@@ -225,11 +239,20 @@ mod tests {
                 .filter_map(|(it, _)| it.strip_prefix(path)?.split_inclusive('/').next());
             Some(IncludeTarget::Directory(below.map(str::to_owned).collect()))
         };
-        drifted_options(running.as_bytes(), node, find).iter().map(ToString::to_string).collect()
+        drifted_options(running.as_bytes(), node, find)
+            .unwrap()
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     fn drift(running: &str, main: &str) -> String {
         drift_of(running, &NodeProfile::new("mta1", None, None), &[("mta1/ecelerity.conf", main)])
+    }
+
+    #[test]
+    fn huge_running_configuration_is_not_taken_for_one_without_drift() {
+        assert!(running_configuration("a = 1\n".repeat(140_000).as_bytes()).is_err());
     }
 
     #[test]

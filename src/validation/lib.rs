@@ -37,8 +37,8 @@ mod tests;
 pub use analyze::{FileAnalysis, analyze, analyze_oversized};
 pub use change::{validate_all, validate_change};
 pub use drift::{
-    DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options, running_configuration,
-    running_differences,
+    DriftedOption, EDITS_FILE, RUNNING_FILE, RunningTooLarge, drifted_options,
+    running_configuration, running_differences,
 };
 pub use foreign::KeyFileSummary;
 pub use format::{Format, MAX_CONFIGURATION};

@@ -14,7 +14,7 @@ use ecconfigd_momentum::answers::{Product, evaluated_value};
 use ecconfigd_momentum::assumptions::{
     CONSOLE_PROGRAM, DoctorCheck, EVAL_REQUEST, RUNNING_REQUEST,
 };
-use ecconfigd_validation::{counted, running_configuration, running_differences};
+use ecconfigd_validation::{RunningTooLarge, counted, running_configuration, running_differences};
 
 use super::masking::Masker;
 use super::{DoctorResult, Examination, NoAnswer};
@@ -35,6 +35,7 @@ pub enum Running {
     Parsed(Box<Configuration>),
     /// The console does not answer at all, which another check reports.
     NotAsked,
+    TooLarge,
     /// The output is not a configuration, for this reason.
     Unusable(String),
 }
@@ -54,8 +55,9 @@ pub fn read_running(examination: &Examination<'_>, version: Option<&Output>) -> 
         return Running::Unusable(format!("printed no configuration ({})", output.status));
     }
     match running_configuration(&output.stdout) {
-        Some(configuration) => Running::Parsed(Box::new(configuration)),
-        None => Running::Unusable("printed text that eccfg cannot parse".to_owned()),
+        Ok(Some(configuration)) => Running::Parsed(Box::new(configuration)),
+        Err(RunningTooLarge) => Running::TooLarge,
+        Ok(None) => Running::Unusable("printed text that eccfg cannot parse".to_owned()),
     }
 }
 
@@ -68,6 +70,7 @@ pub fn check_running(
     let running = match running {
         Running::Parsed(running) => running,
         Running::NotAsked => return Ok(DoctorResult::unknown(check, "needs the console")),
+        Running::TooLarge => return Ok(DoctorResult::unknown(check, RunningTooLarge)),
         Running::Unusable(reason) => {
             let fix = format!(
                 "make sure that the console allows the command; if it does, {REPORT_A_BUG}"
@@ -240,7 +243,7 @@ mod tests {
     use super::*;
 
     fn queried(text: &str) -> Vec<String> {
-        let configuration = running_configuration(text.as_bytes()).unwrap();
+        let configuration = running_configuration(text.as_bytes()).unwrap().unwrap();
         queries(&configuration)
             .iter()
             .map(|query| format!("{} = {}", query.words, query.expected))

@@ -116,6 +116,7 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
         AgentEvent::RestartNeeded { reason } => {
             warn_and_log(output, &format!("restart the mail server to apply {reason}"))
         }
+        AgentEvent::RunningNotCompared => output.warn(format_args!("cannot detect drift: {}", ecconfigd_validation::RunningTooLarge)),
         AgentEvent::RestartUnknown(error) => output.warn(format_args!(
             "cannot determine whether this change needs a restart of the mail server: {error}"
         )),

@@ -64,5 +64,5 @@ fn options(visit: &Visit, row: &FleetRow<'_>) -> Option<String> {
             _ => None,
         }
     });
-    Some(drifted.iter().take(MAX_OPTIONS).map(ToString::to_string).collect())
+    Some(drifted.ok()?.iter().take(MAX_OPTIONS).map(ToString::to_string).collect())
 }

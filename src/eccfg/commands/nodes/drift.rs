@@ -101,7 +101,10 @@ impl ServerFiles {
                 .map_or((&*row.subcluster, path), |path| (GLOBAL, path));
             self.committed(row, subcluster, path).map_err(|error| failure = Some(error)).ok()?
         });
-        let lines: String = drifted.iter().map(ToString::to_string).collect();
+        let lines: String = match drifted {
+            Ok(options) => options.iter().map(ToString::to_string).collect(),
+            Err(too_large) => format!("note: {too_large}\n"),
+        };
         failure.map_or(Ok(Some(format!("--- committed\n+++ running\n{lines}"))), Err)
     }
 
