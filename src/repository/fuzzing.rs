@@ -27,7 +27,8 @@ const OPTIONS: ReceiveOptions<'static> = ReceiveOptions {
 /// Fuzzes the pack checker, which must copy an accepted pack unchanged.
 pub fn pack_copy(data: &[u8]) {
     let mut copied = Vec::new();
-    let copy = CheckedPack::new(data, &OPTIONS).and_then(|copy| copy.copy_to(&mut copied));
+    let copy = CheckedPack::new(data, &OPTIONS)
+        .and_then(|copy| copy.copy_to(&mut copied, &mut Default::default()));
     assert!(copy.is_err() || copied == data);
 }
 
@@ -43,8 +44,8 @@ pub fn pack_objects(mut data: &[u8]) {
     }
     let mut pack = [&b"PACK\0\0\0\x02"[..], &objects.to_be_bytes(), &entries].concat();
     pack.extend_from_slice(&Sha1::digest(&pack));
-    let copy =
-        CheckedPack::new(&pack[..], &OPTIONS).and_then(|copy| copy.copy_to(&mut std::io::sink()));
+    let copy = CheckedPack::new(&pack[..], &OPTIONS)
+        .and_then(|copy| copy.copy_to(&mut std::io::sink(), &mut Default::default()));
     if copy.is_ok() {
         let dir = tempfile::tempdir().expect("cannot create a temporary directory");
         let received = Quarantine::receive_standalone(dir.path(), &pack[..]);

@@ -10,6 +10,7 @@ use flate2::{Decompress, FlushDecompress, Status};
 use git2::{ObjectType, Oid};
 
 use super::delta_check::{Encoding, PackEntry};
+use crate::objects::large::LargeObjectGuard;
 use crate::{Error, ReceiveOptions};
 
 /// Maximum size of a commit, tree or tag, in bytes. Each is loaded into memory to be checked.
@@ -90,10 +91,11 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     pub(crate) fn copy_to(
         mut self,
         output: &mut impl Write,
+        large: &mut LargeObjectGuard,
     ) -> Result<(Vec<PackEntry>, u64), Error> {
         output.write_all(&self.header).map_err(write_error)?;
         for _ in 0..self.entries {
-            self.copy_entry(output)?;
+            self.copy_entry(output, large)?;
         }
         let end = self.offset;
         self.copy_bytes::<HASH_LEN>(output)?;
@@ -103,7 +105,11 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         }
     }
 
-    fn copy_entry(&mut self, output: &mut impl Write) -> Result<(), Error> {
+    fn copy_entry(
+        &mut self,
+        output: &mut impl Write,
+        large: &mut LargeObjectGuard,
+    ) -> Result<(), Error> {
         let start = self.offset;
         let (kind, length) = self.read_entry_header(output)?;
         let limit = self.options.limits.object;
@@ -112,6 +118,8 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             BLOB | REF_DELTA | OFS_DELTA => check_limit(length, limit)?,
             _ => return Err(corrupt("unknown object type")),
         }
+        // The indexer maps the whole entry to compute its checksum.
+        large.admit_bytes(length);
         let mut name = Oid::ZERO_SHA1;
         let base = match kind {
             OFS_DELTA => Some(self.read_offset_base(start, output)?),
@@ -354,7 +362,7 @@ mod tests {
         let options = ReceiveOptions { limits, should_continue: &|| true };
         let copy = CheckedPack::new(bytes, &options)?;
         let mut output = Vec::new();
-        copy.copy_to(&mut output).map(|_| output)
+        copy.copy_to(&mut output, &mut LargeObjectGuard::default()).map(|_| output)
     }
 
     #[track_caller]
@@ -423,7 +431,9 @@ mod tests {
         let options = ReceiveOptions { limits: ALL, should_continue: &|| true };
         // The input arrives in several pieces.
         let input = BufReader::with_capacity(1000, &bytes[..]);
-        let copied = CheckedPack::new(input, &options).unwrap().copy_to(&mut Vec::new());
+        let copied = CheckedPack::new(input, &options)
+            .unwrap()
+            .copy_to(&mut Vec::new(), &mut LargeObjectGuard::default());
         let error = copied.unwrap_err();
         assert!(error.to_string().contains("larger than its content"), "{error}");
     }
@@ -432,7 +442,9 @@ mod tests {
     fn copying_stops_when_the_client_disconnects() {
         let bytes = pack(&[&blob(&[1; 100])]);
         let options = ReceiveOptions { limits: ALL, should_continue: &|| false };
-        let copied = CheckedPack::new(&bytes[..], &options).unwrap().copy_to(&mut Vec::new());
+        let copied = CheckedPack::new(&bytes[..], &options)
+            .unwrap()
+            .copy_to(&mut Vec::new(), &mut LargeObjectGuard::default());
         assert!(matches!(copied, Err(Error::Cancelled)));
     }
 

@@ -256,11 +256,11 @@ fn index_pack(
     (dir, odb): (&Path, &Odb<'_>),
     options: &ReceiveOptions<'_>,
 ) -> Result<PushedPack, Error> {
+    let mut large = LargeObjectGuard::default();
     let mut writer = BufWriter::with_capacity(WRITE_BUFFER, indexer);
-    let (objects, length) = pack.copy_to(&mut writer)?;
+    let (objects, length) = pack.copy_to(&mut writer, &mut large)?;
     let indexer = writer.into_inner().map_err(|error| write_error(error.into_error()))?;
     // The indexer resolves the same deltas as the check, and maps all of a thin pack to hash it again.
-    let mut large = LargeObjectGuard::default();
     large.admit_bytes(length);
     // Until the indexer has finished, the directory contains only the pack, under a temporary name.
     if let Some(file) = fs::read_dir(dir)?.next() {

@@ -13,7 +13,7 @@ static LOCK: FairMutex<()> = FairMutex::new(());
 static RELEASED: Notify = Notify::const_new();
 
 /// Takes the lock when the work first meets a large object, and holds it until dropped. A thread must have only one, and
-/// must not wait for anything else meanwhile.
+/// must not wait for another lock meanwhile.
 #[derive(Default)]
 pub(crate) struct LargeObjectGuard(Option<FairMutexGuard<'static, ()>>);
 
