@@ -17,7 +17,7 @@ use crate::daemon::args::extra::ExtraArgs;
 use crate::daemon::args::{Args, TakeoverOptions};
 use crate::daemon::failure::Failure;
 
-/// A conservative estimate of the import speed, including verification. See docs/performance.md.
+/// A conservative estimate of the import speed, including verification. See benches/import-svn.
 const REVISIONS_PER_SECOND: u64 = 100;
 const BYTES_PER_SECOND: u64 = 5 << 20;
 /// The backup, the new repositories and temporary files are assumed to need this multiple of the original's size. The
