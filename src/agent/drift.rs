@@ -151,10 +151,11 @@ pub fn compare_running(
     running: &[u8],
 ) -> Result<(), Error> {
     let find = &mut |path: &str| committed(working_copy, path);
-    let drifted = match ignored_variables(context)?.is_empty() {
-        true => drifted_options(running, &own_profile(context)?, find),
+    let drifted = if ignored_variables(context)?.is_empty() {
+        drifted_options(running, &own_profile(context)?, find)
+    } else {
         // The mail server may be reading entirely different files.
-        false => Ok(Vec::new()),
+        Ok(Vec::new())
     };
     let Ok(drifted) = drifted else {
         context.emit(AgentEvent::RunningNotCompared);

@@ -44,7 +44,8 @@ pub fn undo(
     let mut options = DiffOptions::new();
     let patch =
         Patch::from_buffers(old, None, new, None, Some(options.context_lines(0).force_text(true)))?;
-    let (mut before, mut done) = (Vec::new(), 0);
+    let mut before = Vec::new();
+    let mut done = 0;
     for number in 0..patch.num_hunks() {
         let (hunk, _) = patch.hunk(number)?;
         let count = hunk.new_lines() as usize;
@@ -67,7 +68,8 @@ mod tests {
         #[test]
         fn every_line_is_either_added_or_mapped(old in "[ab\n]{0,30}", new in "[ab\n]{0,30}") {
             let new_lines: Vec<&str> = new.lines().collect();
-            let (lines, mut added) = (Vec::from_iter((0..new_lines.len()).map(Some)), 0);
+            let lines = Vec::from_iter((0..new_lines.len()).map(Some));
+            let mut added = 0;
             let before = undo(old.as_bytes(), new.as_bytes(), &lines, |_| added += 1).unwrap();
             assert_eq!(before.len(), old.lines().count());
             assert_eq!(before.iter().flatten().count() + added, new_lines.len());
