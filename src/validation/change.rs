@@ -34,8 +34,8 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
     }
     diagnostics
         .extend(limits::omitted_nodes(before, after).and_then(|it| apply(policy, it, false)));
-    diagnostics
-        .extend(limits::still_skipped(before, after).and_then(|found| apply(policy, found, true)));
+    let skipped = limits::still_skipped(before, after, policy);
+    diagnostics.extend(skipped.and_then(|found| apply(policy, found, true)));
     diagnostics.extend(limits::hidden_risks(before, after, policy));
     diagnostics.extend(
         super::removed_peers::find(before, after).and_then(|found| apply(policy, found, false)),

@@ -24,10 +24,15 @@ pub(super) fn skipped() -> Arc<FileAnalysis> {
 }
 
 /// Repeats the warning about skipped files. They all have the same analysis, so an edit of one would pass in silence.
-pub(crate) fn still_skipped(before: &Site, after: &Site) -> Option<FileDiagnostic> {
+pub(crate) fn still_skipped(
+    before: &Site,
+    after: &Site,
+    policy: &ValidationSettings,
+) -> Option<FileDiagnostic> {
     let skipped = skipped();
     let mut paths = after.files.iter().filter(|(path, analysis)| {
         Arc::ptr_eq(analysis, &skipped)
+            && !policy.ignores(path)
             && before.files.get(*path).is_some_and(|old| Arc::ptr_eq(old, &skipped))
     });
     let (first, _) = paths.next()?;
@@ -94,4 +99,22 @@ fn first_unchecked(site: &Site) -> Option<(&str, Span)> {
         let gap = programs(site).flat_map(|it| it.gaps()).find(|it| it.cause == GapCause::Limit)?;
         Some(gap.include.map_or((gap.path, Span::default()), |it| (it.file, it.span)))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_settings::Settings;
+
+    use super::*;
+    use crate::validate_change;
+
+    #[test]
+    fn ignoring_one_skipped_file_does_not_hide_the_others() {
+        let files = ["default/a.conf", "default/b.conf"].map(|path| (path.to_owned(), skipped()));
+        let site = Site { files: files.into(), ..Site::default() };
+        let settings = Settings::parse(b"validation { ignore = ( \"default/a.conf\" ) }").unwrap();
+        let report = validate_change(&site, &site, settings.validation.of("west"));
+        let [found] = &report.diagnostics[..] else { panic!("{:?}", report.diagnostics) };
+        assert_eq!(found.file, "default/b.conf");
+    }
 }
