@@ -37,9 +37,9 @@ pub use checks::{
 pub use overrides::{SnapshotOverrides, stored_overrides};
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use push_rules::{
-    OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict, authorize_creation,
-    entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored, measure_running,
-    targets_live_config, validate_push,
+    MAX_TREE_SIZE_CACHE_BYTES, OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict,
+    authorize_creation, entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored,
+    measure_running, targets_live_config, validate_push,
 };
 pub use secret_copies::{PossibleCopies, check_existing_links};
 pub use settings::{

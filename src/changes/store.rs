@@ -12,11 +12,13 @@ use parking_lot::Mutex;
 use crate::checks::CheckCaches;
 use crate::overrides::{self, from_stored, stored_overrides};
 use crate::proposals::ForecastCache;
+use crate::push_rules::TreeSizeCache;
 
 /// A [`Store`] that applies the changes in the log, and caches the results of checks.
 pub struct ConfigStore {
     store: Arc<Store>,
     pub(crate) checks: CheckCaches,
+    pub(crate) tree_sizes: TreeSizeCache,
     /// The names of the deleted subclusters, on which rules depend.
     pub(crate) deleted: Mutex<Vec<String>>,
     pub(crate) forecast: ForecastCache,
@@ -51,6 +53,7 @@ impl ConfigStore {
         Self {
             store: Arc::new(store),
             checks: CheckCaches::default(),
+            tree_sizes: TreeSizeCache::default(),
             deleted: Mutex::default(),
             forecast: ForecastCache::default(),
         }

@@ -161,7 +161,9 @@ pub const HASH_BYTES: usize = 19 << 20;
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_changes::{MAX_ANALYSIS_BYTES, MAX_DIRECTORY_BYTES, MAX_SITE_BYTES};
+    use ecconfigd_changes::{
+        MAX_ANALYSIS_BYTES, MAX_DIRECTORY_BYTES, MAX_SITE_BYTES, MAX_TREE_SIZE_CACHE_BYTES,
+    };
     use ecconfigd_http::limits::*;
     use ecconfigd_replication::{MAX_PUSHERS, PUSHER_BYTES};
     use ecconfigd_repository::InlinePack;
@@ -193,6 +195,7 @@ mod tests {
         ("cached files", MAX_CACHED_BYTES),
         ("validation cache", MAX_ANALYSIS_BYTES),
         ("most recently validated files", MAX_SITE_BYTES + MAX_DIRECTORY_BYTES),
+        ("sizes of trees", MAX_TREE_SIZE_CACHE_BYTES),
         ("responses", MAX_RESPONSE_BYTES),
         ("small responses", MAX_SMALL_RESPONSE_BYTES),
         ("unpacking, validating and showing files", CONTENT_BYTES),

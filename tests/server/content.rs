@@ -70,7 +70,7 @@ fn path_limits_apply_to_shared_subtrees() {
     let repository = PushFixture::start();
     let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
     let cases =
-        [(40, "a", "nested more than 64 levels"), (3, long.as_str(), "longer than 1024 bytes")];
+        [(40, "a", "is nested too deeply"), (3, long.as_str(), "has a name that is too long")];
     for (depth, name, reason) in cases {
         // If the inner tree is checked first, it is within the limits.
         let inner = repository.below(depth, name, &empty);
@@ -89,8 +89,22 @@ fn a_few_trees_cannot_hold_billions_of_files() {
             repository.directories(&names.map(|name| (name, tree.as_str())))
         })
     };
-    repository.rejects_tree(&ten_to_the(9), "more than 500000 files");
+    repository.rejects_tree(&ten_to_the(9), "more than 50000 files and directories");
     repository.accepts_tree(&ten_to_the(4));
+}
+
+#[test]
+fn long_paths_cannot_multiply_the_memory_of_a_commit() {
+    let repository = PushFixture::start();
+    let blob = bytes(&repository.object("blob", b""));
+    let mut entries = Vec::new();
+    for number in 0..3_000 {
+        entries.extend(format!("{FILE} {number:04}\0").bytes());
+        entries.extend(&blob);
+    }
+    let files = repository.object("tree", &entries);
+    let root = repository.below(5, &"a".repeat(200), &files);
+    repository.rejects_tree(&root, "paths of more than 2 MiB in total");
 }
 
 #[test]

@@ -188,13 +188,16 @@ fn too_many_files_switch_off_neither_refused_risks_nor_the_validation_of_global(
     let server = Server::start();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     accepted(push(&global, "ecconfigd.conf", "validation { refuse_risks = ( all ) }\n", &[]));
-    // Each round doubles the number of files.
-    for round in 0.. {
-        if text(&clone.git(&["ls-files"])).lines().count() > 50_000 {
-            break;
-        }
-        let tree = text(&clone.git(&["write-tree"]));
-        succeeds(clone.git(&["read-tree", &format!("--prefix={round}/"), tree.trim()]));
+    // Each repository stays within the limit of a commit, and together they exceed that of validation.
+    for number in 0..2_000 {
+        global.write(&format!("many/{number}"), "");
+        clone.write(&format!("many/{number}"), "");
+    }
+    accepted(push(&global, "many/last", "", &[]));
+    succeeds(clone.git(&["add", "many"]));
+    let tree = text(&clone.git(&["write-tree", "--prefix=many/"]));
+    for copy in 1..24 {
+        succeeds(clone.git(&["read-tree", &format!("--prefix={copy}/"), tree.trim()]));
     }
     succeeds(clone.git(&["commit", "--quiet", "--message", "Add many files"]));
     let output = clone.git(&["push"]);

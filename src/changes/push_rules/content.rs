@@ -8,10 +8,11 @@ use std::collections::HashSet;
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
 use ecconfigd_repository::tree_walk::TreeVisitor;
-use ecconfigd_repository::{Error, Snapshot, tree_walk};
+use ecconfigd_repository::{Error, RUNNING, Snapshot, tree_walk};
 use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
 
 use super::tree_rules::{LINK, TreeRules, reject_path};
+use super::tree_size::TreeSizeCache;
 use super::{attributes, headers};
 
 /// Maximum size of a commit or tag, in bytes. Every request for a revision reads its commit.
@@ -25,6 +26,7 @@ pub(super) struct PushedContent<'a> {
     pub(super) repository: &'a Repository,
     pub(super) snapshot: &'a Snapshot,
     pub(super) subcluster: &'a str,
+    pub(super) tree_sizes: &'a TreeSizeCache,
     /// Returns false once the client has disconnected.
     pub(super) should_continue: &'a dyn Fn() -> bool,
 }
@@ -35,12 +37,23 @@ impl PushedContent<'_> {
     ///
     /// # Errors
     /// [`Error::BadPack`] with a reason for the client.
-    pub(super) fn check(&self, tip: Oid) -> Result<(), Error> {
-        self.check_all(&[tip])
+    pub(super) fn check(&self, reference: &str, tip: Oid) -> Result<(), Error> {
+        // If the size limits applied to all of `running`, some nodes could keep the others from saving their files.
+        let mut exempt = None;
+        if reference == RUNNING
+            && let Some(running) = self.snapshot.get(RUNNING)
+        {
+            exempt = Some(self.repository.find_commit(running.target.into())?.tree()?);
+        }
+        self.check_commits(&[tip], exempt.as_ref())
     }
 
     /// Like [`Self::check`] for several tips. Shared history is checked once.
     pub(super) fn check_all(&self, tips: &[Oid]) -> Result<(), Error> {
+        self.check_commits(tips, None)
+    }
+
+    fn check_commits(&self, tips: &[Oid], exempt: Option<&Tree<'_>>) -> Result<(), Error> {
         let mut seen = tree_walk::Seen::new();
         let mut objects = NewObjects {
             odb: self.repository.odb()?,
@@ -54,6 +67,8 @@ impl PushedContent<'_> {
             if parents.len() != commit.parent_count() {
                 return Err(Error::BadPack("missing parent commit".into()));
             }
+            // This comes first, because the walk would load trees of any size and depth.
+            self.tree_sizes.check(self.repository, commit.tree_id(), exempt)?;
             tree_walk::walk_new(
                 self.repository,
                 commit.tree_id(),
@@ -61,7 +76,6 @@ impl PushedContent<'_> {
                 &mut seen,
                 &mut objects,
             )?;
-            objects.rules.check_extent(commit.tree_id())?;
         }
         Ok(())
     }
@@ -91,6 +105,7 @@ impl PushedContent<'_> {
     /// Same as [`PushedContent::check`].
     pub(super) fn check_live(&self, tip: Oid, changed: &[String]) -> Result<(), Error> {
         let tree = self.repository.find_commit(tip)?.tree()?;
+        self.tree_sizes.check(self.repository, tree.id(), None)?;
         let mut metadata = changed.iter().filter(|path| is_subversion_metadata(path.as_bytes()));
         if let Some(path) = metadata.find(|path| tree.get_path(path.as_ref()).is_ok()) {
             let reason = "is Subversion metadata; remove .svn from the commit";
@@ -207,10 +222,6 @@ impl TreeVisitor for NewObjects<'_> {
 
     fn is_special(&self, file: &TreeEntry<'_>) -> bool {
         file.filemode_raw() == LINK || file.name_bytes() == b".gitattributes"
-    }
-
-    fn repeated_tree(&mut self) {
-        self.rules.mark_shared_tree();
     }
 
     fn file(&mut self, file: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {

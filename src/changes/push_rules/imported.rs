@@ -9,6 +9,7 @@ use git2::{FileMode, Repository};
 
 use super::attributes;
 use super::content::{MAX_CHECKED_FILE, PushedContent};
+use super::tree_size::TreeSizeCache;
 use crate::ImportedHistory;
 
 /// Returns why this entry cannot be committed, as a phrase that follows the path. `content` is used only for symlinks
@@ -49,6 +50,7 @@ pub(crate) fn check_imported(
         repository,
         snapshot,
         subcluster: &history.subcluster,
+        tree_sizes: &TreeSizeCache::default(),
         should_continue: &|| true,
     };
     let mut tips = Vec::new();

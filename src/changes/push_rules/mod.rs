@@ -9,7 +9,8 @@
 //! | `content` | fsck and connectivity of new commits; add new content checks here |
 //! | `attributes` | git must not convert files: `.gitattributes` |
 //! | `headers` | commit and tag headers |
-//! | `tree_rules` | modes and order of tree entries, and tree size limits |
+//! | `tree_rules` | modes and order of tree entries |
+//! | `tree_size` | the number, depth and length of the paths in a commit |
 //! | `imported` | the rules that apply to a history imported from Subversion |
 //! | `running_size` | no rule: measures what a change adds to `running` |
 //! | `other_authors` | no rule: finds revisions whose author is not the pushing account |
@@ -26,6 +27,7 @@ mod imported;
 mod other_authors;
 mod running_size;
 mod tree_rules;
+mod tree_size;
 mod validate;
 
 pub use commit_rules::{authorize_creation, is_signed_payload_stored};
@@ -33,4 +35,6 @@ pub(super) use imported::check_imported;
 pub use imported::{entry_rejection_reason, is_ordinary_ref};
 pub use other_authors::OtherAuthorRevisions;
 pub use running_size::measure_running;
+pub use tree_size::MAX_TREE_SIZE_CACHE_BYTES;
+pub(super) use tree_size::TreeSizeCache;
 pub use validate::{PushPart, PushValidation, Pusher, Verdict, targets_live_config, validate_push};

@@ -123,7 +123,13 @@ pub fn validate_push(
         for ((part, &repository), snapshot) in parts.iter().zip(repositories).zip(&snapshots) {
             let PushPart { subcluster, commands, pusher, .. } = *part;
             let name = subcluster.name().as_str();
-            let content = PushedContent { repository, snapshot, subcluster: name, should_continue };
+            let content = PushedContent {
+                repository,
+                snapshot,
+                subcluster: name,
+                tree_sizes: &store.tree_sizes,
+                should_continue,
+            };
             let checked = match pusher.rights {
                 PushRights::All => content.check_batch(commands),
                 _ => HashSet::new(),
@@ -281,7 +287,7 @@ impl PushValidator<'_> {
             return Ok(Verdict::Rejected(Problem::new(ErrorCode::Stale, reason)));
         }
         if !self.checked.contains(&tip) {
-            self.content.check(tip)?;
+            self.content.check(&command.name, tip)?;
         }
         let mut paths = match targets_live_config(command) || command.name == RUNNING {
             true => changed_between(self.repository, self.before(command)?, tip)?,

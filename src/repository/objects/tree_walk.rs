@@ -12,8 +12,6 @@ pub trait TreeVisitor {
     /// Visits a directory before its entries. `path` does not end with a slash, and is empty for
     /// the root.
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error>;
-    /// Called for a tree that was already visited at another path. Its entries are skipped.
-    fn repeated_tree(&mut self) {}
     /// Visits an entry that is not a tree, with its full path.
     fn file(&mut self, entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error>;
     /// Whether to visit a file even if its blob has been seen, because its name or mode matters.
@@ -71,11 +69,7 @@ struct Walk<'a, V> {
 
 impl<V: TreeVisitor> Walk<'_, V> {
     fn tree(&mut self, id: Oid, bases: &[Oid], path: &mut Vec<u8>) -> Result<(), Error> {
-        if bases.contains(&id) {
-            return Ok(());
-        }
-        if !self.seen.insert((id, true)) {
-            self.visit.repeated_tree();
+        if bases.contains(&id) || !self.seen.insert((id, true)) {
             return Ok(());
         }
         let tree = self.repository.find_tree(id)?;
