@@ -21,7 +21,7 @@ pub const MAX_OBJECT: usize = 64 << 20;
 /// read stays resident, up to 8 GiB.
 const PACK_WINDOW: usize = 4 << 20;
 const MAPPED_PACKS: usize = 32 << 20;
-/// Maximum number of objects in a pushed pack.
+/// Maximum number of objects in a pack, which may hold an entire history.
 pub const MAX_OBJECTS: usize = 2_000_000;
 
 /// Sets the global options. Call this once, before opening any repository and while the process is single-threaded,

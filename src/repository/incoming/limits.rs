@@ -25,7 +25,8 @@ impl PackLimits {
     /// The limits for administrators, and for packs that this server builds.
     pub const ADMINISTRATOR: Self = Self {
         packed: 2 << 30,
-        objects: MAX_OBJECTS,
+        // Ten years of changes have about 100,000.
+        objects: 250_000,
         object: MAX_OBJECT as u64,
         unpacked: 8 << 30,
         work: 1 << 40,
@@ -59,6 +60,7 @@ impl ReceiveOptions<'static> {
     /// Options for a pack that may contain an entire history, built by this server or another member.
     pub(crate) const HISTORY: Self = Self {
         limits: PackLimits {
+            objects: MAX_OBJECTS,
             unpacked: PackLimits::ADMINISTRATOR.work,
             base_memory: 512 << 20,
             ..PackLimits::ADMINISTRATOR

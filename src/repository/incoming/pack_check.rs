@@ -15,6 +15,8 @@ use crate::{Error, ReceiveOptions};
 
 /// Maximum size of a commit, tree or tag, in bytes. Each is loaded into memory to be checked.
 const MAX_NON_BLOB: u64 = 32 << 20;
+/// Roughly the memory that libgit2 and this check keep for each object until the pack is indexed.
+const INDEXED_OBJECT_BYTES: u64 = 160;
 /// The largest delta base that libgit2 is assumed to cache, in bytes. Larger ones are resolved again for each delta
 /// (`GIT_PACK_CACHE_SIZE_LIMIT` and `..._MEMORY_LIMIT` in pack.h).
 const MAX_CACHED_OBJECT: u64 = 64 << 10;
@@ -93,6 +95,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         output: &mut impl Write,
         large: &mut LargeObjectGuard,
     ) -> Result<(Vec<PackEntry>, u64), Error> {
+        large.admit_bytes(u64::from(self.entries) * INDEXED_OBJECT_BYTES);
         output.write_all(&self.header).map_err(write_error)?;
         for _ in 0..self.entries {
             self.copy_entry(output, large)?;
