@@ -2,6 +2,7 @@
 
 mod dates;
 mod durations;
+mod work_timer;
 
 use std::fmt::Display;
 use std::time::Instant;
@@ -11,6 +12,7 @@ pub use jiff::tz::TimeZone;
 
 pub use self::dates::{TimeError, TimePeriod, parse_exact, parse_future, parse_past};
 pub use self::durations::{DAY, DurationError, format_duration, parse_duration, parse_lifetime};
+pub use self::work_timer::WorkTimer;
 
 /// The current time in Unix seconds.
 pub fn unix_now() -> i64 {

@@ -1,8 +1,9 @@
 //! Validates a change to a subcluster's live configuration.
 
 use std::collections::HashSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use ecconfigd_base::time::WorkTimer;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Severity;
@@ -257,7 +258,9 @@ impl LiveChange<'_> {
         let is_global_error =
             |it: &FileDiagnostic| is_in_global(it) && it.diagnostic.severity == Severity::Error;
         let mut seen: HashSet<_> = reported.diagnostics.iter().map(identity).collect();
-        let (deadline, mut skipped) = (Instant::now() + MAX_EFFECTS_TIME, 0);
+        // By the wall clock, slow pushes of others would use up the time while they hold the validation lock.
+        let timer = WorkTimer::start();
+        let mut skipped = 0;
         for (name, snapshot) in self.store.snapshots() {
             let subcluster = self.store.get_if_open(name.as_str()).and_then(Result::ok);
             let (Some(subcluster), Some(head)) = (subcluster, snapshot.head) else { continue };
@@ -266,7 +269,7 @@ impl LiveChange<'_> {
             if name.as_str() == GLOBAL || is_other_half || policy.is_off() {
                 continue;
             }
-            if Instant::now() > deadline {
+            if timer.elapsed() > MAX_EFFECTS_TIME {
                 skipped += 1;
                 continue;
             }
