@@ -199,7 +199,7 @@ fn machine(
 ) -> io::Result<StateMachine> {
     let pair = Pair::load(&layout.certificates()).map_err(io::Error::other)?;
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
-    let key = tls.key().map_err(io::Error::other)?.to_string();
+    let key = tls.key().to_string();
     let store = ConfigStore::open_for_member(layout.repositories()).map_err(io::Error::other)?;
     let log = LogStore::new(database, Arc::new(Inbox::open(store.dir())?))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));

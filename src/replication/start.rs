@@ -56,7 +56,7 @@ impl LogConfig {
     /// Starts the member. A newly admitted server begins with an empty log.
     pub(super) fn start(&self, name: &str) -> io::Result<Arc<Member>> {
         fs::create_dir_all(self.layout.cluster())?;
-        let key = self.tls.key().map_err(io::Error::other)?.to_string();
+        let key = self.tls.key().to_string();
         let introduction = self.introduction()?;
         let is_clustered = self.layout.introduction().exists();
         let mut database = Arc::new(self.database(&introduction, &key)?);
@@ -92,8 +92,7 @@ impl LogConfig {
             self.port.clone(),
         ));
         let presented = self.tls.clone();
-        let access =
-            Arc::new(KeyRights::new(Box::new(move || presented.key().ok()), state.clone()));
+        let access = Arc::new(KeyRights::new(Box::new(move || presented.key()), state.clone()));
         let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
         let membership = LocalMembership::new(access, tls.into(), introductions, is_clustered);

@@ -55,11 +55,8 @@ impl ServerTls {
     }
 
     /// The key of the current certificate.
-    ///
-    /// # Errors
-    /// [`Error::Presented`] if the certificate cannot be parsed.
-    pub fn key(&self) -> Result<KeyId, Error> {
-        KeyId::of(&self.presented.current().cert[0])
+    pub fn key(&self) -> KeyId {
+        self.presented.key()
     }
 }
 

@@ -13,6 +13,7 @@ use super::error::Error;
 use super::leaf::Fingerprint;
 use super::node_key;
 use super::pair::Pair;
+use super::trust::KeyId;
 
 /// Server-side TLS. The certificate can be replaced at any time: open connections are unaffected, and new handshakes
 /// use the new certificate.
@@ -30,6 +31,10 @@ pub(super) struct PresentedCertificate(ArcSwap<Pair>);
 impl PresentedCertificate {
     pub(super) fn current(&self) -> Arc<CertifiedKey> {
         self.0.load().certified.clone()
+    }
+
+    pub(super) fn key(&self) -> KeyId {
+        KeyId::of_leaf(&self.0.load().leaf)
     }
 }
 

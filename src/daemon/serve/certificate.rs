@@ -97,10 +97,10 @@ impl Certificate {
                     pair.fingerprint(),
                     pair.expiry_date(),
                 );
-                let key = self.tls.key().ok();
+                let key = self.tls.key();
                 self.tls.swap(pair);
                 self.last_poll.lock().due = None;
-                if self.tls.key().ok() != key {
+                if self.tls.key() != key {
                     tracing::warn!(
                         "this server has a new key; run `eccfg trust HOST` on each node and, in a cluster, \
                          run `eccfg join MEMBER` on this host and restart the server",

@@ -190,7 +190,7 @@ fn send(
 ) -> io::Result<Bytes> {
     let pair = Pair::load(&layout.certificates()).map_err(io::Error::other)?;
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
-    let key = tls.key().map_err(io::Error::other)?.to_string();
+    let key = tls.key().to_string();
     let name = format!("ecconfigd on {address}");
     let link =
         PeerLink::new(MemberInfo { name, address: address.to_string(), key }, Arc::default(), tls);

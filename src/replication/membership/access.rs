@@ -37,7 +37,7 @@ pub enum KeyRight {
 type Metrics = WatchReceiverOf<Types, RaftMetrics>;
 
 /// Returns the key that this server presents. It can be replaced while the server runs.
-type OwnKey = Box<dyn Fn() -> Option<KeyId> + Send + Sync>;
+type OwnKey = Box<dyn Fn() -> KeyId + Send + Sync>;
 
 pub struct KeyRights {
     own_key: OwnKey,
@@ -78,7 +78,7 @@ impl KeyRights {
     }
 
     pub fn is_own(&self, key: &KeyId) -> bool {
-        (self.own_key)() == Some(*key)
+        (self.own_key)() == *key
     }
 
     fn is_member(&self, key: &str) -> bool {
@@ -200,7 +200,7 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let introduced = introduced.iter().map(|number| member(*number)).collect();
         let state = Arc::new(StateStore::open(database, 1, introduced).unwrap());
-        let rights = KeyRights::new(Box::new(|| Some(key(1))), state.clone());
+        let rights = KeyRights::new(Box::new(|| key(1)), state.clone());
         (dir, state, rights)
     }
 

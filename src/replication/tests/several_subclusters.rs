@@ -193,10 +193,8 @@ fn two_members(roots: &[tempfile::TempDir; 2]) -> ([LogServer; 2], String) {
     let list = format!("msgc_server {{\npeers = [\nm0 = \"{a}\"\nm1 = \"{b}\"\n]\n}}\n");
     let first = LogServer::first(roots[0].path());
     first.propose(&[first.commit("global", list.as_bytes())]).unwrap();
-    let introduction = first
-        .log
-        .admit(Submission::by_server(), "m1", tls(roots[1].path()).key().unwrap())
-        .unwrap();
+    let introduction =
+        first.log.admit(Submission::by_server(), "m1", tls(roots[1].path()).key()).unwrap();
     let layout = Layout::new(roots[1].path());
     fs::create_dir_all(layout.cluster()).unwrap();
     fs::write(layout.introduction(), serde_json::to_vec(&introduction).unwrap()).unwrap();

@@ -137,7 +137,11 @@ impl KeyId {
     /// [`Error::Presented`] if the certificate cannot be parsed.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, Error> {
         let leaf = LeafCertificate::parse(certificate).map_err(Error::Presented)?;
-        Ok(Self(Sha256::digest(leaf.public_key).into()))
+        Ok(Self::of_leaf(&leaf))
+    }
+
+    pub(crate) fn of_leaf(leaf: &LeafCertificate) -> Self {
+        Self(Sha256::digest(&leaf.public_key).into())
     }
 }
 

@@ -8,7 +8,7 @@ use crate::visit::Visit;
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let (host, account) = (&visit.host, &visit.visitor.caller.account.name);
     let fingerprint = visit.app.tls.fingerprint();
-    let pin = visit.app.tls.key().map_err(|error| Error::Unavailable(error.to_string()))?;
+    let pin = visit.app.tls.key();
     let mut page = Page::new("Help");
     page.subtitle = "These commands are filled in for this server and your account.".into();
     for (heading, explanation, commands) in [

@@ -48,7 +48,7 @@ impl FakeMember {
         let tls = Arc::new(ServerTls::new(pair).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let key = tls.key().unwrap().to_string();
+        let key = tls.key().to_string();
         let acceptor: TlsAcceptor = Arc::new(tls.for_members(Arc::new(AnyKey)).unwrap()).into();
         let connections = Arc::new(AtomicUsize::new(0));
         tokio::spawn(serve(listener, acceptor, connections.clone()));
