@@ -230,6 +230,25 @@ fn tree_with_a_file_mode_is_rejected() {
 }
 
 #[test]
+fn fetch_of_an_unchecked_object_is_bounded() {
+    let repository = PushFixture::start();
+    let clone = &repository.clone;
+    let blob = repository.object("blob", b"");
+    let entry = format!("{FILE},{blob},{}file", "a/".repeat(300));
+    succeeds(clone.git(&["update-index", "--add", "--cacheinfo", &entry]));
+    let hidden = repository.commit(succeeds(clone.git(&["write-tree"])).trim(), "HEAD");
+    let tip = repository.commit("HEAD:", "HEAD");
+    let list = ["rev-list", "--objects", "--no-object-names", &tip, &hidden, "^HEAD"];
+    let objects: Vec<String> = succeeds(clone.git(&list)).lines().map(str::to_owned).collect();
+    let report = repository.push_objects(&objects, &tip);
+    assert!(report.contains("ok refs/heads/boot"), "{report}");
+
+    let other = repository.server.git().clone_of("default");
+    fails(other.git(&["fetch", "origin", &hidden]));
+    succeeds(other.git(&["fetch"]));
+}
+
+#[test]
 fn commit_with_missing_objects_is_rejected() {
     let repository = PushFixture::start();
     let clone = &repository.clone;

@@ -67,7 +67,7 @@ impl PushedContent<'_> {
             if parents.len() != commit.parent_count() {
                 return Err(Error::BadPack("missing parent commit".into()));
             }
-            // This comes first, because the walk would load trees of any size and depth.
+            // This comes first, because the walk would load trees of any size.
             self.tree_sizes.check(self.repository, commit.tree_id(), exempt)?;
             tree_walk::walk_new(
                 self.repository,

@@ -162,17 +162,22 @@ fn newest_first(
     let odb = repository.odb()?;
     let mut commits = Vec::new();
     for &id in wanted {
-        if odb.read_header(id)?.1 == ObjectType::Commit {
-            commits.push(repository.find_commit(id)?);
+        if odb.read_header(id)?.1 == ObjectType::Commit
+            && let Ok(commit) = repository.find_commit(id)
+        {
+            commits.push((revision_number(id), commit.time().seconds(), id));
         }
     }
-    commits.sort_by_cached_key(|commit| (revision_number(commit.id()), commit.time().seconds()));
+    commits.sort_unstable();
     let mut list = ObjectList { unlisted: wanted.clone(), listed: Vec::new() };
     let mut seen = Seen::new();
-    for commit in commits {
+    for (_, _, id) in commits {
+        let commit = repository.find_commit(id)?;
         let bases: Vec<Oid> = commit.parents().map(|parent| parent.tree_id()).collect();
-        tree_walk::walk_new(repository, commit.tree_id(), &bases, &mut seen, &mut list)?;
-        list.add(commit.id(), b"");
+        // An unreachable commit may be invalid, which must not block all repacks. Its objects merely get no names, and
+        // writing the pack still detects damage.
+        let _ = tree_walk::walk_new(repository, commit.tree_id(), &bases, &mut seen, &mut list);
+        list.add(id, b"");
     }
     let others = list.unlisted.into_iter().map(|id| NamedObject { id, name: None });
     Ok(list.listed.into_iter().rev().chain(others).collect())
@@ -282,6 +287,36 @@ mod tests {
         // A whole tree takes about 1,000 bytes.
         let per_revision = new.bytes() / REVISIONS as u64;
         assert!(per_revision < 350, "{per_revision} bytes");
+    }
+
+    #[test]
+    fn objects_that_no_push_check_has_seen_are_repacked() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = dir.path().join("objects");
+        let source = Repository::init_bare(&dir).unwrap();
+        let source = crate::incoming::new_objects::in_memory(source).unwrap();
+        let mut builder = source.packbuilder().unwrap();
+        let mut add = |kind, content: &[u8]| {
+            let id = source.odb().unwrap().write(kind, content).unwrap();
+            builder.insert_object(id, None).unwrap();
+            id
+        };
+        let mut nested = add(ObjectType::Tree, b"");
+        for _ in 0..10_000 {
+            nested = add(ObjectType::Tree, &[b"40000 a\0", nested.as_bytes()].concat());
+        }
+        let missing = Oid::from_bytes(&[1; 20]).unwrap();
+        for tree in [nested, missing] {
+            let ident = "a <a@localhost> 0 +0000";
+            let commit = format!("tree {tree}\nauthor {ident}\ncommitter {ident}\n\n");
+            add(ObjectType::Commit, commit.as_bytes());
+        }
+        builder.write(&objects.join("pack"), 0o440).unwrap();
+
+        let repository = Repository::open_bare(&dir).unwrap();
+        let old = pack_list::list(&objects).unwrap();
+        let new = write_deltified_pack(&repository, &objects, &old, |_| None).unwrap();
+        assert_eq!(new.objects, old[0].objects);
     }
 
     #[test]

@@ -6,6 +6,11 @@ use git2::{ObjectType, Oid, Repository, Sort, Tree, TreeEntry};
 
 use crate::Error;
 
+/// Bounds the recursion for an adopted repository, whose objects no push check has seen.
+const MAX_NESTING: usize = 4 * ecconfigd_momentum::MAX_DEPTH;
+/// Maximum number of trees that a tree is compared with, because all are in memory at once.
+const MAX_BASES: usize = 2;
+
 /// Visits new trees and blobs.
 #[expect(clippy::missing_errors_doc, reason = "any error of the visitor ends the walk")]
 pub trait TreeVisitor {
@@ -26,14 +31,14 @@ pub type Seen = HashSet<(Oid, bool)>;
 /// The order in which commits must be walked; see [`walk_new`].
 pub const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
 
-/// Visits the entries of `tree` that differ from the entry at the same path in each of `bases` and are not in `seen`.
-/// The cost depends on the size of the change, not the size of the tree.
+/// Visits the entries of `tree` that differ from the entry at the same path in the first two `bases` and are not in
+/// `seen`. The cost depends on the size of the change, not the size of the tree.
 ///
 /// A tree in `seen` is skipped with all its entries, so everything in `bases` must be known or already visited. Walk
 /// parents before their children, or a revert commit would hide new objects.
 ///
 /// # Errors
-/// Those of the visitor, or if a tree cannot be read.
+/// Those of the visitor, or if a tree cannot be read or is nested too deeply.
 pub fn walk_new(
     repository: &Repository,
     tree: Oid,
@@ -41,6 +46,7 @@ pub fn walk_new(
     seen: &mut Seen,
     visit: &mut impl TreeVisitor,
 ) -> Result<(), Error> {
+    let bases = &bases[..bases.len().min(MAX_BASES)];
     Walk { repository, seen, visit }.tree(tree, bases, &mut Vec::new())
 }
 
@@ -71,6 +77,9 @@ impl<V: TreeVisitor> Walk<'_, V> {
     fn tree(&mut self, id: Oid, bases: &[Oid], path: &mut Vec<u8>) -> Result<(), Error> {
         if bases.contains(&id) || !self.seen.insert((id, true)) {
             return Ok(());
+        }
+        if path.split(|byte| *byte == b'/').count() > MAX_NESTING {
+            return Err(Error::BadPack(format!("tree {id} is nested too deeply")));
         }
         let tree = self.repository.find_tree(id)?;
         self.visit.tree(&tree, path)?;
