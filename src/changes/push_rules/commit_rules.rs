@@ -6,7 +6,7 @@ use ecconfigd_git::commit_signature::{CommitSignature, signed_payload};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_repository::{
-    Error, Quarantine, RemovedRepository, Subcluster, SubclusterName, changed_between,
+    Error, PathBudget, Quarantine, RemovedRepository, Subcluster, SubclusterName, changed_between,
     changed_paths, new_objects,
 };
 use ecconfigd_settings::ActiveSettings;
@@ -202,10 +202,16 @@ fn appended_revisions(
 /// The files that any of the new commits changes.
 fn touched_paths(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<String>, Error> {
     let mut paths = BTreeSet::new();
+    let mut budget = PathBudget::default();
     for commit in new_commits(repository, live, tip)? {
         let parents: Vec<Oid> = repository.find_commit(commit)?.parent_ids().collect();
         for parent in if parents.is_empty() { vec![Oid::ZERO_SHA1] } else { parents } {
-            paths.extend(changed_between(repository, parent, commit)?);
+            for path in changed_between(repository, parent, commit)? {
+                if !paths.contains(&path) {
+                    budget.charge(path.as_bytes())?;
+                    paths.insert(path);
+                }
+            }
         }
     }
     Ok(paths.into_iter().collect())

@@ -6,13 +6,37 @@ use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 use crate::Error;
 use crate::objects::tree_walk::differing_entries;
 
+/// The memory that a list of changed paths may take, in bytes. It fits any two commits within the limits of a push, but
+/// the branch `running` can be much larger.
+const MAX_LIST_BYTES: usize = 16 << 20;
+
+/// Bounds the memory of a list of changed paths.
+#[derive(Default)]
+pub struct PathBudget {
+    spent: usize,
+}
+
+impl PathBudget {
+    /// Call this before keeping a path.
+    ///
+    /// # Errors
+    /// [`Error::BadPack`] once the list is too large.
+    pub fn charge(&mut self, path: &[u8]) -> Result<(), Error> {
+        self.spent += size_of::<PatchEntry>() + path.len();
+        if self.spent > MAX_LIST_BYTES {
+            return Err(Error::BadPack("too many files are changed at once".into()));
+        }
+        Ok(())
+    }
+}
+
 /// The paths of all files that differ between two trees, sorted. `None` is an empty tree.
 ///
 /// libgit2's diff reads every subtree. This skips identical subtrees, so its cost depends on the size of the change
 /// instead of the size of the repository.
 ///
 /// # Errors
-/// If an object cannot be read.
+/// If an object cannot be read, or the paths exceed a [`PathBudget`].
 pub fn changed_paths(
     repository: &Repository,
     old: Option<Oid>,
@@ -27,7 +51,8 @@ fn changed_entries(
     old: Option<Oid>,
     new: Option<Oid>,
 ) -> Result<Vec<PatchEntry>, Error> {
-    let mut comparison = Comparison { repository, changed: Vec::new() };
+    let mut comparison =
+        Comparison { repository, changed: Vec::new(), budget: PathBudget::default() };
     comparison.trees(old, new, b"")?;
     comparison.changed.sort_unstable();
     Ok(comparison.changed)
@@ -36,7 +61,7 @@ fn changed_entries(
 /// Like [`changed_paths`], for two commits. A zero `old` means the empty tree.
 ///
 /// # Errors
-/// If an object cannot be read.
+/// If an object cannot be read, or the paths exceed a [`PathBudget`].
 pub fn changed_between(repository: &Repository, old: Oid, new: Oid) -> Result<Vec<String>, Error> {
     entries_between(repository, old, new).map(paths_of)
 }
@@ -44,7 +69,7 @@ pub fn changed_between(repository: &Repository, old: Oid, new: Oid) -> Result<Ve
 /// Like [`changed_between`], with the exact paths, blobs and modes.
 ///
 /// # Errors
-/// If an object cannot be read.
+/// If an object cannot be read, or the paths exceed a [`PathBudget`].
 pub fn entries_between(
     repository: &Repository,
     old: Oid,
@@ -64,6 +89,7 @@ fn paths_of(entries: Vec<PatchEntry>) -> Vec<String> {
 struct Comparison<'r> {
     repository: &'r Repository,
     changed: Vec<PatchEntry>,
+    budget: PathBudget,
 }
 
 impl Comparison<'_> {
@@ -99,6 +125,7 @@ impl Comparison<'_> {
         }
         let Some(either) = new.or(old) else { return Ok(()) };
         let path = [dir, either.name_bytes()].concat();
+        self.budget.charge(&path)?;
         let is_tree = |entry: &&TreeEntry<'_>| entry.kind() == Some(ObjectType::Tree);
         let tree = |entry: Option<&TreeEntry<'_>>| entry.filter(is_tree).map(TreeEntry::id);
         self.trees(tree(old), tree(new), &[&path[..], b"/"].concat())?;
@@ -119,6 +146,22 @@ mod tests {
     use git2::build::TreeUpdateBuilder;
 
     use super::*;
+
+    #[test]
+    fn shared_trees_cannot_expand_without_bound() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(dir.path()).unwrap();
+        let mut builder = repository.treebuilder(None).unwrap();
+        builder.insert("file", repository.blob(b"").unwrap(), FileMode::Blob.into()).unwrap();
+        let mut tree = builder.write().unwrap();
+        for _ in 0..15 {
+            for letter in ["a", "b"] {
+                builder.insert(letter.repeat(60), tree, FileMode::Tree.into()).unwrap();
+            }
+            tree = builder.write().unwrap();
+        }
+        assert!(matches!(changed_paths(&repository, Some(tree), None), Err(Error::BadPack(_))));
+    }
 
     #[test]
     fn changed_paths_match_the_libgit2_diff() {
