@@ -77,11 +77,14 @@ impl Objects {
     }
 
     /// Builds a pack with a full delta search.
+    ///
+    /// # Errors
+    /// [`Error::InProgress`] if it has to wait for other work on a large object.
     pub(super) fn build(&self, repository: &Repository, spool_dir: &Path) -> Result<Spool, Error> {
         let mut large = LargeObjectGuard::default();
         let mut builder = repository.packbuilder()?;
         for (id, name) in &self.list {
-            large.admit(repository, *id)?;
+            large.try_admit(repository, *id)?;
             builder.insert_object(*id, name.as_deref())?;
         }
         response::spool(&mut builder, spool_dir, &|| true)
@@ -119,4 +122,20 @@ pub(super) fn sorted(mut ids: Vec<Oid>) -> Vec<Oid> {
     ids.sort();
     ids.dedup();
     ids
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn build_does_not_occupy_its_thread_while_another_has_a_large_object() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(&dir).unwrap();
+        let large = repository.blob(&vec![0; 9 << 20]).unwrap();
+        let mut repack = LargeObjectGuard::default();
+        repack.admit(&repository, large).unwrap();
+        let built = Objects::of(vec![large]).build(&repository, dir.path());
+        assert!(matches!(built, Err(Error::InProgress(_))));
+    }
 }

@@ -126,7 +126,11 @@ fn build_and_repack(
         }
         subcluster.segments.build_pending(repository, spool_dir);
         let number = |commit| subcluster.revision_number(commit);
-        subcluster.segments.rebuild_base(repository, number, is_quiet, spool_dir)
+        match subcluster.segments.rebuild_base(repository, number, is_quiet, spool_dir) {
+            // The next clone requests the base again.
+            Err(Error::InProgress(_)) => Ok(true),
+            rebuilt => rebuilt,
+        }
     })?;
     Ok(match repack::repack(subcluster, is_quiet)? {
         RepackOutcome::Done if bases => RepackOutcome::Done,
