@@ -249,6 +249,16 @@ fn fetch_of_an_unchecked_object_is_bounded() {
 }
 
 #[test]
+fn commit_with_too_many_parents_is_rejected() {
+    let repository = PushFixture::start();
+    let commit = repository.commit("HEAD:", "HEAD");
+    let text = succeeds(repository.clone.git(&["cat-file", "commit", &commit]));
+    let parent = format!("parent {}\n", repository.clone.rev("HEAD"));
+    let merge = repository.object("commit", text.replace(&parent, &parent.repeat(33)).as_bytes());
+    repository.rejects_commit(&merge, "has more than 32 parents");
+}
+
+#[test]
 fn commit_with_missing_objects_is_rejected() {
     let repository = PushFixture::start();
     let clone = &repository.clone;

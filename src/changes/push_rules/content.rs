@@ -18,6 +18,9 @@ use super::{attributes, headers};
 /// Maximum size of a commit or tag, in bytes. Every request for a revision reads its commit.
 const MAX_HEADER: usize = 1 << 20;
 
+/// Maximum number of parents of a commit. Every fetch and repack of it reads them all.
+const MAX_PARENTS: usize = 32;
+
 /// Maximum size of a symlink or `.gitattributes`, in bytes. Both are read into memory.
 pub(super) const MAX_CHECKED_FILE: usize = 1 << 20;
 
@@ -63,6 +66,12 @@ impl PushedContent<'_> {
         for commit in self.new_commits(tips)? {
             self.check_header(commit, headers::check_commit)?;
             let commit = self.repository.find_commit(commit)?;
+            if commit.parent_count() > MAX_PARENTS {
+                return Err(Error::BadPack(format!(
+                    "commit {} has more than {MAX_PARENTS} parents",
+                    commit.id()
+                )));
+            }
             let parents = commit.parents().map(|parent| parent.tree_id()).collect::<Vec<_>>();
             if parents.len() != commit.parent_count() {
                 return Err(Error::BadPack("missing parent commit".into()));
