@@ -346,7 +346,7 @@ impl<'a> OriginalSearch<'a> {
             });
             match found {
                 Ok(None) => {}
-                // An accepted pack can carry objects that no ref has ever led to, and that were never checked.
+                // An adopted repository can have objects that no ref leads to, and that were never checked.
                 Err(error) if is_malformed(&error) => {}
                 found => return found,
             }

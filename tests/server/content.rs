@@ -230,22 +230,32 @@ fn tree_with_a_file_mode_is_rejected() {
 }
 
 #[test]
-fn fetch_of_an_unchecked_object_is_bounded() {
+fn objects_that_no_ref_needs_are_checked_too() {
     let repository = PushFixture::start();
-    let clone = &repository.clone;
-    let blob = repository.object("blob", b"");
-    let entry = format!("{FILE},{blob},{}file", "a/".repeat(300));
-    succeeds(clone.git(&["update-index", "--add", "--cacheinfo", &entry]));
-    let hidden = repository.commit(succeeds(clone.git(&["write-tree"])).trim(), "HEAD");
     let tip = repository.commit("HEAD:", "HEAD");
-    let list = ["rev-list", "--objects", "--no-object-names", &tip, &hidden, "^HEAD"];
-    let objects: Vec<String> = succeeds(clone.git(&list)).lines().map(str::to_owned).collect();
-    let report = repository.push_objects(&objects, &tip);
+    let incomplete = repository.directories(&[("missing", &"1".repeat(40))]);
+    let unsent = repository.commit("HEAD:", &tip);
+    let orphan = repository.commit("HEAD:", &unsent);
+    for hidden in [incomplete, orphan] {
+        let report = repository.push_objects(&[tip.clone(), hidden], &tip);
+        assert!(report.contains("another part of this push is invalid (missing"), "{report}");
+        repository.assert_unchanged();
+    }
+    let stored = repository.clone.rev("HEAD:default");
+    let report = repository.push_objects(&[tip.clone(), unsent, stored], &tip);
     assert!(report.contains("ok refs/heads/boot"), "{report}");
+}
 
-    let other = repository.server.git().clone_of("default");
-    fails(other.git(&["fetch", "origin", &hidden]));
-    succeeds(other.git(&["fetch"]));
+#[test]
+fn valid_ref_cannot_bring_in_the_invalid_objects_of_another() {
+    let repository = PushFixture::start();
+    let valid = format!("{}:refs/heads/valid", repository.commit("HEAD:", "HEAD"));
+    let tree = repository.tree(&[(FILE, b".git")]);
+    let invalid = format!("{}:refs/heads/invalid", repository.commit(&tree, "HEAD"));
+    let stderr = fails(repository.clone.git(&["push", "origin", &valid, &invalid]));
+    assert_eq!(stderr.matches("remote rejected").count(), 2, "{stderr}");
+    assert_eq!(stderr.matches("another part of this push is invalid").count(), 1, "{stderr}");
+    repository.assert_unchanged();
 }
 
 #[test]

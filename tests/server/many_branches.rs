@@ -3,16 +3,14 @@
 use crate::fixture::{Server, fails, succeeds};
 
 #[test]
-fn only_the_invalid_branch_is_rejected_and_the_others_can_be_fetched() {
+fn only_the_reserved_branch_is_rejected_and_the_others_can_be_fetched() {
     let server = Server::start();
     let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
     for (kind, bad) in [("first", None), ("second", Some(7))] {
         for number in 0..12 {
-            succeeds(clone.git(&["checkout", "-b", &format!("{kind}/{number}"), "boot"]));
-            clone.write(
-                if bad == Some(number) { ".gitattributes" } else { kind },
-                format!("{number} text\n"),
-            );
+            let prefix = if bad == Some(number) { "cancelled" } else { kind };
+            succeeds(clone.git(&["checkout", "-b", &format!("{prefix}/{number}"), "boot"]));
+            clone.write(kind, format!("{number} text\n"));
             clone.commit("A topic");
         }
         let pushed = clone.git(&["push", "--all"]);

@@ -3,13 +3,14 @@
 //! Checks for files that nodes cannot check out belong in [`NewObjects::check_file`], which is called once per new
 //! file. Checks of the mail server's configuration belong in [`ecconfigd_validation`].
 
+use std::cell::RefCell;
 use std::collections::HashSet;
 
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
 use ecconfigd_repository::tree_walk::TreeVisitor;
-use ecconfigd_repository::{Error, RUNNING, Snapshot, tree_walk};
-use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
+use ecconfigd_repository::{Error, Quarantine, RUNNING, Snapshot, Subcluster, tree_walk};
+use git2::{ObjectType, Odb, OdbLookupFlags, Oid, Repository, Tag, Tree, TreeEntry};
 
 use super::tree_rules::{LINK, TreeRules, reject_path};
 use super::tree_size::TreeSizeCache;
@@ -32,6 +33,8 @@ pub(super) struct PushedContent<'a> {
     pub(super) tree_sizes: &'a TreeSizeCache,
     /// Returns false once the client has disconnected.
     pub(super) should_continue: &'a dyn Fn() -> bool,
+    /// The commits and trees that have passed the checks so far.
+    pub(super) passed: RefCell<HashSet<Oid>>,
 }
 
 impl PushedContent<'_> {
@@ -58,12 +61,8 @@ impl PushedContent<'_> {
 
     fn check_commits(&self, tips: &[Oid], exempt: Option<&Tree<'_>>) -> Result<(), Error> {
         let mut seen = tree_walk::Seen::new();
-        let mut objects = NewObjects {
-            odb: self.repository.odb()?,
-            rules: TreeRules::new(self.repository)?,
-            should_continue: self.should_continue,
-        };
-        for commit in self.new_commits(tips)? {
+        let commits = self.new_commits(tips)?;
+        for &commit in &commits {
             self.check_header(commit, headers::check_commit)?;
             let commit = self.repository.find_commit(commit)?;
             if commit.parent_count() > MAX_PARENTS {
@@ -76,21 +75,80 @@ impl PushedContent<'_> {
             if parents.len() != commit.parent_count() {
                 return Err(Error::BadPack("missing parent commit".into()));
             }
-            // This comes first, because the walk would load trees of any size.
-            self.tree_sizes.check(self.repository, commit.tree_id(), exempt)?;
-            tree_walk::walk_new(
-                self.repository,
-                commit.tree_id(),
-                &parents,
-                &mut seen,
-                &mut objects,
-            )?;
+            self.check_tree(commit.tree_id(), &parents, exempt, &mut seen)?;
         }
+        let mut passed = self.passed.borrow_mut();
+        passed.extend(commits);
+        passed.extend(seen.into_iter().filter_map(|(id, is_tree)| is_tree.then_some(id)));
         Ok(())
     }
 
+    fn check_tree(
+        &self,
+        tree: Oid,
+        bases: &[Oid],
+        exempt: Option<&Tree<'_>>,
+        seen: &mut tree_walk::Seen,
+    ) -> Result<(), Error> {
+        // This comes first, because the walk would load trees of any size.
+        self.tree_sizes.check(self.repository, tree, exempt)?;
+        let mut objects = NewObjects {
+            odb: self.repository.odb()?,
+            rules: TreeRules::new(self.repository)?,
+            should_continue: self.should_continue,
+        };
+        tree_walk::walk_new(self.repository, tree, bases, seen, &mut objects)
+    }
+
+    /// Checks the new objects that no other check has reached: those of rejected refs, and any that the client has
+    /// merely added. A pack is stored whole, and fetches, repacks and searches rely on the limits for all of it.
+    ///
+    /// # Errors
+    /// Same as [`PushedContent::check`].
+    pub(super) fn check_rest_of_pack(
+        &self,
+        subcluster: &Subcluster,
+        quarantine: &Quarantine,
+    ) -> Result<(), Error> {
+        let mut rest = quarantine.pushed_objects()?;
+        let odb = self.repository.odb()?;
+        let is_blob = |id| matches!(odb.read_header(id), Ok((_, ObjectType::Blob)));
+        rest.retain(|id| !self.passed.borrow().contains(id) && !is_blob(*id));
+        if rest.is_empty() {
+            return Ok(());
+        }
+        // git also sends objects that the server has, for example after a revert.
+        let new = subcluster.read(|stored| -> Result<Vec<Oid>, Error> {
+            let odb = stored.odb()?;
+            // By default, each miss would list the packs again.
+            odb.refresh()?;
+            let is_new = |id: &Oid| !odb.exists_ext(*id, OdbLookupFlags::NO_REFRESH);
+            Ok(rest.iter().copied().filter(is_new).collect())
+        })?;
+        let mut commits = Vec::new();
+        let mut trees = Vec::new();
+        for id in new {
+            match odb.read_header(id)? {
+                (_, ObjectType::Commit) => commits.push(id),
+                (_, ObjectType::Tree) => trees.push(id),
+                (_, ObjectType::Tag) => {
+                    self.check_header(id, headers::check_tag)?;
+                    // The target must exist. If it is new, it gets its own turn.
+                    odb.read_header(self.repository.find_tag(id)?.target_id())?;
+                }
+                _ => {}
+            }
+        }
+        if !commits.is_empty() {
+            self.check_all(&commits)?;
+        }
+        trees.retain(|id| !self.passed.borrow().contains(id));
+        let mut seen = tree_walk::Seen::new();
+        trees.into_iter().try_for_each(|tree| self.check_tree(tree, &[], None, &mut seen))
+    }
+
     /// Checks all commands in one walk and returns their tips. On failure it returns no tips, so that each command is
-    /// checked separately and only the offending ref is rejected.
+    /// checked separately and the error names the offending ref.
     pub(super) fn check_batch(&self, commands: &[RefCommand]) -> HashSet<Oid> {
         if commands.len() < 2 {
             return HashSet::new();

@@ -52,6 +52,7 @@ pub(crate) fn check_imported(
         subcluster: &history.subcluster,
         tree_sizes: &TreeSizeCache::default(),
         should_continue: &|| true,
+        passed: Default::default(),
     };
     let mut tips = Vec::new();
     for update in &history.updates {

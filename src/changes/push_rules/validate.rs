@@ -1,4 +1,4 @@
-//! Authorizes and validates a push. Each ref is accepted or rejected separately.
+//! Authorizes and validates a push. Each ref is accepted or rejected separately, unless their pack has invalid objects.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -121,7 +121,7 @@ pub fn validate_push(
         let mut validators = Vec::new();
         let mut validations = Vec::new();
         for ((part, &repository), snapshot) in parts.iter().zip(repositories).zip(&snapshots) {
-            let PushPart { subcluster, commands, pusher, .. } = *part;
+            let PushPart { subcluster, quarantine, commands, pusher } = *part;
             let name = subcluster.name().as_str();
             let content = PushedContent {
                 repository,
@@ -129,6 +129,7 @@ pub fn validate_push(
                 subcluster: name,
                 tree_sizes: &store.tree_sizes,
                 should_continue,
+                passed: Default::default(),
             };
             let checked = match pusher.rights {
                 PushRights::All => content.check_batch(commands),
@@ -137,7 +138,10 @@ pub fn validate_push(
             let active = &*active;
             let validator =
                 PushValidator { store, repository, subcluster, content, checked, pusher, active };
-            let verdicts = validator.validate_commands(commands)?;
+            let mut verdicts = validator.validate_commands(commands)?;
+            if let Some(quarantine) = quarantine {
+                validator.validate_pack(quarantine, &mut verdicts)?;
+            }
             validations.push(PushValidation { verdicts, rules, ..Default::default() });
             validators.push(validator);
         }
@@ -178,6 +182,23 @@ fn is_unreadable(error: &git2::Error) -> bool {
     matches!(error.class(), Invalid | Object | Tag | Tree)
 }
 
+/// What to tell the client if its objects have caused this error. Returns any other error unchanged.
+fn reason_for(error: Error) -> Result<String, Error> {
+    match error {
+        Error::Git(cause) if cause.code() == git2::ErrorCode::NotFound => {
+            Ok("missing necessary objects".into())
+        }
+        // Compares text: libgit2 rejects such a tree while parsing it, and has no code for that.
+        Error::Git(cause) if cause.message().contains("duplicate entries") => {
+            Ok("tree has duplicate or unsorted entries".into())
+        }
+        // Existing objects are readable, so the corrupt object must be in the push.
+        Error::Git(cause) if is_unreadable(&cause) => Ok("push contains a corrupt object".into()),
+        Error::BadPack(reason) => Ok(reason),
+        other => Err(other),
+    }
+}
+
 struct PushValidator<'a> {
     store: &'a ConfigStore,
     repository: &'a Repository,
@@ -205,6 +226,25 @@ impl PushValidator<'_> {
             }
         });
         verdicts.collect()
+    }
+
+    /// Rejects the allowed commands too if their pack must not be stored, as git's `receive.fsckObjects` does.
+    fn validate_pack(
+        &self,
+        quarantine: &Quarantine,
+        verdicts: &mut [Verdict],
+    ) -> Result<(), Error> {
+        let is_allowed = |verdict: &Verdict| matches!(verdict, Verdict::Allowed { .. });
+        if !verdicts.iter().any(is_allowed) {
+            return Ok(());
+        }
+        if let Err(error) = self.content.check_rest_of_pack(self.subcluster, quarantine) {
+            let reason = format!("another part of this push is invalid ({})", reason_for(error)?);
+            for verdict in verdicts.iter_mut().filter(|verdict| is_allowed(verdict)) {
+                *verdict = reject(&reason)?;
+            }
+        }
+        Ok(())
     }
 
     fn as_other_half(&self, command: &RefCommand) -> Result<OtherHalf<'_>, Error> {
@@ -258,19 +298,7 @@ impl PushValidator<'_> {
         if [CANCELLED, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
             return reject("branch name is reserved for proposals");
         }
-        match self.validate_objects(command) {
-            Err(Error::Git(e)) if e.code() == git2::ErrorCode::NotFound => {
-                reject("missing necessary objects")
-            }
-            // Compares text: libgit2 rejects such a tree while parsing it, and has no code for that.
-            Err(Error::Git(e)) if e.message().contains("duplicate entries") => {
-                reject("tree has duplicate or unsorted entries")
-            }
-            // Existing objects are readable, so the corrupt object must be in the push.
-            Err(Error::Git(e)) if is_unreadable(&e) => reject("push contains a corrupt object"),
-            Err(Error::BadPack(reason)) => reject(reason),
-            other => other,
-        }
+        self.validate_objects(command).or_else(|error| reject(reason_for(error)?))
     }
 
     fn validate_objects(&self, command: &RefCommand) -> Result<Verdict, Error> {

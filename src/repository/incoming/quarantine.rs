@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use super::delta_check;
 use super::pack_check::{CheckedPack, write_error};
 use crate::objects::large::LargeObjectGuard;
+use crate::objects::pack_list::PackFile;
 use crate::segments::PushedPack;
 use crate::subclusters::handles::ReadLease;
 use crate::subclusters::store::TEMP_PREFIX;
@@ -171,6 +172,17 @@ impl Quarantine {
     /// The part of the pack that was pushed.
     pub fn pushed(&self) -> Option<&PushedPack> {
         self.pack.as_ref()
+    }
+
+    /// The objects that were received, without the delta bases that were added to a thin pack.
+    ///
+    /// # Errors
+    /// If the index cannot be read, as for a pack that came in a log entry.
+    pub fn pushed_objects(&self) -> Result<Vec<git2::Oid>, Error> {
+        let Some(pushed) = &self.pack else { return Ok(Vec::new()) };
+        let entries = PackFile::at(self.stem())?.index()?.0;
+        let received = entries.into_iter().filter(|(_, offset)| *offset < pushed.length);
+        Ok(received.map(|(id, _)| id).collect())
     }
 
     /// A repository without refs that contains both the quarantined objects and the subcluster's.
