@@ -50,11 +50,11 @@ pub struct Comparison<'r> {
 impl<'r> Comparison<'r> {
     /// Combines the repositories that make up one working copy of the subcluster.
     pub fn new(subcluster: &str, parts: &[Part<'r>]) -> Self {
-        let (mut before, mut after) = (FilesByPath::new(), FilesByPath::new());
-        for part in parts {
-            before.extend(part.files(&part.before));
-            after.extend(part.files(&part.after));
-        }
+        // Collecting fills the nodes of a map. Inserting in order would leave them half empty.
+        let before: FilesByPath<'r> =
+            parts.iter().flat_map(|part| part.files(&part.before)).collect();
+        let mut after: FilesByPath<'r> =
+            parts.iter().flat_map(|part| part.files(&part.after)).collect();
         // A git clone may have an untracked plaintext beside its secret.
         let encrypted = after.keys().filter_map(|path| path.strip_suffix(secret_path::SUFFIX));
         let plaintexts = encrypted.filter(|path| !before.contains_key(*path)).map(str::to_owned);
