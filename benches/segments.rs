@@ -51,7 +51,8 @@ fn update(known: Oid, newest: Oid) -> FetchRequest {
 
 fn segments(c: &mut Criterion) {
     let dir = tempfile::tempdir().expect("create a temporary directory");
-    let (repositories, spool) = (dir.path().join("repo"), dir.path().to_owned());
+    let repositories = dir.path().join("repo");
+    let spool = dir.path().to_owned();
     let commits = create_repository(&repositories).expect("create the repository");
     let fetch = |subcluster: &Subcluster, request: &FetchRequest| {
         let response =

@@ -125,7 +125,8 @@ pub fn site(data: &[u8]) {
     let input = String::from_utf8_lossy(data);
     let mut parts = input.split("\n@");
     let words = Vec::from_iter(parts.next().unwrap_or_default().split(' '));
-    let (mut old, mut new) = (BTreeMap::new(), BTreeMap::new());
+    let mut old = BTreeMap::new();
+    let mut new = BTreeMap::new();
     for (path, text) in parts.filter_map(|part| part.split_once('\n')) {
         // Git rejects the other paths.
         if path.split('/').all(|name| !["", ".", ".."].contains(&name)) {
@@ -188,7 +189,8 @@ pub fn cluster_boot(data: &[u8]) {
 
 /// Parses readings of traffic counters, separated by NUL. A server must accept the report that results from them.
 pub fn counters(data: &[u8]) {
-    let (mut history, mut now) = (TrafficHistory::default(), 0);
+    let mut history = TrafficHistory::default();
+    let mut now = 0;
     for output in data.split(|&byte| byte == 0) {
         now += 10_000;
         history.record(now, CounterReading::parse(output).map_err(|error| error.to_string()));

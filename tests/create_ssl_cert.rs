@@ -392,7 +392,8 @@ fn certificate_is_not_a_ca_and_has_no_key_usage_extension() {
 #[test]
 fn curl_does_not_trust_another_certificate_of_the_same_name() {
     const CANNOT_AUTHENTICATE_PEER: i32 = 60;
-    let (served, other) = (Prefix::created(&[]), Prefix::created(&[]));
+    let served = Prefix::created(&[]);
+    let other = Prefix::created(&[]);
     let port = serve(&ServerTls::new(served.pair()).unwrap());
     let url = format!("https://localhost:{port}/");
     let output = client(&["curl", "--silent", "--cacert"], &other.certificate(), &[&url]);

@@ -35,7 +35,8 @@ impl Example {
 
 /// The page with the current output for each example.
 fn page_with_reports(page: &str) -> String {
-    let (mut written, mut example) = (String::new(), Example::default());
+    let mut written = String::new();
+    let mut example = Example::default();
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
         written += &format!("{line}\n");

@@ -120,7 +120,8 @@ fn every_command_has_documented_json_output() {
             }
         }
     }
-    let (mut without, mut undocumented) = (Vec::new(), Vec::new());
+    let mut without = Vec::new();
+    let mut undocumented = Vec::new();
     visit(&ecconfigd_eccfg::command(), "eccfg", &mut without, &mut undocumented);
     visit(&ecconfigd::daemon::command(), "ecconfigd", &mut without, &mut undocumented);
     without.sort();
@@ -279,7 +280,8 @@ fn the_tests_reuse_every_dependency_that_the_programs_have_built() {
         let tree = String::from_utf8(output.stdout).unwrap();
         tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect::<BTreeSet<_>>()
     };
-    let (programs, tests) = (crates("normal,build"), crates("normal,build,dev"));
+    let programs = crates("normal,build");
+    let tests = crates("normal,build,dev");
     let rebuilt: Vec<_> = programs.difference(&tests).collect();
     assert!(rebuilt.is_empty(), "dev-dependencies enable more features of {rebuilt:#?}");
 }
@@ -290,7 +292,8 @@ fn every_command_in_a_message_parses() {
     let files =
         ["src", "compat", "packaging", "systemd"].iter().flat_map(|dir| sources(Path::new(dir)));
     let is_test = |file: &Path| file.iter().any(|part| part == "tests" || part == "tests.rs");
-    let (mut count, mut failures) = (0, Vec::new());
+    let mut count = 0;
+    let mut failures = Vec::new();
     for file in files.filter(|file| !is_test(file)) {
         let text = message_text(&file);
         for program in &mut programs {
@@ -340,7 +343,8 @@ fn parse_template(
 ) -> Result<(), clap::Error> {
     const SAMPLES: [&str; 7] = ["1", "check", "1h", "a=a", "administrator", "json", "127.0.0.1:1"];
     if let Some(Range { start, end }) = first_placeholder(template) {
-        let (before, after) = (&template[..start], &template[end..]);
+        let before = &template[..start];
+        let after = &template[end..];
         // A format argument may also be an optional part of the command.
         let empty = template[start..].starts_with('{').then_some("");
         let mut errors = Vec::new();

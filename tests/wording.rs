@@ -79,7 +79,8 @@ fn retired_phrases(text: &str) -> impl Iterator<Item = (&'static str, &'static s
 
 /// The words of prose and of identifiers in lower case, with one space before and after each.
 fn words(text: &str) -> String {
-    let (mut words, mut previous) = (String::from(" "), ' ');
+    let mut words = String::from(" ");
+    let mut previous = ' ';
     for c in text.chars().chain([' ']) {
         let is_boundary = !c.is_alphabetic() || (c.is_uppercase() && previous.is_lowercase());
         if is_boundary && !words.ends_with(' ') {

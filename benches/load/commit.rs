@@ -62,7 +62,8 @@ impl Committer {
     pub async fn commit(&mut self) -> Result<Acknowledged, Failure> {
         let parent = self.source.repository.refname_to_id(BOOT)?;
         let (commit, push) = self.source.push(BOOT, parent, parent)?;
-        let (bytes, sent) = (push.len(), Instant::now());
+        let bytes = push.len();
+        let sent = Instant::now();
         send(&mut self.connection, push).await?;
         let acknowledged = Instant::now();
         self.source.repository.reference(BOOT, commit, true, "")?;

@@ -49,7 +49,8 @@ pub async fn concurrent(
         all.push(fetched??);
     }
     let first = all.first().ok_or("--count must be at least 1")?;
-    let (bytes, objects) = (first.bytes, first.objects);
+    let bytes = first.bytes;
+    let objects = first.objects;
     let times = all.iter().map(|fetched| micros(started, fetched.done)).collect();
     Ok(json!({ "bytes": bytes, "objects": objects, "micros": sorted(times) }))
 }
@@ -82,7 +83,9 @@ async fn node(
 async fn read_response(response: Response<Incoming>) -> Result<Fetched, Failure> {
     let status = response.status();
     let mut body = response.into_body();
-    let (mut prefix, mut end, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut prefix = Vec::new();
+    let mut end = Vec::new();
+    let mut bytes = 0;
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame?.into_data() else { continue };
         let remaining = PREFIX_BYTES.saturating_sub(prefix.len()).min(data.len());

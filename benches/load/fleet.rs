@@ -84,7 +84,8 @@ impl Node {
     async fn new(peer: &Peer, number: usize, has_key: bool) -> Result<Self, Failure> {
         let name = format!("mta{number}");
         let peer = if has_key { peer.with_key(&name).await? } else { peer.clone() };
-        let (etag, memory) = ("\"\"".to_owned(), AgentMemory::default());
+        let etag = "\"\"".to_owned();
+        let memory = AgentMemory::default();
         Ok(Self { name, peer, connection: None, etag, assignment: None, memory, files: None })
     }
 
@@ -120,7 +121,8 @@ impl Node {
     /// Runs the agent on the last assignment. Every action succeeds at once, except for a trial if `passes` is false.
     fn update(&mut self, passes: bool) {
         let Some(assignment) = self.assignment.take() else { return };
-        let (memory, current) = (&mut self.memory, assignment.release.id());
+        let memory = &mut self.memory;
+        let current = assignment.release.id();
         let files = self.files.get_or_insert_with(|| {
             *memory = AgentMemory::bootstrapped(current, Some((SUBCLUSTER, &assignment)));
             Files { current, known: Vec::new() }
@@ -203,7 +205,8 @@ pub async fn run(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Fail
 }
 
 async fn poll_all(nodes: &mut Vec<Node>) -> Result<Value, Failure> {
-    let (started, mut times) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut times = Vec::new();
     let poll =
         |mut node: Node| async { node.poll_with_retries(Duration::ZERO).await.map(|_| node) };
     let mut polls: JoinSet<_> = nodes.drain(..).map(poll).collect();
@@ -215,7 +218,8 @@ async fn poll_all(nodes: &mut Vec<Node>) -> Result<Value, Failure> {
 }
 
 async fn follow(nodes: Vec<Node>) -> Result<Value, Failure> {
-    let (started, half) = (Instant::now(), nodes.len() / 2);
+    let started = Instant::now();
+    let half = nodes.len() / 2;
     let (sender, mut notifications) = channel(nodes.len());
     for mut node in nodes {
         let sender = sender.clone();
@@ -223,7 +227,8 @@ async fn follow(nodes: Vec<Node>) -> Result<Value, Failure> {
             _ = sender.send(node.wait_for_revision().await.map(|when| (when, node))).await
         });
     }
-    let (mut times, mut reverting) = (Vec::new(), JoinSet::new());
+    let mut times = Vec::new();
+    let mut reverting = JoinSet::new();
     let mut failing = loop {
         let (when, mut node) =
             notifications.recv().await.ok_or("all nodes have stopped polling")??;

@@ -48,7 +48,8 @@ pub async fn to_etcd(
         let (peer, connection) = (peer.clone(), peer.connect_http2().await?);
         clients.push(async move {
             for number in 0..each {
-                let (key, value) = (format!("/config/{client}"), format!("{number:0bytes$x}"));
+                let key = format!("/config/{client}");
+                let value = format!("{number:0bytes$x}");
                 etcd::put_value(&peer, &connection, key.as_bytes(), value.as_bytes()).await?;
             }
             Ok(())
@@ -58,7 +59,8 @@ pub async fn to_etcd(
 }
 
 fn prepare(source: &Source, name: &str, count: usize) -> Result<Vec<Bytes>, Failure> {
-    let (mut old, mut parent) = (Oid::ZERO_SHA1, source.repository.refname_to_id(BOOT)?);
+    let mut old = Oid::ZERO_SHA1;
+    let mut parent = source.repository.refname_to_id(BOOT)?;
     let next = |_| {
         let (commit, push) = source.push(name, old, parent)?;
         (old, parent) = (commit, commit);

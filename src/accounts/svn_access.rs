@@ -35,7 +35,8 @@ struct Rule {
 impl SvnAccess {
     /// Parses the file. `live` lists the directories that nodes check out, such as `/boot`.
     pub fn parse(text: &str, live: &[&Path]) -> Self {
-        let (mut access, mut section) = (Self::default(), String::new());
+        let mut access = Self::default();
+        let mut section = String::new();
         for (number, line) in joined_lines(text) {
             if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 section = name.to_owned();
@@ -109,7 +110,8 @@ impl SvnAccess {
         {
             return false;
         }
-        let (mut seen, mut next) = (BTreeSet::new(), vec![who.trim_start_matches('~')]);
+        let mut seen = BTreeSet::new();
+        let mut next = vec![who.trim_start_matches('~')];
         while let Some(name) = next.pop() {
             if let (true, Some(members)) = (seen.insert(name), self.groups.get(name)) {
                 next.extend(members.split(',').map(str::trim));

@@ -75,8 +75,9 @@ fn working_copy_edits(
     working_copy: &WorkingCopy,
     record: &AgentState,
 ) -> Result<Option<String>, Error> {
-    let (state, commits, now) =
-        (&working_copy.paths.state, checked_out_commits(working_copy)?, unix_now());
+    let state = &working_copy.paths.state;
+    let commits = checked_out_commits(working_copy)?;
+    let now = unix_now();
     // A time in the future is not trusted.
     let is_recent = |time: i64| (0..SCAN_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
     if record.clean_scan.as_ref().is_some_and(|(ids, time)| *ids == commits && is_recent(*time)) {
@@ -117,7 +118,8 @@ pub fn save_edits(
     let Some(node) = known_name(context)?.map(|name| name.to_ascii_lowercase()) else {
         return Ok(());
     };
-    let (subcluster, patch) = (&working_copy.checkouts[0].subcluster, patch(context)?);
+    let subcluster = &working_copy.checkouts[0].subcluster;
+    let patch = patch(context)?;
     let upload_key =
         format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, patch.as_bytes())?);
     if record.saved_edits.as_ref() == Some(&upload_key) {

@@ -146,7 +146,8 @@ pub fn fetch_upstream(
     for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
         fetch_commit(context, remote, checkout, commit)?;
         if !working_copy.is_fast_forward(checkout, commit)? {
-            let (server, subcluster) = (remote.address().clone(), checkout.subcluster.clone());
+            let server = remote.address().clone();
+            let subcluster = checkout.subcluster.clone();
             return Err(Error::Older { server, subcluster });
         }
         checkout.set_upstream(commit)?;

@@ -35,7 +35,8 @@ impl IncomingRevisions {
         (before, after): (ReleaseId, ReleaseId),
         kind: AssignmentKind,
     ) -> Vec<Self> {
-        let (heads, targets) = (commits_of(working_copy, before), commits_of(working_copy, after));
+        let heads = commits_of(working_copy, before);
+        let targets = commits_of(working_copy, after);
         let checkouts = working_copy.checkouts.iter().zip(heads).zip(targets);
         let incoming = checkouts.filter_map(|((checkout, head), target)| {
             let (newest, previous) = revision_numbers(&checkout.repository, head, target)?;
@@ -161,7 +162,8 @@ impl fmt::Display for UpdateRejection {
             (RejectedBy::MailServer, false) => "there is no earlier revision to revert to".into(),
             (RejectedBy::Check, false) => "the mail server was not reloaded".into(),
         };
-        let (summary, details) = (self.failure.summary(), quote_details(&self.failure));
+        let summary = self.failure.summary();
+        let details = quote_details(&self.failure);
         write!(f, "{summary} on this node{details}\nnote: {note}")
     }
 }

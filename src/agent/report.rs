@@ -40,7 +40,8 @@ pub fn node_report(
     node: &str,
 ) -> Result<Option<RedactedReport>, Error> {
     let paths = &working_copy.paths;
-    let (record, current) = (AgentState::load(&paths.state), checked_out(working_copy)?);
+    let record = AgentState::load(&paths.state);
+    let current = checked_out(working_copy)?;
     let memory = &record.memory;
     if (paths.is_updating() || memory.trial.is_some()) && record.write_error.is_none() {
         return Ok(None);

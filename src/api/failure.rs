@@ -240,7 +240,8 @@ mod tests {
 
     #[test]
     fn truncation_is_bounded_marked_and_idempotent() {
-        let (long, wide) = ("word ".repeat(2000), "\u{8a9e} ".repeat(2000));
+        let long = "word ".repeat(2000);
+        let wide = "\u{8a9e} ".repeat(2000);
         for (output, lines, last) in [
             (vec!["line"; 500], MAX_OUTPUT_LINES + 1, ELLIPSIS),
             (vec![&*long], 1, " word..."),

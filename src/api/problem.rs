@@ -135,7 +135,8 @@ impl Problem {
     /// in that name could add a hint.
     pub fn new(code: ErrorCode, text: impl Into<String>) -> Self {
         let message = Message::new(text.into());
-        let (detail, hints) = (message.one_line(), bounded(&message.hints));
+        let detail = message.one_line();
+        let hints = bounded(&message.hints);
         Self { code, status: code.status(), detail, hints, ..Self::default() }
     }
 

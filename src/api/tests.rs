@@ -73,7 +73,8 @@ fn states_keep_their_names_and_unknown_ones_are_tolerated() {
     assert_eq!(json!(NodeState::ALL.map(NodeState::word)), response("node states"));
     assert!(NodeState::ALL.iter().enumerate().all(|(index, state)| *state as usize == index));
     assert_round_trip::<Vec<RolloutPhase>>(&response("phases"), &response("phases"));
-    let (later, unknown) = (json!("later"), json!("unknown"));
+    let later = json!("later");
+    let unknown = json!("unknown");
     assert_round_trip::<NodeState>(&later, &unknown);
     assert_round_trip::<RolloutPhase>(&later, &unknown);
     assert_round_trip::<MemberRole>(&later, &unknown);

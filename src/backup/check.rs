@@ -112,7 +112,8 @@ fn check_repositories(
 pub fn check_directory(dir: &Path) -> Result<CheckReport, Error> {
     let state = find_state_directory(dir)?;
     let repositories = state.join("repo");
-    let (mut intact, mut problems) = (BTreeMap::new(), Vec::new());
+    let mut intact = BTreeMap::new();
+    let mut problems = Vec::new();
     let accounts = accounts::AccountsFile::at(state.join("accounts"));
     problems.extend(accounts.read().err().map(|error| error.to_string()));
     for name in RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))? {
@@ -158,7 +159,8 @@ fn check_one(repositories: &Path, name: &SubclusterName) -> Result<SubclusterSum
         }
         let objects = on_disk.check(&refs, |_| true)?;
         let head = on_disk.head(&refs)?;
-        let (revision, commit) = (head.map(|head| head.revision), head.map(|head| head.commit));
+        let revision = head.map(|head| head.revision);
+        let commit = head.map(|head| head.commit);
         Ok(SubclusterSummary { revision, commit, references: refs.len(), objects })
     };
     check().map_err(|source| Error::CorruptRepository { subcluster: name.to_string(), source })

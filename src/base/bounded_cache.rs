@@ -27,7 +27,8 @@ struct Entry<V> {
 impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
     /// Creates a cache that holds at most `max_bytes` in total.
     pub fn new(max_bytes: usize) -> Self {
-        let (young, old) = (HashMap::new(), HashMap::new());
+        let young = HashMap::new();
+        let old = HashMap::new();
         Self { max_bytes, generations: Mutex::new(Generations { young, old, young_bytes: 0 }) }
     }
 

@@ -32,7 +32,8 @@ pub fn matches_stars(pattern: &str, text: &str) -> bool {
 type Step = fn(&[u8], u8) -> Option<&[u8]>;
 
 fn scan(pattern: &str, text: &str, step: Step, may_end_at_slash: bool) -> bool {
-    let (mut pattern, mut text) = (pattern.as_bytes(), text.as_bytes());
+    let mut pattern = pattern.as_bytes();
+    let mut text = text.as_bytes();
     // Only the last star needs backtracking, because it can absorb anything that an earlier star could.
     let mut retry = None;
     loop {

@@ -161,7 +161,8 @@ pub fn check_push(
     keys: &SubclusterKeys,
 ) -> Result<BTreeSet<String>, Error> {
     let check = |repository: &Repository| {
-        let (mut checked, mut needed) = (HashSet::new(), BTreeSet::new());
+        let mut checked = HashSet::new();
+        let mut needed = BTreeSet::new();
         let mut check_file = |file: &VisitedFile<'_>| {
             if keys.is_empty() {
                 return check_without_key(subcluster, file);
@@ -243,7 +244,8 @@ fn check_without_key(subcluster: &Subcluster, file: &VisitedFile<'_>) -> Result<
 
 /// Checks that a node can write the plaintext of a secret, and that no other file takes its place.
 fn check_names(subcluster: &str, file: &VisitedFile<'_>) -> Result<(), Error> {
-    let (path, name) = (file.path, file.entry.name_bytes());
+    let path = file.path;
+    let name = file.entry.name_bytes();
     let both = |plain: &str| {
         let reason = format!("and {} cannot both exist", quoted(plain));
         let hint = "remove one of them from the commit; nodes write a secret without `.age`";
@@ -313,7 +315,8 @@ pub fn read(
     }
     with_repository(subcluster, |repository| {
         let tree = repository.find_commit(commit.into())?.tree()?;
-        let (mut plaintexts, mut bytes) = (Vec::new(), 0);
+        let mut plaintexts = Vec::new();
+        let mut bytes = 0;
         for plain in paths {
             let path = format!("{plain}{}", secret_path::SUFFIX);
             // libgit2 fails on other paths, which would look like corruption.
@@ -323,7 +326,8 @@ pub fn read(
                 entry => entry?.filter(|entry| !is_tree(entry)),
             };
             let entry = entry.ok_or_else(|| {
-                let (revision, plain) = (describe(subcluster, commit), quoted(plain));
+                let revision = describe(subcluster, commit);
+                let plain = quoted(plain);
                 Error::Repository(RepositoryError::NotFound(format!(
                     "{revision} of {name} has no secret {plain}"
                 )))
@@ -357,7 +361,8 @@ pub struct LiveSecret {
 pub fn live(subcluster: &Subcluster, releases: &[(Id, String)]) -> Result<Vec<LiveSecret>, Error> {
     let snapshot = subcluster.snapshot();
     with_repository(subcluster, |repository| {
-        let (mut seen, mut found) = (HashSet::new(), Vec::new());
+        let mut seen = HashSet::new();
+        let mut found = Vec::new();
         let mut add = |base: Oid, commit: Id, place: &str| {
             ChangeWalker::new(repository).between(base, commit.into(), &mut |file| {
                 let blob = file.entry.id();
@@ -453,7 +458,8 @@ pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<S
         Some(_) => all_in(subcluster, commit),
         None => Err(not_a_revision(subcluster, commit)),
     });
-    let (one, other) = (one?, other?);
+    let one = one?;
+    let other = other?;
     let plaintext = |side: usize, name: &str, blob: Oid| {
         let (subcluster, _, keys) = sides[side];
         match with_repository(subcluster, |repository| Ok(keys.decrypt(repository, blob)?))? {
@@ -557,7 +563,8 @@ pub fn reencrypt(
 ) -> Result<Vec<String>, Error> {
     let recipient: Recipient =
         recipient.parse().map_err(|error| RepositoryError::Io(std::io::Error::other(error)))?;
-    let (mut ciphertexts, mut bytes) = (Vec::new(), 0);
+    let mut ciphertexts = Vec::new();
+    let mut bytes = 0;
     while ciphertexts.len() < paths.len() {
         for secret in read(subcluster, commit, || false, &paths[ciphertexts.len()..], keys)? {
             let path = &paths[ciphertexts.len()];
@@ -629,7 +636,8 @@ impl<'r> ChangeWalker<'r> {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Error> {
         let tree = |id: Oid| self.repository.find_commit(id).map(|commit| commit.tree_id());
-        let (old, new) = ((!old.is_zero()).then(|| tree(old)).transpose()?, tree(new)?);
+        let old = (!old.is_zero()).then(|| tree(old)).transpose()?;
+        let new = tree(new)?;
         self.trees(&self.repository.find_tree(new)?, old, new, "", visit)
     }
 

@@ -59,7 +59,8 @@ impl Remote {
         names: &[&str],
         node: &str,
     ) -> Result<Vec<SubclusterHead>, Error> {
-        let (names, node) = (name_parameters(names), percent_encode(node));
+        let names = name_parameters(names);
+        let node = percent_encode(node);
         self.get(&format!("/subclusters?{names}&rollouts={node}"))
     }
 
@@ -83,7 +84,8 @@ impl Remote {
         node: &str,
         wants_newest: bool,
     ) -> Result<Vec<SubclusterHead>, Error> {
-        let (names, node) = (name_parameters(names), percent_encode(node));
+        let names = name_parameters(names);
+        let node = percent_encode(node);
         let newest = if wants_newest { "&newest=1" } else { "" };
         self.get(&format!("/subclusters?{names}&rollouts={node}{newest}&consistent"))
     }

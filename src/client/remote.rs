@@ -248,7 +248,8 @@ impl Remote {
         if response.status().is_redirection() {
             return self.list(format!("/config{path}/{query}")).map(Some);
         }
-        let (address, mut content) = (response.address(), Vec::new());
+        let address = response.address();
+        let mut content = Vec::new();
         let read = match response.any_body() {
             Err(Error::NotFound(_)) => return Ok(None),
             body => body?.take(MAX_JSON_BYTES).read_to_end(&mut content),

@@ -9,7 +9,8 @@ pub(crate) const PREFIX: &str = "<masked-";
 
 /// The text for the editor.
 pub(crate) fn insert(original: &str) -> String {
-    let (mut text, mut done) = (String::new(), 0);
+    let mut text = String::new();
+    let mut done = 0;
     for (number, range) in (1..).zip(masked_ranges(original.as_bytes())) {
         text.extend([&original[done..range.start], &format!("{PREFIX}{number}>")]);
         done = range.end;
@@ -32,7 +33,8 @@ pub(crate) fn restore(original: &str, edited: &str, max_size: usize) -> Result<S
     }
     let values = masked_ranges(original.as_bytes());
     let mut parts = edited.split(PREFIX);
-    let (mut text, mut restored) = (parts.next().unwrap_or_default().to_owned(), Vec::new());
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    let mut restored = Vec::new();
     let mut size = 0;
     for part in parts {
         let value = part.split_once('>').and_then(|(number, rest)| {

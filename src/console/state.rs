@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn session_expires_after_30_idle_minutes_or_12_hours() {
-        let (state, now) = (ConsoleState::new(), Instant::now());
+        let state = ConsoleState::new();
+        let now = Instant::now();
         let minutes = |is_use| {
             let cookie = state.begin("admin", "", now);
             (1..).find(|minute| {
@@ -132,7 +133,8 @@ mod tests {
 
     #[test]
     fn many_logins_evict_only_sessions_of_the_same_account() {
-        let (state, now) = (ConsoleState::new(), Instant::now());
+        let state = ConsoleState::new();
+        let now = Instant::now();
         let cookie = state.begin("admin", "", now);
         (0..100).for_each(|_| drop(state.begin("reader", "", now)));
         assert!(state.session(&cookie, true, now).is_some());

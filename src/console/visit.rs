@@ -90,8 +90,8 @@ impl Visit {
 
     /// Reads only what is in memory, because every page pays for it.
     fn sidebar(&self) -> Sidebar<'_> {
-        let (snapshots, global) =
-            (self.app.store.snapshots(), rollouts::state_of(&self.app, GLOBAL));
+        let snapshots = self.app.store.snapshots();
+        let global = rollouts::state_of(&self.app, GLOBAL);
         let states = snapshots.iter().filter_map(|(_, it)| it.overrides().rollout.as_deref());
         let stops = states.filter(|it| it.started().is_none()).filter_map(|it| it.stop(&global));
         // A stop that applies to several subclusters counts once.
@@ -131,8 +131,8 @@ impl Visit {
     /// # Errors
     /// If the subcluster does not exist, or a parameter is malformed.
     pub(crate) fn location(&self) -> Result<BrowsedLocation<'_>, Error> {
-        let (name, path) =
-            (self.parameters.get("s"), self.parameters.get("path").trim_matches('/'));
+        let name = self.parameters.get("s");
+        let path = self.parameters.get("path").trim_matches('/');
         // Errors quote the path, so a line break in it could inject a hint.
         if path.contains(char::is_control) {
             return Err(Error::BadUrl);

@@ -347,7 +347,8 @@ impl App {
                 task::spawn_blocking(move || active_settings(&app.store)).await
             {
                 let before = self.settings.send_replace(settings.clone());
-                let (before, after) = (&before.settings, &settings.settings);
+                let before = &before.settings;
+                let after = &settings.settings;
                 if before.nodes != after.nodes || before.rollout != after.rollout {
                     self.settings_changed.notify_waiters();
                 }

@@ -46,7 +46,8 @@ impl MemberListWatch {
     }
 
     pub(crate) fn follow(&self) -> impl Future<Output = ()> + use<> {
-        let (log, changed) = (self.log.clone(), self.changed.clone());
+        let log = self.log.clone();
+        let changed = self.changed.clone();
         async move {
             let mut last = log.members().for_nodes();
             loop {

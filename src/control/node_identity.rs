@@ -36,7 +36,8 @@ impl AuthenticatedNode {
     /// [`Error::UnknownKey`] if the key is not registered, and [`Error::Forbidden`] if it was revoked.
     pub fn caller(app: &App, key: &Arc<str>, client: IpAddr) -> Result<Caller, Error> {
         let known = known(app, key)?;
-        let (subcluster, name) = (known.own_subcluster().to_owned(), known.node);
+        let subcluster = known.own_subcluster().to_owned();
+        let name = known.node;
         // Account names cannot contain spaces, so this is never mistaken for an account in the log or the history.
         let rights = Rights {
             role: Role::Service,

@@ -65,7 +65,8 @@ pub(super) fn with_assumed(
     let mut needs_directory = false;
     if !candidates.is_empty() {
         let tree = build(linker, &Nodes::new(vec![assumed("")]), Some(main_file), Detail::Includes);
-        let (links, directories) = (&linker.resolved, &linker.directories);
+        let links = &linker.resolved;
+        let directories = &linker.directories;
         let link = |include: Option<u32>| {
             include.map_or(tree.walks[0].main, |it| tree.includes[it as usize].link)
         };

@@ -286,7 +286,8 @@ impl<'i> Linker<'i> {
             Some(directory) => !inventory.below(directory).1.is_empty(),
             None => WORKING_COPY.starts_with(directory),
         });
-        let (mut entries, mut outside) = (HashMap::<_, Vec<_>>::new(), Vec::new());
+        let mut entries = HashMap::<_, Vec<_>>::new();
+        let mut outside = Vec::new();
         for (index, directory) in (0..).zip(&directories) {
             let Some((prefix, files)) = inside(directory).map(|it| inventory.below(it)) else {
                 outside.push(index);

@@ -97,10 +97,12 @@ impl Source {
     pub fn digest(&self, is_wanted: impl Fn(&str, bool) -> bool) -> u64 {
         // The open stanzas: where each ends, its key, and whether all of its content is wanted.
         let mut open: Vec<(u32, u64, bool)> = Vec::new();
-        let (mut digest, mut index) = (0, 0);
+        let mut digest = 0;
+        let mut index = 0;
         while index < self.len() {
             while open.pop_if(|(end, ..)| *end <= index).is_some() {}
-            let (item, name) = (self.item(index), self.text(index));
+            let item = self.item(index);
+            let name = self.text(index);
             let (_, parent, is_inside) = open.last().copied().unwrap_or_default();
             let key = tree_key(parent, item.key);
             let is_wanted = is_inside || is_wanted(name, open.is_empty());
@@ -251,7 +253,8 @@ impl Writer<'_> {
         self.position = (word.span.start.max(from), line);
         let text = [self.texts.len(), self.texts.len() + word.text.len()].map(narrow);
         self.texts.push_str(word.text);
-        let (index, span) = (self.items.len(), [word.span.start, word.span.end].map(narrow));
+        let index = self.items.len();
+        let span = [word.span.start, word.span.end].map(narrow);
         self.items.push(Item { kind, key, line, end: 0, text, span });
         parts(self);
         self.items[index].end = narrow(self.items.len());

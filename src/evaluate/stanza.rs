@@ -263,7 +263,8 @@ impl<'c> MergedOption<'c> {
 
     /// Partitions the nodes that set the option by the setting that takes effect, in the order of [`Self::settings`].
     pub fn winners(self) -> Vec<(Setting<'c>, NodeSet)> {
-        let (tree, settings) = (&self.configuration.tree, &self.data().settings);
+        let tree = &self.configuration.tree;
+        let settings = &self.data().settings;
         if settings.len() == 1 {
             return self.settings().map(|only| (only, only.readers().clone())).collect();
         }

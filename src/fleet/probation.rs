@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn an_unhealthy_mail_server_is_checked_with_backoff_and_reverted_within_the_limit() {
-        let (mut probation, mut pauses) = (Probation::new(LIMIT), Vec::new());
+        let mut probation = Probation::new(LIMIT);
+        let mut pauses = Vec::new();
         let reason = loop {
             match probation.observe(Unhealthy("down"), pauses.iter().sum()) {
                 Wait { pause } => pauses.push(pause),

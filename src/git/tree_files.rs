@@ -169,7 +169,8 @@ fn compare(
         };
         let Some(entry) = pair.iter().flatten().next() else { return Ok(()) };
         let of_kind = |kind| pair.each_ref().map(|entry| version(entry.as_ref()?, kind));
-        let (files, directories) = (of_kind(ObjectType::Blob), of_kind(ObjectType::Tree));
+        let files = of_kind(ObjectType::Blob);
+        let directories = of_kind(ObjectType::Tree);
         if files[0] != files[1] {
             let sides = found.entry([prefix, entry.name_bytes()].concat()).or_default();
             // In an incorrectly sorted tree, the two sides of a file are visited separately.

@@ -156,7 +156,8 @@ impl<H: Handler> Acceptor<H> {
 
 /// Serves a connection until it closes or is evicted.
 async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
-    let (slot, client) = (connection.slot.clone(), connection.client);
+    let slot = connection.slot.clone();
+    let client = connection.client;
     let mut drain = connection.drain.clone();
     // An anonymous client must not be able to prolong a restart by stalling in the handshake or in a request.
     let drain_deadline = async {

@@ -21,7 +21,8 @@ pub(crate) struct RequestsInFlight {
 
 impl RequestsInFlight {
     pub(crate) fn new(is_http2: bool, read_ahead: Arc<ReadAhead>) -> Arc<Self> {
-        let (started, ended) = (Notify::new(), Notify::new());
+        let started = Notify::new();
+        let ended = Notify::new();
         let (count, is_long_poll) = Default::default();
         Arc::new(Self { is_http2, read_ahead, count, is_long_poll, started, ended })
     }
@@ -46,7 +47,8 @@ impl RequestsInFlight {
     /// Completes once the connection has been idle for this long.
     pub(crate) async fn idle_for(&self, limit: Duration) {
         loop {
-            let (started, ended) = (self.started.notified(), self.ended.notified());
+            let started = self.started.notified();
+            let ended = self.ended.notified();
             if self.count() > 0 {
                 ended.await;
             } else if timeout(limit, started).await.is_err() {

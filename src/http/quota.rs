@@ -95,7 +95,8 @@ impl Quota {
         caller: &(impl Requester + ?Sized),
         amount: usize,
     ) -> Result<QuotaShare, Error> {
-        let (quota, network) = (self.clone(), network(caller.address()));
+        let quota = self.clone();
+        let network = network(caller.address());
         let is_privileged = caller.is_privileged();
         let mut share = QuotaShare { quota, network, is_privileged, amount: 0 };
         share.resize(amount)?;

@@ -250,7 +250,8 @@ mod tests {
         let (done, order) = mpsc::channel();
         let mut waiting = task::JoinSet::new();
         for (count, client) in [HERE, HERE, HERE, HERE, THERE].into_iter().enumerate() {
-            let (worker, done) = (pool.clone(), done.clone());
+            let worker = pool.clone();
+            let done = done.clone();
             waiting.spawn(async move { worker.run(client, move || done.send(client)).await });
             until_waiting(&pool, count + 1).await;
         }
@@ -266,7 +267,8 @@ mod tests {
         let ended = Arc::new(Mutex::new(ended));
         let others: Vec<_> = (0..20)
             .map(|_| {
-                let (pool, ended) = (pool.clone(), ended.clone());
+                let pool = pool.clone();
+                let ended = ended.clone();
                 // Blocks until the sender is dropped.
                 let work = move || _ = ended.lock().recv();
                 tokio::spawn(async move { pool.run_for(&HERE, work).await })

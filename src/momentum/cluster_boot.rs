@@ -139,7 +139,8 @@ impl ClusterBoot {
     fn set(&mut self, line: usize, key: &str, value: &str) -> Result<(), ClusterBootError> {
         let non_empty = || (!value.is_empty()).then(|| value.to_owned());
         let bad = |allowed| {
-            let (key, value) = (key.to_owned(), value.to_owned());
+            let key = key.to_owned();
+            let value = value.to_owned();
             ClusterBootError::BadValue { line, key, value, allowed }
         };
         match key {
@@ -192,7 +193,8 @@ mod tests {
         assert_eq!(boot.autoupdate, AutoUpdate::IfUnchanged);
         assert_eq!(boot.node_name("mta1"), "west1");
         assert_eq!(boot.cluster_name, "west");
-        let (first, second) = (server("eccmgr.example.com"), server("[2001:db8::7]:2028"));
+        let first = server("eccmgr.example.com");
+        let second = server("[2001:db8::7]:2028");
         assert_eq!(boot.repo, [RepoSource::Auto, RepoSource::Local, first, second]);
         assert!(!boot.reload_config_on_update);
         assert_eq!(boot.ecconfigd.as_deref(), Some("eccmgr"));

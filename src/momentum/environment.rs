@@ -60,7 +60,8 @@ impl Environment {
             match assignments(line).or_else(|problem| rest_of_line(line).ok_or(problem)) {
                 Ok(assigned) => {
                     for (name, value) in assigned.iter().cloned() {
-                        let (line, is_conditional) = (index + 1, depth > 0);
+                        let line = index + 1;
+                        let is_conditional = depth > 0;
                         let assignment = VariableAssignment { line, name, value, is_conditional };
                         environment.assignments.push(assignment);
                     }

@@ -14,7 +14,8 @@ pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<T
     let addresses = lookup_host((host, port))
         .await
         .map_err(|error| format!("cannot resolve {host}: {error}"))?;
-    let (mut rejection, mut failure) = (format!("{host} has no address"), None);
+    let mut rejection = format!("{host} has no address");
+    let mut failure = None;
     for address in addresses {
         let ip = address.ip().to_canonical();
         if is_internal(ip) && !listed.iter().any(|network| network.contains(&ip)) {

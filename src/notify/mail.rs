@@ -74,8 +74,8 @@ fn login(file: &[u8], host: &str, port: u16) -> Option<Credentials> {
     let names = [host.to_owned(), format!("{host}:{port}")];
     text.lines().find_map(|line| {
         let (relay, login) = line.trim().split_once([' ', '\t'])?;
-        let (relay, (user, password)) =
-            (relay.replace(['[', ']'], ""), login.trim().split_once(':')?);
+        let relay = relay.replace(['[', ']'], "");
+        let (user, password) = login.trim().split_once(':')?;
         let is_wanted = names.iter().any(|name| name.eq_ignore_ascii_case(&relay));
         is_wanted.then(|| Credentials::new(user.to_owned(), password.to_owned()))
     })
@@ -127,7 +127,8 @@ fn has_valid_lines(message: &[u8]) -> bool {
 
 /// Sends to each recipient separately, because lettre gives up at the first rejection. Returns whether any succeeded.
 fn send_to_each(transport: &SmtpTransport, message: &Message) -> bool {
-    let (all, mut is_sent) = (message.envelope(), false);
+    let all = message.envelope();
+    let mut is_sent = false;
     for to in all.to() {
         let envelope = Envelope::new(all.from().cloned(), vec![to.clone()])
             .expect("the envelope has a recipient");

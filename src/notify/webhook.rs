@@ -27,7 +27,8 @@ use super::event::full_text;
 use super::{Event, TIME_LIMIT, blocking, destination, read};
 
 pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> {
-    let (allow, event) = (webhook.allow.clone(), event.clone());
+    let allow = webhook.allow.clone();
+    let event = event.clone();
     let (url, request, tls) = blocking(move || {
         let url = url(&webhook)?;
         Ok((url.clone(), request(&webhook, &url, &event)?, tls(&webhook)?))

@@ -250,7 +250,8 @@ fn authorize_account(
     active: &ActiveSettings,
 ) -> Result<(), PolicyRejection> {
     let (requirement, phrase) = action.requirement();
-    let (settings, account) = (&active.settings, || name.to_owned());
+    let settings = &active.settings;
+    let account = || name.to_owned();
     match (requirement, role) {
         (Requirement::AnyRole, _)
         | (Requirement::NotReader, Role::Service | Role::Administrator)

@@ -119,7 +119,8 @@ impl ConfigChange<'_> {
 
 /// Whether both settings authorize the same changes.
 pub fn have_same_rules(first: &ActiveSettings, second: &ActiveSettings) -> bool {
-    let (a, b) = (&first.settings, &second.settings);
+    let a = &first.settings;
+    let b = &second.settings;
     first.is_locked() == second.is_locked()
         && a.cluster.allows_shared_password == b.cluster.allows_shared_password
         && a.cluster.keys_access_all_subclusters == b.cluster.keys_access_all_subclusters

@@ -417,7 +417,8 @@ mod tests {
     #[test]
     fn approval_counts_only_for_its_patch_and_credential() {
         use LapseReason::*;
-        let (shown, other) = (digest("west", entry()), digest("east", entry()));
+        let shown = digest("west", entry());
+        let other = digest("east", entry());
         let superseded = || ApprovalRecord {
             account: "admin".into(),
             binding: ApprovalRecord::SUPERSEDED.into(),
@@ -513,7 +514,8 @@ mod tests {
 
     #[test]
     fn only_others_may_approve_and_only_what_they_saw() {
-        let (facts, other) = (facts(Vec::new()), digest("east", entry()));
+        let facts = facts(Vec::new());
+        let other = digest("east", entry());
         let shown = Reviewed::Digest(&facts.digest);
         for (account, commit, reviewed, is_allowed) in [
             ("admin", 9, shown, true),

@@ -89,7 +89,8 @@ pub enum CancelReason {
 impl ScheduleFacts {
     /// Nothing is cancelled early, because a conflict can be reverted and an approval can still arrive.
     pub fn decide(&self, now: i64) -> ScheduleDecision {
-        let (given, required) = (self.approvals, self.required);
+        let given = self.approvals;
+        let required = self.required;
         ScheduleDecision::Cancel(match &self.conflict {
             _ if now < self.at => return ScheduleDecision::Wait,
             _ if now.saturating_sub(self.at) > GRACE_PERIOD => CancelReason::Missed,

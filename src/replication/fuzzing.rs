@@ -16,7 +16,8 @@ use super::transport::wire::{
 /// Parses a message between members: the request path on the first line, then the JSON of a request or response.
 pub fn member_message(data: &[u8]) {
     let Some(end) = data.iter().position(|&byte| byte == b'\n') else { return };
-    let (address, json) = (&data[..end], &data[end + 1..]);
+    let address = &data[..end];
+    let json = &data[end + 1..];
     match std::str::from_utf8(address).unwrap_or_default() {
         APPEND => {
             read::<AppendEntriesRequest<Types>>(json);

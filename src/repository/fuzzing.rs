@@ -35,7 +35,8 @@ pub fn pack_copy(data: &[u8]) {
 /// Fuzzes libgit2's indexer with well-formed packs, because random bytes would never pass the checksums. Each object in
 /// `data` begins with a type byte and a length byte.
 pub fn pack_objects(mut data: &[u8]) {
-    let (mut entries, mut objects) = (Vec::new(), 0u32);
+    let mut entries = Vec::new();
+    let mut objects = 0u32;
     while let [first, length, rest @ ..] = data {
         let (content, rest) = rest.split_at(rest.len().min((length & 0x7f).into()));
         let before = entries.len();

@@ -63,7 +63,8 @@ pub(crate) struct RequestLog {
 
 impl RequestLog {
     pub(crate) fn new<B>(client: IpAddr, request: &Request<B>) -> Self {
-        let (method, path) = (request.method().clone(), request.uri().path().into());
+        let method = request.method().clone();
+        let path = request.uri().path().into();
         let id = RequestId(NEXT_ID.fetch_add(1, Ordering::Relaxed));
         let route = RouteKind::of(request.uri().path(), request.uri().query());
         let log = Self { id, started: Instant::now(), client, route, method, path };

@@ -57,8 +57,8 @@ pub struct Server {
 impl Server {
     /// Creates the server and starts its background tasks on the current runtime.
     pub fn start(app: Arc<App>) -> Self {
-        let (console, files) =
-            (Console::new(app.clone(), subclusters::all_events), FileService::default());
+        let console = Console::new(app.clone(), subclusters::all_events);
+        let files = FileService::default();
         files.start_tasks();
         Self {
             app,
@@ -346,7 +346,8 @@ async fn handle_subcluster(
             Box::pin(saved_files::put(app, subcluster, &path, caller, *request)).await
         }
         Resource::File { path, slash, revision } => {
-            let (uri, headers) = (request.uri(), request.headers());
+            let uri = request.uri();
+            let headers = request.headers();
             let request = FileRequest { path, slash, revision, uri, headers, caller };
             files::get(server, subcluster, request).await
         }

@@ -124,7 +124,8 @@ impl Reader<'_> {
 
     /// Reads the options outside of stanzas, and checks the names of the stanzas.
     fn top_level(&mut self) -> ClusterSettings {
-        let (mut cluster, mut seen) = (ClusterSettings::default(), HashSet::new());
+        let mut cluster = ClusterSettings::default();
+        let mut seen = HashSet::new();
         for statement in &self.file.statements {
             let name = statement.name();
             let keyword = STANZAS.iter().map(|it| it.keyword).find(|keyword| name.is(keyword));
@@ -159,7 +160,8 @@ impl Reader<'_> {
 
     /// Applies a stanza's options on top of `options`.
     fn stanza<T: Declared>(&mut self, stanza: &Stanza<'_>, mut options: T) -> T {
-        let (declaration, mut seen) = (T::DECLARATION, HashSet::new());
+        let declaration = T::DECLARATION;
+        let mut seen = HashSet::new();
         for statement in &stanza.body.statements {
             let name = statement.name();
             let (Statement::Option(option), Some(known)) =
@@ -224,7 +226,8 @@ impl Reader<'_> {
             sources.extend(stanza.argument.map(|it| source(stanza, subcluster, it.text, it.span)));
         }
         for stanza in self.file.stanzas("approval") {
-            let (name, paths) = (stanza.argument.map(|it| it.text), items(stanza, "paths"));
+            let name = stanza.argument.map(|it| it.text);
+            let paths = items(stanza, "paths");
             if paths.is_empty() {
                 sources.push(source(
                     stanza,
@@ -249,7 +252,8 @@ impl Reader<'_> {
     fn receivers(&mut self) -> Vec<EventReceiver> {
         let mut receivers: Vec<EventReceiver> = Vec::new();
         for stanza in self.file.stanzas("webhook").chain(self.file.stanzas("mail")) {
-            let (name, span) = (name_of(stanza), stanza.name.span);
+            let name = name_of(stanza);
+            let span = stanza.name.span;
             if receivers.len() == MAX_RECEIVERS {
                 self.errors.push(invalid(
                     span,
@@ -324,7 +328,8 @@ impl Reader<'_> {
     /// There is no default zone, because the servers' own may differ and UTC would often be a surprise.
     fn check_windows(&mut self, settings: &Settings) {
         for stanza in self.file.stanzas("rollout") {
-            let (windows, rollouts) = (items(stanza, "windows"), &settings.rollout);
+            let windows = items(stanza, "windows");
+            let rollouts = &settings.rollout;
             let rollout = stanza.argument.map_or(&rollouts.all, |name| rollouts.of(name.text));
             let has_zone =
                 rollout.time_zone.is_some() || stanza.body.options("time_zone").next().is_some();
@@ -433,7 +438,8 @@ mod tests {
             validation { errors = warn  ignore = ( "west/scripts/*" )  allow_unknown = ( my_module ) }
             nodes { confirm = 30 } nodes "west" { confirm = 5 }"#,
         );
-        let (west, east) = (settings.validation.of("west"), settings.validation.of("east"));
+        let west = settings.validation.of("west");
+        let east = settings.validation.of("east");
         assert_eq!((west.errors, west.warnings), (ValidationAction::Off, ValidationAction::Reject));
         assert_eq!(*west.ignore, ["west/scripts/*"]);
         assert_eq!((east.errors, east.warnings), (ValidationAction::Warn, ValidationAction::Warn));

@@ -62,9 +62,10 @@ impl RuleSource {
     }
 
     fn ambiguity(&self, name: &str) -> Diagnostic {
-        let (whole, rest) =
-            (glob::normalize(&self.pattern), self.pattern().split().1.unwrap_or("*"));
-        let (whole, rest) = (format!("{whole:.MAX_QUOTED$}"), format!("{rest:.MAX_QUOTED$}"));
+        let whole = glob::normalize(&self.pattern);
+        let rest = self.pattern().split().1.unwrap_or("*");
+        let whole = format!("{whole:.MAX_QUOTED$}");
+        let rest = format!("{rest:.MAX_QUOTED$}");
         let help = match self.is_writers {
             true => format!(
                 "for the subcluster, use `writers \"{rest}\" {{ subcluster = \"{name}\" ... }}`; \
@@ -180,7 +181,8 @@ impl<'a> RuleSurvey<'a> {
         let directories: BTreeSet<&str> =
             directories.filter(|name| subcluster != GLOBAL && *name != subcluster).collect();
         for rule in self.rules.iter_mut().filter(|rule| rule.source.applies_in(subcluster)) {
-            let (source, pattern) = (rule.source, rule.source.pattern());
+            let source = rule.source;
+            let pattern = rule.source.pattern();
             rule.has_file = rule.has_file
                 || pattern.grants_all(subcluster)
                 || paths.iter().any(|path| pattern.restricts(subcluster, path));

@@ -28,13 +28,15 @@ impl MaintenanceWindow {
         let text = Some(text.trim()).filter(|text| text.len() <= MAX_TEXT)?;
         let (days, times) = text.rsplit_once(' ').unwrap_or(("Mon-Sun", text));
         let (start, end) = times.split_once('-')?;
-        let (start, end) = (minute(start).filter(|start| *start < DAY)?, minute(end)?);
+        let start = minute(start).filter(|start| *start < DAY)?;
+        let end = minute(end)?;
         // Equal times could mean a whole day or nothing.
         let length = (start != end).then(|| if end > start { end } else { end + DAY } - start)?;
         let mut window = Self { text: text.to_owned(), days: [false; 7], start, length };
         for range in days.split(',') {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
-            let (first, last) = (day(first)?, day(last)?);
+            let first = day(first)?;
+            let last = day(last)?;
             (0..=(last + 7 - first) % 7).for_each(|n| window.days[(first + n) % 7] = true);
         }
         Some(window)
@@ -71,7 +73,8 @@ fn day(name: &str) -> Option<usize> {
 fn minute(time: &str) -> Option<u32> {
     let (hours, minutes) = time.split_once(':').filter(|(_, minutes)| minutes.len() == 2)?;
     let number = |text: &str| text.parse::<u8>().ok().filter(|_| !text.starts_with('+'));
-    let (hours, minutes) = (u32::from(number(hours)?), u32::from(number(minutes)?));
+    let hours = u32::from(number(hours)?);
+    let minutes = u32::from(number(minutes)?);
     Some(hours * 60 + minutes).filter(|time| minutes < 60 && *time <= DAY)
 }
 

@@ -344,9 +344,11 @@ mod tests {
     fn one_rejected_change_rejects_the_whole_command() {
         let stale = Rejection::StaleRef { subcluster: "west".into(), reference: BOOT.into() };
         let pinned = Rejection::Pinned { subcluster: "west".into(), master: "m1".into() };
-        let (reference, other) = ("refs/heads/boot/x".to_owned(), BOOT.to_owned());
+        let reference = "refs/heads/boot/x".to_owned();
+        let other = BOOT.to_owned();
         let below_boot = Operation::Move(update(&reference, 0, 2));
-        let (none, pin) = (Operation::EndConflict, Operation::Pin { node: "m1".into() });
+        let none = Operation::EndConflict;
+        let pin = Operation::Pin { node: "m1".into() };
         for (before, second, rejection) in [
             (none.clone(), ("west", moves(9, 3)), stale.clone()),
             (moves(1, 3), ("west", moves(1, 3)), stale),

@@ -117,7 +117,8 @@ impl Outbox {
         }
         let finished = self.notifications().find(|(_, n)| n.is_finished);
         let (key, oldest) = finished.or(self.notifications().next())?;
-        let (key, oldest) = (key.clone(), oldest.clone());
+        let key = key.clone();
+        let oldest = oldest.clone();
         self.notifications.remove(&key);
         (!oldest.is_finished).then_some(oldest)
     }
@@ -142,7 +143,8 @@ mod tests {
 
     #[test]
     fn observation_is_accepted_after_missed_entries() {
-        let (mut outbox, mut change) = (Outbox::default(), notice(0));
+        let mut outbox = Outbox::default();
+        let mut change = notice(0);
         let OutboxChange::Notice(observations, ..) = &mut change else { unreachable!() };
         observations[0].from = Some("missed".into());
         outbox.apply(2, change);

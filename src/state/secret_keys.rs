@@ -176,7 +176,8 @@ mod tests {
     }
 
     fn key(recipient: &str, operation: SecretKeyOperation) -> Command {
-        let (subcluster, recipient) = ("west".into(), recipient.into());
+        let subcluster = "west".into();
+        let recipient = recipient.into();
         Command::ChangeSecretKeys(SecretKeyChange {
             subcluster,
             recipient,

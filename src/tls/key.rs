@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn keys_are_found_between_other_blocks_and_keep_their_text() {
-        let (a, b) = (PrivateKey::generate().unwrap(), PrivateKey::generate().unwrap());
+        let a = PrivateKey::generate().unwrap();
+        let b = PrivateKey::generate().unwrap();
         let text = format!(
             "a comment\n-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n{}{}",
             a.pem(),

@@ -180,8 +180,8 @@ mod tests {
         assert_eq!(connection.alpn_protocol(), Some(NODE_PROTOCOL));
 
         for protocols in [vec![], vec![b"h2".to_vec()], vec![b"http/1.1".to_vec()]] {
-            let (mut client, recorder) =
-                (trust_any_for_inspection().unwrap(), Arc::new(RequestRecorder::default()));
+            let mut client = trust_any_for_inspection().unwrap();
+            let recorder = Arc::new(RequestRecorder::default());
             client.alpn_protocols = protocols;
             client.client_auth_cert_resolver = recorder.clone();
             let connection = handshake(server.config(), client);

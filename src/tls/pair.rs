@@ -43,7 +43,8 @@ impl Pair {
             // The pair may have been replaced between the two reads. If it was not, the key is missing.
             let current = files.chain()?;
             if current == chain {
-                let (key, certificate) = (files.key.clone(), files.certificate.clone());
+                let key = files.key.clone();
+                let certificate = files.certificate.clone();
                 return Err(Error::Mismatch(key, certificate));
             }
             chain = current;
@@ -189,7 +190,8 @@ mod tests {
 
     #[test]
     fn rereads_a_pair_that_was_replaced_between_reads() {
-        let (prefix, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let prefix = tempfile::tempdir().unwrap();
+        let new = tempfile::tempdir().unwrap();
         ec(&prefix);
         let new_key = ec(&new).serialize_pem();
         let expected = Pair::load(new.path()).unwrap().fingerprint();
@@ -213,8 +215,8 @@ mod tests {
     #[test]
     fn missing_and_invalid_files_have_distinct_errors() {
         let prefix = tempfile::tempdir().unwrap();
-        let (key, certificate) =
-            (prefix.path().join("server.key"), prefix.path().join("server.crt"));
+        let key = prefix.path().join("server.key");
+        let certificate = prefix.path().join("server.crt");
         ec(&prefix);
         fs::write(&key, "no key\n").unwrap();
         assert!(matches!(error(&prefix), Error::NoKey(path) if path == key));

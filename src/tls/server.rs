@@ -207,13 +207,16 @@ mod tests {
 
     #[test]
     fn swap_affects_new_handshakes_but_not_open_connections() {
-        let (old, new) = (new_pair(), new_pair());
-        let (trusts_old, trusts_new) = (client(&old, &TLS13), client(&new, &TLS13));
+        let old = new_pair();
+        let new = new_pair();
+        let trusts_old = client(&old, &TLS13);
+        let trusts_new = client(&new, &TLS13);
         let tls = ServerTls::new(old).unwrap();
         let mut running = Link::handshake(&tls, &trusts_old, "mgr").unwrap();
         assert!(Link::handshake(&tls, &trusts_new, "mgr").is_err());
 
-        let (fingerprint, expiry_date) = (new.fingerprint(), new.expiry_date());
+        let fingerprint = new.fingerprint();
+        let expiry_date = new.expiry_date();
         tls.swap(new);
         assert_eq!((tls.fingerprint(), tls.expiry_date()), (fingerprint, expiry_date));
         Link::handshake(&tls, &trusts_new, "mgr").unwrap();

@@ -139,7 +139,8 @@ fn mask_quotations(analysis: &mut FileAnalysis, text: &str) {
     for found in analysis.diagnostics.iter_mut().chain(inner) {
         let ranges = ranges.get_or_insert_with(|| masked_ranges(text.as_bytes()));
         // A suggestion may quote the whole statement, and not just the span.
-        let (start, end) = (found.span.start.saturating_sub(NEARBY), found.span.end + NEARBY);
+        let start = found.span.start.saturating_sub(NEARBY);
+        let end = found.span.end + NEARBY;
         let later = &ranges[ranges.partition_point(|range| range.end <= start)..];
         let values = later.iter().take_while(|range| range.start < end).map(|it| &text[it.clone()]);
         let beginnings = values.map(|value| &value[..value.floor_char_boundary(QUOTED)]);

@@ -278,7 +278,8 @@ mod tests {
             let diagnostic = Diagnostic { severity, ..diagnostic };
             FileDiagnostic { file: file.into(), diagnostic }
         };
-        let (error, warning) = (Severity::Error, Severity::Warning);
+        let error = Severity::Error;
+        let warning = Severity::Warning;
         let severity_with = |policy: &str, file: &str, severity, is_preexisting: bool| {
             let settings =
                 Settings::parse(format!("validation {{ {policy} }}").as_bytes()).unwrap();

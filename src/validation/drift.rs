@@ -79,7 +79,8 @@ pub fn running_differences(
         let saved = running.option(option.key());
         let saved: Vec<_> = saved.into_iter().flat_map(MergedOption::settings).collect();
         let is_default = |setting: &Setting<'_>| {
-            let (name, value) = (setting.name(), setting.normalized());
+            let name = setting.name();
+            let value = setting.normalized();
             specs(name).iter().any(|spec| may_equal(&value, &normalize(name, spec.default)))
         };
         let is_same = match (winner, saved.last()) {
@@ -100,8 +101,8 @@ pub fn running_differences(
             }
         };
         if !is_same {
-            let (name, text) =
-                (option.name().to_ascii_lowercase(), |it: Setting<'_>| it.value().to_string());
+            let name = option.name().to_ascii_lowercase();
+            let text = |it: Setting<'_>| it.value().to_string();
             let running = saved.into_iter().map(text).collect();
             let option = DriftedOption {
                 name: format!("{stanzas}{name}"),
@@ -157,7 +158,9 @@ fn stanza_path(stanza: MergedStanza<'_>) -> Option<String> {
 /// The paths of all files, unless there are too many.
 fn list(find: &mut dyn FnMut(&str) -> Option<IncludeTarget>) -> Option<Vec<String>> {
     let global = format!("{GLOBAL}/");
-    let (mut files, mut rest, mut count) = (Vec::new(), vec![String::new(), global.clone()], 0);
+    let mut files = Vec::new();
+    let mut rest = vec![String::new(), global.clone()];
+    let mut count = 0;
     while let Some(directory) = rest.pop() {
         let Some(IncludeTarget::Directory(names)) = find(&directory) else { continue };
         count += names.len();
@@ -209,7 +212,8 @@ fn may_equal(saved: &str, other: &str) -> bool {
     };
     let (middle, last) = masked.rsplit_once(MASK).unwrap_or(("", masked));
     // A masked number is a word, and therefore quoted.
-    let (first, last) = (first.trim_end_matches('"'), last.trim_start_matches('"'));
+    let first = first.trim_end_matches('"');
+    let last = last.trim_start_matches('"');
     let rest = other.trim_matches('"').strip_prefix(first).and_then(|it| it.strip_suffix(last));
     let mut parts = middle.split(MASK).map(|part| part.trim_matches('"'));
     rest.filter(|rest| !rest.is_empty())

@@ -143,7 +143,8 @@ pub fn inspect_change(
     known: &[NodeProfile],
     node: Option<&str>,
 ) -> Result<EffectiveDiff, InspectionError> {
-    let (mut nodes, mut warnings) = (known.to_vec(), Vec::new());
+    let mut nodes = known.to_vec();
+    let mut warnings = Vec::new();
     // The other nodes stay, so that their files are not reported as unused.
     let selected = node.map(|name| profile_of(name, known, &sides, &mut warnings)).transpose()?;
     let node = selected.as_ref().map(|it| it.name.as_str());
@@ -292,7 +293,8 @@ fn files_of(configuration: &Configuration, node: NodeId) -> FileList {
         gaps.sort_by_key(|gap| std::cmp::Reverse((gap.include, gap.path)));
         gaps.dedup_by_key(|gap| (gap.include, gap.path));
     }
-    let (mut files, mut omitted) = (Vec::new(), 0);
+    let mut files = Vec::new();
+    let mut omitted = 0;
     let mut add = |path: &str, depth, include: Option<_>, cause: Option<GapCause>| {
         if files.len() == MAX_LISTED_FILES {
             omitted += 1;

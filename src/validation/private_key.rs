@@ -25,7 +25,8 @@ pub fn new_private_key(
         ValidationAction::Warn if policy.warnings != ValidationAction::Off => Severity::Warning,
         ValidationAction::Warn | ValidationAction::Off => return None,
     };
-    let (old, new) = (old().unwrap_or_default(), decode(new).0);
+    let old = old().unwrap_or_default();
+    let new = decode(new).0;
     let known: HashSet<&[u8]> = private_key_ranges(&old).into_iter().map(|it| &old[it]).collect();
     let mut lines = private_key_ranges(new.as_bytes()).into_iter();
     let line = lines.find(|range| !known.contains(new[range.clone()].as_bytes()))?;
@@ -57,7 +58,8 @@ mod tests {
             let found = new_private_key("dkim/s1", || Some(old.into()), new.as_bytes(), policy);
             human(&Report { diagnostics: Vec::from_iter(found) }, &|_| Some(new.into()))
         };
-        let (old, new) = (key("Old0"), key("New0"));
+        let old = key("Old0");
+        let new = key("New0");
         let text = report("warnings = refuse", &old, &new);
         assert!(text.starts_with("warning[private-key]") && !text.contains("New0"), "{text}");
         assert!(text.contains("`eccfg secret add dkim/s1`"), "{text}");

@@ -117,8 +117,8 @@ impl TreeEditor<'_> {
     /// # Errors
     /// The same as for [`Self::revert`].
     pub fn copy(&self, from: &[u8], to: &[u8]) -> Result<bool, Error> {
-        let ((number, path), tree) =
-            (self.working_copy.locate_index(to), &self.working_copy.paths.tree);
+        let (number, path) = self.working_copy.locate_index(to);
+        let tree = &self.working_copy.paths.tree;
         let Some(version) =
             crate::store_file(&self.working_copy.checkouts[number].repository, tree, from)?
         else {
@@ -147,7 +147,8 @@ impl TreeEditor<'_> {
         let root = checkout.root_in(&self.working_copy.paths.tree);
         let before = disk::file_at(&root, path)?.filter(Metadata::is_file);
         self.working_copy.paths.clear_staged_file()?;
-        let (staged, file) = (&self.working_copy.paths.staged_file, disk::join(&root, path));
+        let staged = &self.working_copy.paths.staged_file;
+        let file = disk::join(&root, path);
         let secrets = self.working_copy.secrets();
         if secrets.is_placed(checkout, path)? {
             secrets.cache().save_if_edited(&file, &checkout.tree_path(path))?;

@@ -167,7 +167,8 @@ impl Generation {
         change: impl FnOnce(&mut Index) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let directory = self.directory(repository);
-        let (file, new) = (directory.join("index"), directory.join("index.new"));
+        let file = directory.join("index");
+        let new = directory.join("index.new");
         remove_file(&directory.join("index.new.lock"))?;
         remove_file(&new)?;
         if_present(fs::copy(&file, &new)).map_err(Error::file(&new))?;

@@ -60,7 +60,8 @@ impl WorkingCopyPaths {
             sibling.push(suffix);
             parent.join(sibling)
         };
-        let (other_tree, staged_file) = (hidden_sibling(".new"), hidden_sibling(".file"));
+        let other_tree = hidden_sibling(".new");
+        let staged_file = hidden_sibling(".file");
         let state = parent.join(STATE_DIRECTORY).join(name);
         Ok(Self {
             scope: Vec::new(),

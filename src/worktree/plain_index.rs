@@ -51,7 +51,8 @@ impl PlainIndex {
 
     fn parse(content: Vec<u8>) -> Option<Self> {
         let count = content.strip_prefix(SIGNATURE_AND_VERSION)?.first_chunk()?;
-        let (mut paths, mut start) = (Vec::new(), HEADER_BYTES);
+        let mut paths = Vec::new();
+        let mut start = HEADER_BYTES;
         for _ in 0..u32::from_be_bytes(*count) {
             let flags = content.get(start + FLAGS.start..)?.first_chunk()?;
             let length =

@@ -95,7 +95,8 @@ impl SavedProposal {
         let paths = &working_copy.paths;
         let new = copies(paths).join(format!("{name}.{INCOMPLETE}"));
         remove_copy(&new)?;
-        let (mut files, mut message) = (Vec::new(), String::new());
+        let mut files = Vec::new();
+        let mut message = String::new();
         for &(checkout, commit) in commits {
             let repository = &checkout.repository;
             let commit = repository.find_commit(commit)?;
@@ -152,7 +153,8 @@ impl SavedProposal {
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
     pub fn edited_paths(&self, working_copy: &WorkingCopy) -> Result<Vec<Vec<u8>>, Error> {
-        let (committed, mut edited) = (committed_files(working_copy)?, Vec::new());
+        let committed = committed_files(working_copy)?;
+        let mut edited = Vec::new();
         for ProposedFile { path, .. } in &self.files {
             if version_on_disk(working_copy, path)? != committed.get(path).copied() {
                 edited.push(path.clone());
@@ -288,7 +290,8 @@ impl TreeEditor<'_> {
             self.remove_saved_plaintext(file)?;
             return self.delete(std::slice::from_ref(&file.path));
         }
-        let (status, path) = (FileStatus::Modified, path.to_vec());
+        let status = FileStatus::Modified;
+        let path = path.to_vec();
         match self.revert(&LocalChange { status, checkout, path, before }) {
             // What is in the way is a later edit.
             Err(Error::Blocked { .. }) => Ok(()),
@@ -329,8 +332,8 @@ impl TreeEditor<'_> {
         else {
             return Ok(());
         };
-        let (secrets, (checkout, path)) =
-            (self.working_copy.secrets(), self.working_copy.locate(secret));
+        let secrets = self.working_copy.secrets();
+        let (checkout, path) = self.working_copy.locate(secret);
         let root = checkout.root_in(&self.working_copy.paths.tree);
         if secrets.is_placed(checkout, path)?
             && secrets.cached(version.id)? == fs::read(disk::join(&root, path)).ok()
@@ -347,11 +350,13 @@ impl TreeEditor<'_> {
         if let Some(permissions) = file.and_then(|file| file.permissions)
             && let Some(found) = disk::file_at(tree, tree_path)?.filter(fs::Metadata::is_file)
         {
-            let (file, mode) = (disk::join(tree, tree_path), found.mode() & permissions);
+            let file = disk::join(tree, tree_path);
+            let mode = found.mode() & permissions;
             fs::set_permissions(&file, Permissions::from_mode(mode)).map_err(Error::file(&file))?;
         }
         let (checkout, path) = self.working_copy.locate_index(tree_path);
-        let (status, path) = (FileStatus::Unknown, path.to_vec());
+        let status = FileStatus::Unknown;
+        let path = path.to_vec();
         self.add(&LocalChange { status, checkout, path, before: None })
     }
 }
@@ -371,9 +376,11 @@ impl Updater<'_> {
         let working_copy = &*self.working_copy;
         let heads: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
         saved.cache_plaintexts(working_copy)?;
-        let (mut plan, mut added) = (working_copy.plan(&heads, strategy)?, Vec::new());
+        let mut plan = working_copy.plan(&heads, strategy)?;
+        let mut added = Vec::new();
         for (number, part) in plan.checkouts.iter_mut().enumerate() {
-            let (checkout, tree) = (&working_copy.checkouts[number], &working_copy.paths.tree);
+            let checkout = &working_copy.checkouts[number];
+            let tree = &working_copy.paths.tree;
             let side = |side| -> Result<Oid, Error> {
                 let files = with_edits(&part.base, &saved.edits(working_copy, number, side)?);
                 Ok(write_tree(&checkout.repository, &files)?)

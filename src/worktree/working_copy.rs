@@ -40,7 +40,8 @@ impl WorkingCopy {
         if !is_global {
             checkouts.push(Checkout::open(&paths.state, true, generation)?);
         }
-        let (paths, generation) = (paths.clone(), Some(generation));
+        let paths = paths.clone();
+        let generation = Some(generation);
         Ok(Some(Self { paths, checkouts, generation, is_moving: false, configured_at }))
     }
 

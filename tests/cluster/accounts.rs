@@ -41,7 +41,8 @@ fn root_changes_nothing_on_a_member_that_is_stopped_or_has_no_quorum() {
 #[test]
 fn role_changed_on_one_member_applies_on_all() {
     let machines = Machines::cluster(2);
-    let (first, second) = (machines.all[0].running(), machines.all[1].running());
+    let first = machines.all[0].running();
+    let second = machines.all[1].running();
     let status = |number: usize| {
         let path = "/config/default/info/refs?service=git-receive-pack";
         let curl = machines.all[number].running().curl_anonymous(path);

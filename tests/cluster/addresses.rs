@@ -113,7 +113,8 @@ fn member_that_moves_before_it_is_listed_is_found_at_its_source_address() {
     let port = machines.new_port();
     machines.move_to(moved, port);
     machines.start(moved);
-    let (one, other) = ((moved + 1) % 3, (moved + 2) % 3);
+    let one = (moved + 1) % 3;
+    let other = (moved + 2) % 3;
     let body = format!(r#"{{"node":"{}"}}"#, machines.all[moved].name);
     eventually("the moved member is the leader", || {
         machines.curl(one, "/subclusters/default/override").json("DELETE", &body);

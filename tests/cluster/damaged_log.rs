@@ -45,7 +45,8 @@ fn bit_flip_in_a_followers_last_write_loses_nothing() {
         ..Options::default()
     });
     let leader = machines.leader();
-    let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let other = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     succeeds(machines.push(leader, "default", "some.conf", "before\n"));
     machines.kill(third);
     let log = file(&machines, other, "log");
@@ -141,7 +142,8 @@ fn damaged_log_is_restored_in_a_cluster_of_two() {
 fn member_that_lost_its_log_does_not_vote_for_an_outdated_candidate() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
-    let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let other = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     machines.kill(third);
     succeeds(machines.push(leader, "default", "some.conf", "acknowledged\n"));
     machines.kill(other);

@@ -141,8 +141,8 @@ fn change_is_applied_to_a_repository_damaged_at_runtime() {
             machines.curl(follower, path).send().text() == content
         });
         // A reload finds damage that did not block the change.
-        let (member, reloaded) =
-            (machines.all[follower].running(), "reloaded the certificate and the repositories");
+        let member = machines.all[follower].running();
+        let reloaded = "reloaded the certificate and the repositories";
         let before = member.log().matches(reloaded).count();
         member.signal(Signal::SIGHUP);
         member.wait_for_log_times(reloaded, before + 1);

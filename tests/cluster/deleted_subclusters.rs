@@ -7,7 +7,8 @@ use crate::machines::Machines;
 fn delete_and_undelete_take_effect_on_every_member() {
     let mut machines = Machines::cluster(3);
     let stopped = machines.follower();
-    let (here, other) = ((stopped + 1) % 3, (stopped + 2) % 3);
+    let here = (stopped + 1) % 3;
+    let other = (stopped + 2) % 3;
     assert_eq!(machines.curl(here, "/subclusters/west").method("PUT").status, 201);
     machines.kill(stopped);
     // Too large for a log entry, so the stopped member must fetch the pack later.

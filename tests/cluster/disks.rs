@@ -60,7 +60,8 @@ fn member_replays_the_last_commit_after_a_power_failure() {
 #[test]
 fn backlog_survives_the_loss_of_its_packs() {
     let mut machines = Machines::cluster(3);
-    let (member, leader) = (machines.follower(), machines.leader());
+    let member = machines.follower();
+    let leader = machines.leader();
     let clone = machines.git(leader).clone_of("default");
     let lock = repository(&machines, member).join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
@@ -88,7 +89,8 @@ fn backlog_survives_the_loss_of_its_packs() {
 #[test]
 fn large_pack_damaged_before_it_is_applied_is_fetched_again() {
     let mut machines = Machines::cluster(3);
-    let (member, leader) = (machines.follower(), machines.leader());
+    let member = machines.follower();
+    let leader = machines.leader();
     let clone = machines.git(leader).clone_of("default");
     fs::write(repository(&machines, member).join("refs/heads/boot.lock"), "").unwrap();
     let mut noise = vec![0; 40_000];

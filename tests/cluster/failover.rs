@@ -29,7 +29,8 @@ impl Node {
 
     /// Retries until the bootstrap itself delivers the member list, which a member does not send during an election.
     fn bootstrap_in_cluster(machines: &Machines, dir: &Path) -> Self {
-        let (mut names, mut node) = ((0..).map(|number| format!("node{number}")), None);
+        let mut names = (0..).map(|number| format!("node{number}"));
+        let mut node = None;
         eventually("a new node knows the members", || {
             let name = names.next().unwrap();
             let node = node.insert(Self::bootstrap(machines, &dir.join(&name), &name));
@@ -218,7 +219,8 @@ fn removed_member_is_neither_trusted_nor_contacted() {
     let mut machines = Machines::cluster(3);
     let dir = scratch_dir();
     let node = Node::bootstrap_in_cluster(&machines, dir.path());
-    let (removed, address) = (key(&machines, 0), machines.all[0].running().address);
+    let removed = key(&machines, 0);
+    let address = machines.all[0].running().address;
     (1..3).for_each(|number| machines.catch_up(number));
     machines.stop(0);
     machines.leader();
@@ -256,14 +258,16 @@ fn eccfg_trust_revokes_the_key_that_it_replaces() {
 #[test]
 fn login_works_on_the_other_members() {
     let mut machines = Machines::cluster(3);
-    let (home, first) = (scratch_dir(), machines.all[0].running());
+    let home = scratch_dir();
+    let first = machines.all[0].running();
     let fingerprint = ecconfigd_tls::fingerprint(first.certificate().parent().unwrap()).unwrap();
     let eccfg = |line: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
         command.arg("--root").arg(home.path()).args(line.split(' '));
         command.env_clear().env("HOME", "/home").output().unwrap()
     };
-    let (password, address) = (&machines.password, &first.address);
+    let password = &machines.password;
+    let address = &first.address;
     succeeds(eccfg(&format!("login -u admin -p {password} --fingerprint {fingerprint} {address}")));
     (0..3).for_each(|number| machines.catch_up(number));
     machines.kill(0);

@@ -25,7 +25,8 @@ struct Node {
 
 impl Node {
     fn new(machines: &Machines, number: usize) -> Self {
-        let (dir, name) = (scratch_dir(), format!("mta{number}"));
+        let dir = scratch_dir();
+        let name = format!("mta{number}");
         let node = Self { dir, name, watch: None };
         let address =
             |member: usize| machines.all[member].server.as_ref().unwrap().address.to_string();
@@ -52,7 +53,8 @@ impl Node {
                 .unwrap(),
         );
         let etc = node.etc();
-        let (conf, loaded_config) = (etc.join("conf/a.conf"), node.loaded_config());
+        let conf = etc.join("conf/a.conf");
+        let loaded_config = node.loaded_config();
         let reload = format!(
             "grep -q invalid {0} && echo Reconfigure failed || cp {0} {1}",
             conf.display(),

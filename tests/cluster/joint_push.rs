@@ -34,7 +34,8 @@ pub fn push_both(machines: &Machines, member: usize, clones: &[Clone; 2], conten
 #[test]
 fn every_member_serves_both_halves_or_neither() {
     let mut machines = Machines::cluster(3);
-    let (leader, follower) = (machines.leader(), machines.follower());
+    let leader = machines.leader();
+    let follower = machines.follower();
     let other = 3 - leader - follower;
     machines.catch_up(follower);
     let clones = BOTH.map(|name| machines.git(follower).clone_of(name));

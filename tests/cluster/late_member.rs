@@ -57,7 +57,8 @@ fn create_history(machines: &Machines, revisions: usize) {
     let mut stream = String::new();
     for number in 0..revisions {
         let from = if number == 0 { "from refs/heads/boot^0\n" } else { "" };
-        let (when, file) = (1_700_000_000 + number, number % FILES);
+        let when = 1_700_000_000 + number;
+        let file = number % FILES;
         let content = format!("# {number}\n");
         write!(
             stream,

@@ -37,7 +37,8 @@ fn three_thousand_nodes_are_listed_within_the_limit() {
                 let reply = reply.insert(machines.curl(round % 3, "/nodes").send());
                 reply.header("x-silent-members").is_none()
             });
-            let (time, reply) = (started.elapsed(), reply.unwrap());
+            let time = started.elapsed();
+            let reply = reply.unwrap();
             assert_eq!(reply.json().as_array().unwrap().len(), NODES);
             time
         })

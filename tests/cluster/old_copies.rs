@@ -13,7 +13,8 @@ fn state(machines: &Machines, number: usize) -> PathBuf {
 
 /// Copies the state directory of a stopped member.
 fn copy(machines: &Machines, number: usize) -> PathBuf {
-    let (from, to) = (state(machines, number), state(machines, number).with_extension("copy"));
+    let from = state(machines, number);
+    let to = state(machines, number).with_extension("copy");
     succeeds(Command::new("cp").arg("-a").args([&from, &to]).output().unwrap());
     to
 }
@@ -27,7 +28,8 @@ fn restore(machines: &Machines, number: usize, copy: &PathBuf) {
 fn restored_copy_cannot_cause_the_loss_of_acknowledged_changes() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
-    let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let other = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     machines.kill(leader);
     let backup = copy(&machines, leader);
     machines.start(leader);

@@ -44,7 +44,8 @@ impl Node {
     fn poll(&mut self, machines: &Machines, member: usize) {
         let Assignment { epoch, generation, release, stable, attempt, .. } = self.assignment;
         let has_failed = self.rejects == Some(release.own.revision);
-        let (current, release) = (if has_failed { stable } else { release }.id(), release.id());
+        let current = if has_failed { stable } else { release }.id();
+        let release = release.id();
         let agent = AgentReport {
             handled: Some(HandledAssignment { epoch, generation, release, obstacle: None }),
             current,
@@ -139,7 +140,8 @@ fn rollout_continues_after_losing_the_leader() {
 #[test]
 fn failure_reported_to_a_follower_stops_the_rollout_on_all_members() {
     let (mut machines, mut nodes, new) = start_cluster("bake = 0");
-    let (leader, follower) = (machines.leader(), machines.follower());
+    let leader = machines.leader();
+    let follower = machines.follower();
     let absent = 3 - leader - follower;
     succeeds(machines.push(follower, "default", "default/a.conf", "# a\n"));
     nodes[0].rejects = Some(new);
@@ -200,8 +202,11 @@ fn commands_and_status_work_through_a_follower_and_survive_a_restore() {
 /// Five minutes with ten messages per second. The last minute has this percentage of deferrals.
 fn traffic(deferred: u64) -> TrafficReport {
     let interval = |to: u32| {
-        let (deferred, none) = (if to < 60 { deferred } else { 0 }, Some(0));
-        let (received, delivered, deferred) = (Some(100), Some(100 - deferred), Some(deferred));
+        let deferred = if to < 60 { deferred } else { 0 };
+        let none = Some(0);
+        let received = Some(100);
+        let delivered = Some(100 - deferred);
+        let deferred = Some(deferred);
         let counts = TrafficCounts { received, rejected: none, delivered, deferred, failed: none };
         TrafficInterval { from: to + 10, to, counts, queue: None }
     };
@@ -216,7 +221,8 @@ fn verdict_of_gates_and_time_series_survive_the_leader() {
     let receiver = "mail { to = ( \"postmaster@example.com\" ) server = \"127.0.0.1:1\" events = ( gate_warning ) }";
     succeeds(machines.push(0, "global", "ecconfigd.conf", &format!("{settings}{receiver}\n")));
     succeeds(machines.push(0, "default", "default/a.conf", "# a\n"));
-    let (leader, follower) = (machines.leader(), machines.follower());
+    let leader = machines.leader();
+    let follower = machines.follower();
     eventually("the gates fail", || {
         let deferred = |node: &Node| if node.revision == new { 50 } else { 0 };
         nodes.iter_mut().for_each(|node| node.traffic = Some(traffic(deferred(node))));

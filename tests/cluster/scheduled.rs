@@ -13,8 +13,10 @@ const CHANGES: i64 = 4;
 #[test]
 fn each_change_is_deployed_once_although_the_leader_is_killed() {
     let mut machines = Machines::cluster(3);
-    let (leader, follower) = (machines.leader(), machines.follower());
-    let (clone, first) = (machines.git(follower).clone_of("default"), unix_now() + 12);
+    let leader = machines.leader();
+    let follower = machines.follower();
+    let clone = machines.git(follower).clone_of("default");
+    let first = unix_now() + 12;
     let base = clone.rev("HEAD");
     // They are due before, at and after the kill. The last one is cancelled.
     for number in 0..=CHANGES {

@@ -10,7 +10,8 @@ const SECRETS: &str = "/subclusters/default/secrets";
 #[test]
 fn member_that_was_down_gets_the_new_key_and_erases_the_destroyed_one() {
     let mut machines = Machines::cluster(3);
-    let (leader, absent) = (machines.leader(), machines.follower());
+    let leader = machines.leader();
+    let absent = machines.follower();
     let old = create_key(machines.curl(absent, KEYS), None);
     let private = private_key(machines.all[absent].root(), &old).unwrap();
 

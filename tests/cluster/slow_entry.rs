@@ -87,7 +87,8 @@ fn slow_entry_is_applied_after_a_kill() {
 #[test]
 fn slow_entry_delays_later_commits_only_on_that_member() {
     let machines = with_west(Machines::cluster(3));
-    let (leader, follower) = (machines.leader(), machines.follower());
+    let leader = machines.leader();
+    let follower = machines.follower();
     let slow = SlowPush::begin(&machines, follower, "default");
     commit(&machines, leader, "west", "# one\n");
     commit(&machines, leader, "global", "# new\n");

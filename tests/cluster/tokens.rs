@@ -9,7 +9,8 @@ use crate::machines::Machines;
 #[test]
 fn token_works_and_ends_on_all_members_at_once_and_survives_a_recovery() {
     let mut machines = Machines::cluster(3);
-    let (leader, absent) = (machines.leader(), machines.follower());
+    let leader = machines.leader();
+    let absent = machines.follower();
     let create = |machines: &Machines, name| {
         let created = machines.curl(leader, "/tokens").json("POST", json!({ "name": name })).json();
         created["token"].as_str().unwrap().to_owned()

@@ -30,7 +30,8 @@ fn access_control_list() -> Vec<u8> {
 fn attributes_are_preserved_and_inherited() {
     let server = Server::start_without_validation();
     let machine = Machine::of(&server);
-    let (directory, file) = (machine.conf.join("default"), "default/common.conf");
+    let directory = machine.conf.join("default");
+    let file = "default/common.conf";
     let changed = machine.conf.join(file);
     if xattr::set(&changed, ACL, &access_control_list()).is_err() {
         skip_test("this file system does not support ACLs");

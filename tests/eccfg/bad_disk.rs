@@ -72,8 +72,8 @@ fn disk_too_full_for_the_new_tree_is_reported() {
 fn read_only_disk_is_reported() {
     for before in BEFORE {
         // A plain remount repeats the option uid=, which a user namespace rejects.
-        let (sabotage, fix) =
-            ("mount -o remount,bind,ro \"$root\"", "mount -o remount,bind,rw \"$root\"");
+        let sabotage = "mount -o remount,bind,ro \"$root\"";
+        let fix = "mount -o remount,bind,rw \"$root\"";
         let Some(printed) = pull_on_a_bad_disk(before, sabotage, fix) else { return };
         let expected = "Read-only file system\nhint: remount the file system read-write";
         assert!(printed.contains(expected), "{printed}");

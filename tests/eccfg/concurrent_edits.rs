@@ -348,7 +348,8 @@ fn stopped(machine: &Machine, publish: impl Fn()) -> StoppedProcess {
 
 fn exchange(machine: &Machine) {
     use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
-    let (one, other) = (machine.conf.clone(), machine.etc(".conf.new"));
+    let one = machine.conf.clone();
+    let other = machine.etc(".conf.new");
     renameat2(AT_FDCWD, &one, AT_FDCWD, &other, RenameFlags::RENAME_EXCHANGE).unwrap();
 }
 

@@ -34,7 +34,8 @@ fn killed_pull_leaves_one_revision_and_all_local_edits() {
     let rounds = rounds(8, 30);
     let mut random = Random::new();
     let site = Site::new();
-    let (stop, reads) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let stop = AtomicBool::new(false);
+    let reads = AtomicUsize::new(0);
     let mut phases = BTreeMap::new();
     let written = thread::scope(|scope| {
         // The other threads must stop if this one panics.

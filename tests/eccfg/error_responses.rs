@@ -45,7 +45,8 @@ fn missing_permission_is_reported_with_the_account() {
     let mut remote = node.try_connect(&server).unwrap();
     remote.log_in(&Credentials::new("auditor", "s3cret"));
     let tip = tip(&server, "boot");
-    let (repository, progress) = (&node.repository, &mut quiet);
+    let repository = &node.repository;
+    let progress = &mut quiet;
     remote.fetch("default", repository, tip, &[], progress).unwrap();
     let new = node.commit(&[tip], "default/a.conf", "mine\n");
     let error = remote.push("default", repository, "boot", Some(tip), new, progress).unwrap_err();

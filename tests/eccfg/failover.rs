@@ -65,8 +65,8 @@ fn watch_fails_over() {
 fn errors_from_all_servers_are_reported() {
     let server = Server::start();
     let [witness, unreadable] = failure_responses();
-    let (one, two) =
-        (FakeServer::responding_with(witness), FakeServer::responding_with(unreadable));
+    let one = FakeServer::responding_with(witness);
+    let two = FakeServer::responding_with(unreadable);
     let machine = machine(&server, &one);
     machine.ok(&format!("trust --fingerprint {} {}", two.certificate, two.address));
     let boot = format!("cluster_name=default\nrepo={},{}\n", one.address, two.address);

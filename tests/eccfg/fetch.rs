@@ -135,7 +135,8 @@ fn repository_with_missing_objects_is_repaired() {
     let old = tip(&server, "boot");
     server.git().clone_of("default").push_file("default/a.conf", "new\n");
     let new = tip(&server, "boot");
-    let (intact, damaged) = (Node::of(&server), Node::of(&server));
+    let intact = Node::of(&server);
+    let damaged = Node::of(&server);
     let mut remote = intact.connect(&server);
     remote.fetch("default", &intact.repository, new, &[], &mut quiet).unwrap();
     // The repository has the commit but none of the objects that it references.

@@ -205,7 +205,8 @@ fn failed_node_in_the_list_leads_to_the_output_of_its_command() {
 fn failed_reload_is_retried() {
     let site = Site::new();
     site.default.push_file("a.conf", "# new\n");
-    let (output, reloads) = (text(&site.node.pull_while_down("false")), site.node.reloads());
+    let output = text(&site.node.pull_while_down("false"));
+    let reloads = site.node.reloads();
     site.node.ok(&hinted(&output, "retry")[0]);
     assert_eq!(site.node.reloads(), reloads + 1);
     assert_eq!(site.node.node_states("nodes"), ["ok"]);
@@ -281,7 +282,8 @@ fn bootstrap_succeeds_after_trusting_the_server() {
 
 #[test]
 fn server_with_an_untrusted_key_is_reachable_after_trusting_it() {
-    let (first, second) = (Server::start(), Server::start());
+    let first = Server::start();
+    let second = Server::start();
     let mut machine = Machine::of(&first);
     machine.password = second.password("admin");
     machine.write_etc("cluster.boot", &format!("cluster_name=default\nrepo={}\n", second.address));

@@ -40,7 +40,8 @@ fn eccfg_and_git_report_the_same_untracked_files() {
     let mut random = Random::from(1);
     let server = Server::start();
     let machine = Machine::of(&server);
-    let (mut ignored, mut unknown) = (0, 0);
+    let mut ignored = 0;
+    let mut unknown = 0;
     for round in 0..setting("ROUNDS").unwrap_or(ROUNDS) {
         let area = format!("area{round}");
         let mut files = BTreeSet::new();

@@ -50,7 +50,8 @@ fn neither_half_is_committed_if_one_is_rejected_or_stale() {
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
     for (half, name) in BOTH.into_iter().enumerate() {
-        let (old, mut expected) = (heads(&node, &mut remote), revisions(&server));
+        let old = heads(&node, &mut remote);
+        let mut expected = revisions(&server);
         let mut files = [("default/a.conf", "# a\n"), ("a.conf", "# a\n")];
         let valid = files;
         files[half].1 = "Unclosed {\n";
@@ -94,7 +95,8 @@ fn poll_never_shows_one_half() {
     const COMMITS: u64 = 10;
     let server = Server::start();
     let node = Node::of(&server);
-    let (mut remote, mut poller) = (node.connect(&server), node.connect(&server));
+    let mut remote = node.connect(&server);
+    let mut poller = node.connect(&server);
     thread::scope(|scope| {
         let pusher = scope.spawn(move || {
             let mut old = heads(&node, &mut remote);
@@ -114,7 +116,8 @@ fn poll_never_shows_one_half() {
 fn malformed_request_changes_nothing() {
     let server = Server::start();
     let half = |name: &str| push_body(Oid::ZERO_SHA1, "1".repeat(40), name, &Pack::new().bytes());
-    let (boot, topic) = (half("refs/heads/boot"), half("refs/heads/topic"));
+    let boot = half("refs/heads/boot");
+    let topic = half("refs/heads/topic");
     let head = |excess: i64| encode_joint_head((boot.len() as i64 + excess) as u64);
     let cases: [(&str, &[&[u8]]); 7] = [
         ("default", &[]),

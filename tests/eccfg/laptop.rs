@@ -25,7 +25,8 @@ impl<'a> Shell<'a> {
     }
 
     fn cd(&self, directory: &str) -> Self {
-        let (directory, variables) = (self.directory.join(directory), self.variables.clone());
+        let directory = self.directory.join(directory);
+        let variables = self.variables.clone();
         Self { machine: self.machine, directory, variables }
     }
 
@@ -79,7 +80,8 @@ fn contains(directory: &Path, text: &str) -> bool {
 #[test]
 fn user_logs_in_commits_from_a_checkout_and_logs_out() {
     let server = Server::start();
-    let (node, laptop) = (Machine::named(&server, "mta1"), Machine::new(&server));
+    let node = Machine::named(&server, "mta1");
+    let laptop = Machine::new(&server);
     let home = Shell::on(&laptop);
     for line in ["status", "nodes", "checkout cm1.example.com"] {
         let printed = home.expect(1, line, "`eccfg login ");
@@ -173,8 +175,10 @@ fn user_logs_in_commits_from_a_checkout_and_logs_out() {
 
 #[test]
 fn stored_token_is_not_sent_to_a_server_with_another_key() {
-    let (server, other) = (Server::start(), Server::start());
-    let (laptop, stranger) = (Machine::new(&server), Machine::new(&other));
+    let server = Server::start();
+    let other = Server::start();
+    let laptop = Machine::new(&server);
+    let stranger = Machine::new(&other);
     assert_ne!(laptop.fingerprint, stranger.fingerprint);
     let home = Shell::on(&laptop);
     home.log_in();

@@ -43,7 +43,8 @@ impl Inbox {
     fn for_mail() -> Self {
         Self::start(|mut stream| {
             stream.write_all(b"220 test\r\n")?;
-            let (mut mail, mut is_in_data) = (String::new(), false);
+            let mut mail = String::new();
+            let mut is_in_data = false;
             for line in BufReader::new(stream.try_clone()?).lines() {
                 match (is_in_data, &*line?) {
                     (false, "DATA") => is_in_data = stream.write_all(b"354 test\r\n").is_ok(),
@@ -68,7 +69,8 @@ impl Inbox {
         Self::start(move |stream| {
             let mut stream =
                 StreamOwned::new(ServerConnection::new(config.clone()).unwrap(), stream);
-            let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
+            let mut request = Vec::new();
+            let mut buffer = [0; 4096];
             while !request.ends_with(b"}") {
                 let length = stream.read(&mut buffer)?;
                 request.extend(buffer.get(..length).filter(|_| length > 0).unwrap_or(b"}"));
@@ -140,7 +142,8 @@ fn file_pages(path: &str) -> Vec<String> {
 fn marker_in_a_secret_is_found_nowhere_on_the_server() {
     let server = Server::with(Options { level: Some(7), ..Options::default() });
     let [mail, webhook] = subscribe(&server);
-    let (desk, node) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let desk = Machine::named(&server, "mta1");
+    let node = Machine::named(&server, "mta2");
     let add = |content: String| {
         let mut command = desk.eccfg(&["secret", "add", "--from", "-", "default/db.conf"]);
         succeeds(run_with_input(&mut command, content));

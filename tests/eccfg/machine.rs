@@ -198,9 +198,10 @@ impl Machine {
         let mut command = on_terminal(&script);
         self.environment(&mut command);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (mut keyboard, mut screen) =
-            (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-        let (mut shown, mut buffer) = (String::new(), [0; 1 << 10]);
+        let mut keyboard = child.stdin.take().unwrap();
+        let mut screen = child.stdout.take().unwrap();
+        let mut shown = String::new();
+        let mut buffer = [0; 1 << 10];
         for (prompt, input) in replies {
             while !shown.ends_with(prompt) {
                 let length = screen.read(&mut buffer).unwrap();

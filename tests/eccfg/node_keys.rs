@@ -73,7 +73,8 @@ fn existing_node_gets_a_key_without_a_new_checkout() {
 #[test]
 fn revoked_key_is_rejected_and_a_new_one_works() {
     let server = Server::start();
-    let (mut one, admin) = (node(&server, "mta1"), Machine::of(&server));
+    let mut one = node(&server, "mta1");
+    let admin = Machine::of(&server);
     one.ok("pull --auto");
     admin.ok("nodes revoke MTA1");
     assert!(admin.fails(1, "nodes revoke mta1").contains("node mta1 has no key"));
@@ -96,7 +97,8 @@ fn revoked_key_is_rejected_and_a_new_one_works() {
 #[test]
 fn revoking_a_key_ends_its_long_poll() {
     let server = Server::start();
-    let (one, admin) = (node(&server, "mta1"), Machine::of(&server));
+    let one = node(&server, "mta1");
+    let admin = Machine::of(&server);
     let watch = one.eccfg(&["watch"]).stderr(Stdio::piped()).spawn().unwrap();
     eventually("the long poll starts", || server.log().contains("waiting for a change"));
     admin.ok("nodes remove --yes mta1");
@@ -171,11 +173,13 @@ fn printed_command_sets_up_a_node_in_the_subcluster_of_its_token() {
 #[test]
 fn tokens_end_with_a_node_that_never_registered() {
     let server = Server::start();
-    let (admin, thief) = (Machine::of(&server), Machine::new(&server));
+    let admin = Machine::of(&server);
+    let thief = Machine::new(&server);
     for command in ["revoke", "remove"] {
         let token = token(&server, "mta7", "1h");
         admin.ok(&format!("nodes {command} mta7"));
-        let (fingerprint, host) = (&thief.fingerprint, &thief.server);
+        let fingerprint = &thief.fingerprint;
+        let host = &thief.server;
         thief.fails(
             3,
             &format!(
@@ -188,7 +192,8 @@ fn tokens_end_with_a_node_that_never_registered() {
 #[test]
 fn node_can_report_only_for_itself() {
     let server = Server::start();
-    let (one, two) = (node(&server, "mta1"), node(&server, "mta2"));
+    let one = node(&server, "mta1");
+    let two = node(&server, "mta2");
     one.ok("pull --auto");
     two.ok("pull --auto");
     // One node's key with the other's name.
@@ -312,7 +317,8 @@ fn two_machines_with_one_key_are_detected() {
 #[test]
 fn node_can_write_only_its_own_files() {
     let server = Server::start();
-    let (one, two) = (node(&server, "mta1"), node(&server, "mta2"));
+    let one = node(&server, "mta1");
+    let two = node(&server, "mta2");
     two.ok("put running --running-command 'echo two'");
     let stolen = fs::read_to_string(key(&one)).unwrap().replace("node mta1", "node mta2");
     fs::write(key(&one), stolen).unwrap();

@@ -13,7 +13,8 @@ fn restored() -> (Machine, Server) {
     let machine = Machine::of(&server);
     machine.store_password(&server);
     assert!(server.stop().success());
-    let (state, backup) = (server.state(""), server.root.join("backup"));
+    let state = server.state("");
+    let backup = server.root.join("backup");
     let copy = |from, to| succeeds(Command::new("cp").arg("-a").args([from, to]).output().unwrap());
     copy(&state, &backup);
     let mut server = server.start_again(Options::default());

@@ -95,7 +95,8 @@ fn command_line_password_is_hidden_from_the_process_list() {
             let bytes = fs::read(format!("/proc/{}/{file}", child.id())).unwrap();
             String::from_utf8_lossy(&bytes).replace('\0', " ")
         };
-        let (command_line, name) = (read_proc("cmdline"), read_proc("comm"));
+        let command_line = read_proc("cmdline");
+        let name = read_proc("comm");
         resume.send(()).unwrap();
         succeeds(child.wait_with_output().unwrap());
         assert!(command_line.contains("subcluster clusters"), "{command_line}");

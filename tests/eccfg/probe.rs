@@ -27,11 +27,13 @@ impl Site {
         clone.push_file("a.conf", "250 550");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
         let node = Machine::named(&server, "mta1");
-        let (listener, loaded) = (TcpListener::bind("127.0.0.1:0").unwrap(), node.etc("loaded"));
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let loaded = node.etc("loaded");
         fs::write(&loaded, "250 550").unwrap();
         let endpoint = listener.local_addr().unwrap();
         let serve = move |stream: io::Result<_>| -> io::Result<()> {
-            let (mut stream, replies): (std::net::TcpStream, _) = (stream?, fs::read(&loaded)?);
+            let mut stream: std::net::TcpStream = stream?;
+            let replies = fs::read(&loaded)?;
             stream.write_all(b"220\r\n")?;
             for line in BufReader::new(stream.try_clone()?).lines() {
                 let code = match line? {
@@ -49,7 +51,8 @@ impl Site {
     }
 
     fn eccfg(&self, arguments: &[&str]) -> Command {
-        let (file, loaded) = (self.node.conf.join("a.conf"), self.node.etc("loaded"));
+        let file = self.node.conf.join("a.conf");
+        let loaded = self.node.etc("loaded");
         let reload = format!("cp {0} {1}.new && mv {1}.new {1}", file.display(), loaded.display());
         let mut command = self.node.eccfg(arguments);
         command.env("ECCFG_RELOAD", reload).env("ECCFG_PROBE", self.endpoint.to_string());

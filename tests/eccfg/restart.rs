@@ -54,8 +54,10 @@ fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     let server = Server::start();
     let machine = Machine::new(&server);
     machine.bootstrap("--node-name mta1");
-    let (file, log) = (machine.conf.join(ROOT), machine.root.join("started"));
-    let (file, log) = (file.display(), log.display());
+    let file = machine.conf.join(ROOT);
+    let log = machine.root.join("started");
+    let file = file.display();
+    let log = log.display();
     let commands = format!(
         "ECCFG_RESTART='grep ^SpoolBase {file} >>{log}'\nECCFG_HEALTH='! tail -n1 {log} | grep sick'\n"
     );
@@ -63,7 +65,8 @@ fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     let settings = "nodes { confirm = 1 }\nrollout { waves = ( \"100%\" ) }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     machine.ok("pull --auto");
-    let (clone, old) = (server.git().clone_of("default"), machine.read(ROOT));
+    let clone = server.git().clone_of("default");
+    let old = machine.read(ROOT);
     let old_line = old.lines().find(|line| line.starts_with("SpoolBase")).unwrap();
     let started = || fs::read_to_string(machine.root.join("started")).unwrap_or_default();
     let pull_until = |expected: &str| {

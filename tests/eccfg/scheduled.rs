@@ -70,8 +70,8 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     let conflict = schedule(&node, "", "conflict.txt");
     node.write("missed.txt", "scheduled\n");
     let missed = name_in(&node.ok("commit --add-all --at +23h -m missed.txt"));
-    let (unwanted, locked) =
-        (schedule(&node, "", "unwanted.txt"), schedule(&node, "", "locked.txt"));
+    let unwanted = schedule(&node, "", "unwanted.txt");
+    let locked = schedule(&node, "", "locked.txt");
     let reset = schedule(&node, SECOND, "reset.txt");
     let request = json!({ "name": "ci", "subclusters": ["default"] });
     let token = server.curl("/tokens").json("POST", request).json();

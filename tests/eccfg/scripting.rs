@@ -150,7 +150,8 @@ fn with_silent_input(machine: &Machine, line: &str, has_tty: bool) -> (Option<i3
 #[test]
 fn nothing_prompts_without_a_terminal() {
     let server = Server::start();
-    let (machine, mut anonymous) = (Machine::named(&server, "mta1"), Machine::of(&server));
+    let machine = Machine::named(&server, "mta1");
+    let mut anonymous = Machine::of(&server);
     anonymous.password.clear();
     let fresh = Machine::new(&server);
     let key = machine.root.join("signing-key");

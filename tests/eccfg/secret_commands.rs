@@ -37,7 +37,8 @@ fn keys(machine: &Machine) -> Vec<String> {
 
 /// Runs the guide's blocks of commands that `is_selected` accepts. Returns a node that has pulled the result.
 fn follow_guide(server: &Server, is_selected: impl Fn(&&str) -> bool) -> Machine {
-    let (desk, node) = (Machine::named(server, "mta1"), Machine::named(server, "mta2"));
+    let desk = Machine::named(server, "mta1");
+    let node = Machine::named(server, "mta2");
     let clone = server.git().clone_of("default");
     desk.write(KEY, "first\n");
     fs::write(clone.path.join("../tls.key"), "from git\n").unwrap();

@@ -106,7 +106,8 @@ fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
     let peer = HealthyPeer::of(&server);
     for (verdict, code) in [("unchecked", 0), ("broken", 9)] {
         for step in 1.. {
-            let (old, new) = (content(&machine), format!("{verdict} {step}"));
+            let old = content(&machine);
+            let new = format!("{verdict} {step}");
             publish(&clone, &new);
             peer.pull();
             let mut pull = WatchedProcess::begin(&machine, &["pull"]);

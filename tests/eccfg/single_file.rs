@@ -93,7 +93,8 @@ fn other_local_changes_are_preserved() {
     machine.remove("default/linked");
     symlink("edited", machine.conf.join("default/linked")).unwrap();
     fs::create_dir(machine.conf.join("default/empty")).unwrap();
-    let (before, status) = (site.trees(), machine.ok("status"));
+    let before = site.trees();
+    let status = machine.ok("status");
     assert_eq!(status.lines().count(), 6, "{status}");
     site.upstream.push_file(PATH, "new\n");
     machine.ok("pull");
@@ -157,7 +158,8 @@ fn locally_deleted_or_replaced_file_is_a_conflict() {
     for (context, sabotage) in cases {
         let site = Site::new();
         sabotage(&site.machine);
-        let (before, files) = (site.trees(), site.machine.files());
+        let before = site.trees();
+        let files = site.machine.files();
         site.upstream.push_file(PATH, "theirs\n");
         let printed = site.machine.fails(1, "pull");
         assert!(printed.contains(&format!("C    {PATH}")), "{context}: {printed}");
@@ -272,7 +274,8 @@ fn edit_to_the_replaced_file_survives_a_kill() {
 #[test]
 fn concurrent_reader_always_sees_a_complete_revision() {
     let site = Site::new();
-    let (is_done, file) = (AtomicBool::new(false), site.machine.conf.join(PATH));
+    let is_done = AtomicBool::new(false);
+    let file = site.machine.conf.join(PATH);
     thread::scope(|scope| {
         let reader = scope.spawn(|| {
             while !is_done.load(Relaxed) {

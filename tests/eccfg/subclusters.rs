@@ -61,7 +61,8 @@ fn every_request_reports_a_subcluster_in_conflict() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
-    let (old, repository) = (tip(&server, "boot"), &node.repository);
+    let old = tip(&server, "boot");
+    let repository = &node.repository;
     remote.fetch("default", repository, old, &[], &mut quiet).unwrap();
     let new = node.commit(&[old], "default/a.conf", "mine\n");
     remote.call::<Value>(Method::PUT, "/subclusters/default/conflict").unwrap();

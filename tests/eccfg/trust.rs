@@ -77,7 +77,8 @@ fn server_is_accepted_only_if_the_user_confirms() {
 
 #[test]
 fn local_server_is_accepted_by_its_certificate_file() {
-    let (server, other) = (Server::start(), Server::start());
+    let server = Server::start();
+    let other = Server::start();
     let here = Layout::new(&server.root);
     TrustStore::empty().accept(&address(&server), ServerVerification::LocalServer(&here)).unwrap();
     let error = not_accepted(&other, ServerVerification::LocalServer(&here));
@@ -86,7 +87,8 @@ fn local_server_is_accepted_by_its_certificate_file() {
 
 #[test]
 fn local_server_is_trusted_even_after_bootstrapping_from_another() {
-    let (first, own) = (Server::start(), Server::start());
+    let first = Server::start();
+    let own = Server::start();
     let machine = Machine::of(&first);
     assert!(
         own.ecconfigd(
@@ -106,7 +108,8 @@ fn local_server_is_trusted_even_after_bootstrapping_from_another() {
 
 #[test]
 fn untrusted_key_is_rejected_with_causes_and_hints() {
-    let (known, untrusted) = (Server::start(), Server::start());
+    let known = Server::start();
+    let untrusted = Server::start();
     let node = Node::of(&known);
     let error = node.try_connect(&untrusted).err().unwrap();
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
@@ -169,7 +172,9 @@ fn pinned_key_ignores_names_and_dates() {
 
 #[test]
 fn several_pinned_keys_are_saved_and_loaded() {
-    let (one, two, untrusted) = (Server::start(), Server::start(), Server::start());
+    let one = Server::start();
+    let two = Server::start();
+    let untrusted = Server::start();
     let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
@@ -268,8 +273,8 @@ fn ca_accepts_only_valid_certificates_that_it_signed() {
 #[test]
 fn pins_and_cas_replace_each_other() {
     let authority = Authority::new();
-    let (ca_signed, pinned) =
-        (authority.serving("127.0.0.1", -1, 1), FakeServer::responding_with(json("[]")));
+    let ca_signed = authority.serving("127.0.0.1", -1, 1);
+    let pinned = FakeServer::responding_with(json("[]"));
     let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();

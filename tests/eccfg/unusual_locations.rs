@@ -145,7 +145,8 @@ fn non_directory_at_global_is_reported_and_the_hints_fix_it() {
 fn global_may_contain_a_directory_named_global() {
     let server = Server::start();
     server.git().clone_of("global").push_file("global/a.conf", "a\n");
-    let (both, global_only) = (Machine::of(&server), Machine::new(&server));
+    let both = Machine::of(&server);
+    let global_only = Machine::new(&server);
     assert_eq!(both.read("global/global/a.conf"), "a\n");
     both.write("global/global/b.conf", "b\n");
     assert_eq!(both.ok("status"), "?    global/global/b.conf\n");

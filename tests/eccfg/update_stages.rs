@@ -166,8 +166,10 @@ impl StoppedProcess {
     /// Lets the process run to completion.
     pub fn resume(mut self) -> Output {
         kill(pid(&self.child), SIGCONT).unwrap();
-        let (out, err) = (self.child.stdout.take().unwrap(), self.child.stderr.take().unwrap());
-        let (stdout, stderr) = (read_all(out), read_all(err));
+        let out = self.child.stdout.take().unwrap();
+        let err = self.child.stderr.take().unwrap();
+        let stdout = read_all(out);
+        let stderr = read_all(err);
         Output { status: self.child.wait().unwrap(), stdout, stderr }
     }
 }

@@ -153,7 +153,8 @@ fn users_can_change_their_own_password_over_http() {
 fn invalid_names_and_passwords_are_rejected_without_changes() {
     let server = Server::start_with_real_accounts();
     let before = fs::read(server.state("accounts")).unwrap();
-    let (long_name, long_password) = ("n".repeat(65), "p".repeat(1025));
+    let long_name = "n".repeat(65);
+    let long_password = "p".repeat(1025);
     for (name, password, reason) in [
         ("", "secret", "invalid account name"),
         ("two words", "secret", "invalid account name"),
@@ -180,7 +181,8 @@ fn invalid_names_and_passwords_are_rejected_without_changes() {
 #[test]
 fn longest_allowed_name_and_password_work() {
     let server = Server::start_with_real_accounts();
-    let (name, password) = ("n".repeat(64), "p".repeat(1024));
+    let name = "n".repeat(64);
+    let password = "p".repeat(1024);
     succeeds(passwd(&server, &[&name], &password));
     assert_eq!(login(&server, &name, &password).status, 200);
     assert_eq!(login(&server, &name, &format!("{password}p")).status, 401);
@@ -409,7 +411,8 @@ fn passwd_does_not_follow_links_planted_by_the_service_user() {
     let mut server = Server::start_with_real_accounts();
     server.stop();
     for name in ["lock", "accounts.new"] {
-        let (link, target) = (server.state(name), server.root.join("precious"));
+        let link = server.state(name);
+        let target = server.root.join("precious");
         fs::write(&target, "precious").unwrap();
         let _ = fs::remove_file(&link);
         symlink(&target, &link).unwrap();
@@ -427,8 +430,10 @@ fn passwd(server: &Server, arguments: &[&str], input: &str) -> Output {
 fn respond_with_echo(command: &str, responses: &[(&str, &str)]) -> (ExitStatus, String) {
     let mut child =
         on_terminal(command).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut keyboard, mut screen) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-    let (mut shown, mut buffer) = (String::new(), [0; 1 << 10]);
+    let mut keyboard = child.stdin.take().unwrap();
+    let mut screen = child.stdout.take().unwrap();
+    let mut shown = String::new();
+    let mut buffer = [0; 1 << 10];
     for (prompt, response) in responses {
         while !shown.trim_end().ends_with(prompt.trim_end()) {
             let length = screen.read(&mut buffer).unwrap();

@@ -55,7 +55,8 @@ fn every_level_from_0_to_7_is_allowed() {
 
 #[test]
 fn last_occurrence_of_an_option_wins() {
-    let (first, last) = (empty_installation("root"), empty_installation("root"));
+    let first = empty_installation("root");
+    let last = empty_installation("root");
     let mut command = ecconfigd();
     command
         .args(["passwd", "--create", "--force", "editor", "--root"])
@@ -68,7 +69,8 @@ fn last_occurrence_of_an_option_wins() {
 
 #[test]
 fn extra_args_come_last_and_honor_quotes() {
-    let (given, extra) = (empty_installation("root"), empty_installation("two  words"));
+    let given = empty_installation("root");
+    let extra = empty_installation("two  words");
     let mut command = ecconfigd();
     command.args(["passwd", "--create", "--force", "editor", "--root"]).arg(&given.path);
     command.env("EXTRA_ARGS", format!("--log-level 3 --root '{}'", extra.path));
@@ -184,7 +186,8 @@ fn unusable_environment_file_causes_a_warning() {
     ] {
         let server =
             Server::with(Options { prepare: Some(prepare), level: Some(4), ..Options::default() });
-        let (log, file) = (server.log(), environment(&server.root));
+        let log = server.log();
+        let file = environment(&server.root);
         assert!(log.contains(" WARN ") && log.lines().count() == 1, "{log}");
         assert!(log.contains(culprit) && log.contains(file.to_str().unwrap()), "{log}");
     }
@@ -215,7 +218,8 @@ fn relative_root_is_resolved_against_the_working_directory() {
 
 #[test]
 fn port_in_use_error_explains_how_to_find_the_owner() {
-    let (dir, other) = (tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let dir = tempdir().unwrap();
+    let other = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = other.local_addr().unwrap().to_string();
     let printed = fails_with(EX_UNAVAILABLE, &mut serve(dir.path(), &address));
     assert!(printed.contains(&format!("cannot listen on {address}")), "{printed}");

@@ -35,7 +35,8 @@ fn the_guide_to_automation_works_as_printed() {
         terminal.run(line);
     }
     let address = format!("localhost:{}", server.address.port());
-    let (password, new_password) = (server.password("admin"), "correct horse battery staple");
+    let password = server.password("admin");
+    let new_password = "correct horse battery staple";
     terminal.replies = vec![
         ("(y/n) ".into(), "y".into()),
         ("Password for admin: ".into(), password.clone()),

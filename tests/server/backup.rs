@@ -168,7 +168,8 @@ fn backup_reports_success_only_on_a_terminal() {
     let server = Server::start();
     let file = server.root.join("backup.tar");
     assert_eq!(text(&run_at(&server.root, &["backup", file.to_str().unwrap()])), "");
-    let (root, file) = (server.root.display(), file.display());
+    let root = server.root.display();
+    let file = file.display();
     let script = format!("exec {BINARY} --root '{root}' backup '{file}'");
     let shown = succeeds(on_terminal(&script).output().unwrap());
     assert!(shown.contains(&format!("Wrote a backup to {file}.")), "{shown}");
@@ -390,7 +391,8 @@ fn backup_fails_with_neither_a_log_nor_valid_accounts() {
 fn restore_does_not_replace_a_symbolic_link() {
     let server = Server::start();
     let file = backup(&server, "backup");
-    let (root, empty) = (scratch_dir(), scratch_dir());
+    let root = scratch_dir();
+    let empty = scratch_dir();
     let state = root.path().join("var/ecconfigd");
     fs::create_dir_all(&state).unwrap();
     std::os::unix::fs::symlink(empty.path(), state.join("repo")).unwrap();

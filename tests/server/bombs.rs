@@ -54,7 +54,8 @@ fn deltas_that_produce_the_same_object_are_rejected() {
     let twice = delta(BASE, 2 * BASE, &[COPY, COPY]);
     let pack = || Pack::new().object(BLOB, &blob);
     // Two deltas of a thin pack that are each other's base.
-    let (one, other) = ("0123456789abcdef\n", "0123456789abcdef\nand more\n");
+    let one = "0123456789abcdef\n";
+    let other = "0123456789abcdef\nand more\n";
     clone.write("one", one);
     clone.push_file("other", other);
     let id_of = |text: &str| Oid::hash_object(ObjectType::Blob, text.as_bytes()).unwrap();

@@ -183,7 +183,8 @@ fn renamed_host_warns_that_the_certificate_lacks_its_name() {
 #[test]
 fn old_certificate_is_kept_if_the_new_one_is_invalid() {
     let mut server = Server::start();
-    let (certificate, key) = (server.certificate(), server.state("apache/server.key"));
+    let certificate = server.certificate();
+    let key = server.state("apache/server.key");
     let good = [&certificate, &key].map(|path| fs::read(path).unwrap());
     let before = served(&server);
     let other = KeyPair::generate().unwrap().serialize_pem();

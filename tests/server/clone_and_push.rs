@@ -21,7 +21,8 @@ fn all_clients(server: &Server) -> Vec<Git> {
 fn every_client_can_clone_push_and_fetch() {
     let server = Server::start();
     for (number, git) in all_clients(&server).into_iter().enumerate() {
-        let (one, other) = (git.clone_of("default"), git.clone_of("default.git"));
+        let one = git.clone_of("default");
+        let other = git.clone_of("default.git");
         assert!(one.read("default/ecelerity.conf").starts_with('#'));
         let commit = one.push_file("default/ecelerity.conf", format!("# {number}\n"));
         succeeds(other.git(&["pull", "--quiet", "--ff-only"]));
@@ -48,7 +49,8 @@ fn push_reports_the_new_revision() {
 #[test]
 fn stale_push_is_rejected_with_fetch_first() {
     let server = Server::start();
-    let (one, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
+    let one = server.git().clone_of("default");
+    let other = server.git().clone_of("default");
     one.push_file("default/a.conf", "a\n");
     other.write("default/b.conf", "b\n");
     other.commit("Too late");

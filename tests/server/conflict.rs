@@ -210,14 +210,16 @@ fn no_concurrent_push_is_applied_after_the_conflict_begins() {
     let server = Server::start();
     let pushers = 4;
     for round in 0..5 {
-        let (ready, stop) = (Barrier::new(pushers + 1), AtomicBool::new(false));
+        let ready = Barrier::new(pushers + 1);
+        let stop = AtomicBool::new(false);
         let clones: Vec<_> = (0..pushers).map(|_| server.git().clone_of("default")).collect();
         let (refs, acknowledged) = thread::scope(|scope| {
             let pushing: Vec<_> = clones
                 .iter()
                 .enumerate()
                 .map(|(number, clone)| {
-                    let (ready, stop) = (&ready, &stop);
+                    let ready = &ready;
+                    let stop = &stop;
                     scope.spawn(move || {
                         let mut acknowledged = Vec::new();
                         ready.wait();

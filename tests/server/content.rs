@@ -58,7 +58,8 @@ fn unsupported_modes_are_rejected() {
 #[test]
 fn paths_that_are_too_deep_or_too_long_are_rejected() {
     let repository = PushFixture::start();
-    let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
+    let empty = repository.tree(&[(FILE, b"a")]);
+    let long = "a".repeat(200);
     repository.rejects_tree(&repository.below(70, "a", &empty), "is nested too deeply");
     repository.rejects_tree(&repository.below(6, &long, &empty), "has a name that is too long");
     repository.accepts_tree(&repository.below(60, "a", &empty));
@@ -68,7 +69,8 @@ fn paths_that_are_too_deep_or_too_long_are_rejected() {
 #[test]
 fn path_limits_apply_to_shared_subtrees() {
     let repository = PushFixture::start();
-    let (empty, long) = (repository.tree(&[(FILE, b"a")]), "a".repeat(200));
+    let empty = repository.tree(&[(FILE, b"a")]);
+    let long = "a".repeat(200);
     let cases =
         [(40, "a", "is nested too deeply"), (3, long.as_str(), "has a name that is too long")];
     for (depth, name, reason) in cases {
@@ -298,7 +300,8 @@ fn missing_object_below_a_recurring_tree_is_detected() {
     }
     let list = ["rev-list", "--objects", "--no-object-names", "HEAD", "^origin/boot"];
     let all: Vec<String> = succeeds(clone.git(&list)).lines().map(str::to_owned).collect();
-    let (tip, missing) = (clone.rev("HEAD"), clone.rev("HEAD:stays/deep/file"));
+    let tip = clone.rev("HEAD");
+    let missing = clone.rev("HEAD:stays/deep/file");
     let sent: Vec<String> = all.iter().filter(|id| **id != missing).cloned().collect();
     assert!(sent.len() < all.len());
     let report = repository.push_objects(&sent, &tip);
@@ -402,7 +405,8 @@ impl PushFixture {
     /// Writes a tree, bypassing git's checks. Its files are empty and its symbolic links dangle.
     #[track_caller]
     fn tree(&self, entries: &[(&str, &[u8])]) -> String {
-        let (file, directory) = (self.object("blob", b""), self.object("tree", b""));
+        let file = self.object("blob", b"");
+        let directory = self.object("tree", b"");
         let link = self.object("blob", b"nowhere");
         let entry = |&(mode, name): &(&str, &[u8])| {
             let id = match mode.trim_start_matches('0') {
@@ -483,7 +487,8 @@ fn stored_files(server: &Server) -> BTreeMap<PathBuf, u64> {
 fn files(dir: &Path) -> BTreeMap<PathBuf, u64> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap() {
-        let (path, metadata) = (entry.as_ref().unwrap().path(), entry.unwrap().metadata().unwrap());
+        let path = entry.as_ref().unwrap().path();
+        let metadata = entry.unwrap().metadata().unwrap();
         match metadata.is_dir() {
             true => found.extend(files(&path)),
             false => _ = found.insert(path, metadata.len()),

@@ -182,7 +182,8 @@ struct SavedRepository {
 
 impl SavedRepository {
     fn create(server: &Server) -> Self {
-        let (path, intact) = (server.repository("default"), server.root.join("intact"));
+        let path = server.repository("default");
+        let intact = server.root.join("intact");
         let copied = std::process::Command::new("cp").arg("-a").arg(&path).arg(&intact).output();
         succeeds(copied.unwrap());
         Self { path, intact }

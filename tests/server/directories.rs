@@ -154,7 +154,8 @@ fn subclusters_and_branches_are_listed() {
     assert_eq!(names(&reply), ["boot", "running", "topic/editor/mx"]);
     let ids: Vec<Value> =
         parse(&reply).as_array().unwrap().iter().map(|line| line["id"].clone()).collect();
-    let (tip, first) = (clone.rev("HEAD"), clone.rev("HEAD~1"));
+    let tip = clone.rev("HEAD");
+    let first = clone.rev("HEAD~1");
     assert_eq!(ids, [json!(tip), json!(first), json!(tip)]);
 
     for (path, links) in [

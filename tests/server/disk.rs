@@ -46,7 +46,8 @@ fn push_to_a_full_disk_fails_with_a_message_and_succeeds_after_freeing_space() {
             let what = format!("{size} bytes with {left} bytes free");
             clone.write("noise", noise(size));
             let commit = clone.commit("Noise");
-            let (before, logged) = (head(server), server.log().len());
+            let before = head(server);
+            let logged = server.log().len();
             fill(server, left);
             let output = clone.git(&["push"]);
             let stderr = text(&output);
@@ -205,7 +206,8 @@ fn start_on_a_full_or_read_only_disk_explains_the_fix() {
 fn read_only_disk_is_reported_and_reads_still_work() {
     with_small_disk(|server| {
         let server = &server;
-        let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
+        let clone = server.git().clone_of("default");
+        let other = server.git().clone_of("default");
         let before = head(server);
         let dirs = ["repo", "tmp"].map(|dir| server.state(dir));
         for dir in &dirs {

@@ -34,7 +34,8 @@ fn file_is_served_at_the_newest_and_every_earlier_revision() {
 fn unknown_revisions_return_404() {
     let site = Site::new();
     let commit = site.publish("a.conf", "a\n");
-    let (tree, blob) = (site.clone.rev("HEAD^{tree}"), site.clone.rev("HEAD:a.conf"));
+    let tree = site.clone.rev("HEAD^{tree}");
+    let blob = site.clone.rev("HEAD:a.conf");
     succeeds(site.clone.git(&["checkout", "--quiet", "-b", "topic"]));
     let elsewhere = site.clone.commit("Elsewhere");
     succeeds(site.clone.git(&["push", "--quiet", "origin", "topic"]));
@@ -181,7 +182,8 @@ fn if_range_requires_a_matching_strong_etag() {
     let site = Site::new();
     site.publish("digits", "0123456789");
     let first = site.get("digits");
-    let (etag, time) = (first.header("etag").unwrap(), first.header("last-modified").unwrap());
+    let etag = first.header("etag").unwrap();
+    let time = first.header("last-modified").unwrap();
     for (known, status) in [
         (etag, 206),
         // Two commits may have the same date.
@@ -351,7 +353,8 @@ fn head_returns_the_same_headers_as_get() {
             [("a.conf", "X: y"), ("nothing", "X: y"), ("a.conf", "Range: bytes=0-0"), ("", "X: y")]
         {
             let get_with = || site.curl(path).header(header).args([version]);
-            let (get, head) = (get_with().send(), get_with().args(["--head"]).send());
+            let get = get_with().send();
+            let head = get_with().args(["--head"]).send();
             let summary = |reply: &Reply| {
                 let headers = reply.headers.iter().filter(|(name, _)| name != "date");
                 (reply.status, headers.cloned().collect::<Vec<_>>())

@@ -398,7 +398,8 @@ fn snapshot(dir: &Path) -> BTreeMap<PathBuf, FileState> {
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
-            let (path, metadata) = (entry.path(), entry.metadata().unwrap());
+            let path = entry.path();
+            let metadata = entry.metadata().unwrap();
             if metadata.is_dir() {
                 dirs.push(path.clone());
             }

@@ -32,8 +32,10 @@ fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
     }
     let Some(unshare) = private_mounts() else { return };
     let dir = scratch_dir();
-    let (root, fstab) = (dir.path().join("root"), dir.path().join("fstab"));
-    let (state, etc) = (root.join("var/ecconfigd"), root.join("opt/msys/ecelerity/etc"));
+    let root = dir.path().join("root");
+    let fstab = dir.path().join("fstab");
+    let state = root.join("var/ecconfigd");
+    let etc = root.join("opt/msys/ecelerity/etc");
     [&state, &etc].iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
     let run = |point: &Path, mount: &str, program: &str, arguments: &[&str]| {
         fs::write(&fstab, format!("/dev/late {} xfs nofail 0 0\n", point.display())).unwrap();
@@ -64,7 +66,8 @@ fn nothing_is_created_below_a_mount_point_that_is_not_mounted_yet() {
 fn server_exits_and_creates_no_new_data_when_its_directory_is_replaced() {
     let mut server = Server::start();
     fs::create_dir_all(server.root.join("run/ecconfigd")).unwrap();
-    let (state, away) = (server.root.join("var/ecconfigd"), server.root.join("var/away"));
+    let state = server.root.join("var/ecconfigd");
+    let away = server.root.join("var/away");
     fs::rename(&state, &away).unwrap();
     fs::create_dir(&state).unwrap();
     server.wait_for_log("was moved, unmounted or covered by a mount");
@@ -90,7 +93,8 @@ fn stalled_log_does_not_block_requests_and_drops_are_reported() {
     let wrapper = ["sh", "-c", "exec \"$@\" 2>\"$0\"", fifo.to_str().unwrap()];
     let wrapper = wrapper.map(String::from).to_vec();
     let server = Server::with(Options { wrapper, level: Some(6), ..Options::default() });
-    let (mut client, login) = (Raw::connect(&server), authorization(&server, "admin"));
+    let mut client = Raw::connect(&server);
+    let login = authorization(&server, "admin");
     let mut get = |path: &str| {
         client.send(format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n{login}\r\n"));
         let reply = client.reply().unwrap();

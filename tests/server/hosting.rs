@@ -131,7 +131,8 @@ fn ci_script_handles_errors_concurrent_commits_and_approvals() {
     const FILE: &str = "default/ecelerity.conf";
     let server = Server::start();
     let clone = &empty_west(&server);
-    let (read, write) = (&token(&server, "reader"), &token(&server, "administrator"));
+    let read = &token(&server, "reader");
+    let write = &token(&server, "administrator");
     let job = Job { server: &server, clone, key: key_of(&server) };
     let live = |path| server.curl(&format!("/config/west/boot/{path}")).send().text();
 
@@ -180,7 +181,8 @@ fn ci_script_handles_errors_concurrent_commits_and_approvals() {
 fn mirror_follows_the_server_but_never_loses_revisions() {
     let server = Server::start();
     drop(empty_west(&server));
-    let (dir, git) = (scratch_dir(), server.git());
+    let dir = scratch_dir();
+    let git = server.git();
     let in_mirror =
         |arguments: &[&str]| succeeds(git.run_in(&dir.path().join("default.git"), arguments));
     let mirror = |repositories: &Path| {

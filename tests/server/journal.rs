@@ -93,7 +93,8 @@ fn stalled_journal_blocks_neither_requests_nor_exit() {
     wrapper.extend(["sh", "-c", JOURNAL, "sh"].map(String::from));
     let dir = tempdir().unwrap();
     let path = dir.path().join("socket");
-    let (_journal, filler) = (UnixDatagram::bind(&path).unwrap(), UnixDatagram::unbound().unwrap());
+    let _journal = UnixDatagram::bind(&path).unwrap();
+    let filler = UnixDatagram::unbound().unwrap();
     filler.set_nonblocking(true).unwrap();
     while filler.send_to(b"", &path).is_ok() {}
     let environment = vec![("JOURNAL".into(), dir.path().to_str().unwrap().to_owned())];

@@ -37,7 +37,8 @@ fn long_poll_for_an_assignment_returns_when_the_node_settings_change() {
 #[test]
 fn long_poll_ignores_unrelated_changes() {
     let server = Server::start();
-    let (global, default) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    let global = server.git().clone_of("global");
+    let default = server.git().clone_of("default");
     let mut waiting = LongPoll::start(&server, "?name=default");
     succeeds(global.git(&["push", "--quiet", "origin", "boot:topic"]));
     succeeds(default.git(&["push", "--quiet", "origin", "boot:topic"]));
@@ -99,8 +100,10 @@ fn long_poll_waits_only_on_the_matching_tag() {
         assert_eq!(server.curl("/subclusters/default/conflict").method(method).status, 200);
         etag(&server, "")
     };
-    let (other, current) = (conflict("PUT"), conflict("DELETE"));
-    let (client, query) = (Raw::connect(&server), String::new());
+    let other = conflict("PUT");
+    let current = conflict("DELETE");
+    let client = Raw::connect(&server);
+    let query = String::new();
     let mut waiting = LongPoll { report: None, server: &server, client, query };
     waiting.poll_again(&format!("{other}, {current}"));
     assert_eq!(conflict("PUT"), other);
@@ -214,7 +217,8 @@ fn request_pipelined_with_a_long_poll_closes_the_connection() {
 fn single_request_connection_closes_after_the_long_poll() {
     let server = Server::start();
     for (version, header) in [("HTTP/1.0", ""), ("HTTP/1.1", "connection: te, close\r\n")] {
-        let (mut client, started) = (Raw::connect(&server), Instant::now());
+        let mut client = Raw::connect(&server);
+        let started = Instant::now();
         client.send(short_poll(&server, version, header));
         assert!(client.rest().starts_with(format!("{version} 304").as_bytes()));
         assert!(started.elapsed() < HEAD_TIMEOUT / 2, "{version}");

@@ -32,7 +32,8 @@ fn thousand_long_polls_use_little_memory_and_return_promptly() {
             memory(&server) < limit
         });
         let idle = memory(&server);
-        let (mut sent, mut acknowledged) = (Instant::now(), Instant::now());
+        let mut sent = Instant::now();
+        let mut acknowledged = Instant::now();
         let notified = herd.response_times("HTTP/1.1 200", || {
             sent = Instant::now();
             acknowledged = toggle.change();
@@ -64,7 +65,8 @@ struct ConflictToggle {
 
 impl ConflictToggle {
     fn new(server: &Server) -> Self {
-        let (client, authorization) = (Raw::connect(server), authorization(server, "admin"));
+        let client = Raw::connect(server);
+        let authorization = authorization(server, "admin");
         Self { client, authorization, is_conflict: false }
     }
 

@@ -39,7 +39,8 @@ fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         bytes
     };
     let unknown = Oid::from_bytes(&[1; 20]).unwrap();
-    let (hello, world) = (blob(HELLO), blob(b"world!"));
+    let hello = blob(HELLO);
+    let world = blob(b"world!");
     let to_world = delta(5, 6, b"\x06world!");
     let from_world = delta(6, 5, b"\x05hello");
     let beyond = delta(5, 5, &[0xff; 8]);
@@ -378,7 +379,8 @@ fn tree_bombs_are_rejected() {
     let server = Server::start();
     let before = state(&server);
     let mut pack = Pack::new().object(BLOB, HELLO);
-    let (mut mode, mut inner) = ("100644", blob(HELLO));
+    let mut mode = "100644";
+    let mut inner = blob(HELLO);
     for _ in 0..10 {
         let names: Vec<String> = (0..10).map(|name| name.to_string()).collect();
         let entries: Vec<_> = names.iter().map(|name| (mode, name.as_str(), inner)).collect();
@@ -547,7 +549,8 @@ struct Memory;
 impl Memory {
     /// The peak usage while `work` runs, in bytes.
     fn watch(server: &Server, work: impl FnOnce()) -> u64 {
-        let (status, done) = (format!("/proc/{}/status", server.pid()), AtomicBool::new(false));
+        let status = format!("/proc/{}/status", server.pid());
+        let done = AtomicBool::new(false);
         thread::scope(|scope| {
             let watcher = scope.spawn(|| {
                 let mut peak = 0;

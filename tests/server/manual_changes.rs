@@ -158,7 +158,8 @@ fn stale_intent_record_is_discarded() {
     let mut server = Server::start();
     let record = server.state("repo/default/ecconfigd-entry.json");
     server.stop();
-    let (one, two) = ("1".repeat(40), "2".repeat(40));
+    let one = "1".repeat(40);
+    let two = "2".repeat(40);
     let update = format!(r#"{{"name":"refs/heads/boot","old":"{one}","new":"{two}"}}"#);
     let entry = format!(
         r#"{{"subcluster":"default","updates":[{update}],"pack":null,"who":"editor","from":"::1","when":0}}"#

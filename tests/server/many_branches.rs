@@ -5,7 +5,8 @@ use crate::fixture::{Server, fails, succeeds};
 #[test]
 fn only_the_reserved_branch_is_rejected_and_the_others_can_be_fetched() {
     let server = Server::start();
-    let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
+    let clone = server.git().clone_of("default");
+    let other = server.git().clone_of("default");
     for (kind, bad) in [("first", None), ("second", Some(7))] {
         for number in 0..12 {
             let prefix = if bad == Some(number) { "cancelled" } else { kind };

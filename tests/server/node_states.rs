@@ -7,7 +7,8 @@ fn every_interface_shows_one_row_with_the_same_state() {
     let server = Server::start();
     let global = server.git().clone_of("global").rev("HEAD");
     let clone = server.git().clone_of("default");
-    let (old, new) = (clone.rev("HEAD"), clone.push_file("a.conf", "a\n"));
+    let old = clone.rev("HEAD");
+    let new = clone.push_file("a.conf", "a\n");
     let healthy = || Report::of("mta1").running(&new, &global);
     for (report, state) in [
         (healthy(), "ok"),

@@ -42,7 +42,8 @@ fn lists_each_nodes_revision_and_lag() {
         ])
     );
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
-    let (seen, age) = (&nodes(&server, "")[0]["seen"], &nodes(&server, "")[0]["age"]);
+    let seen = &nodes(&server, "")[0]["seen"];
+    let age = &nodes(&server, "")[0]["age"];
     assert!(seen.as_u64().unwrap().abs_diff(now) < 60 && age.as_u64().unwrap() < 60);
 }
 

@@ -32,7 +32,8 @@ fn isomorphic_git_clones_and_pushes() {
 
 #[track_caller]
 fn clones_and_pushes(program: &Path, script: &str) {
-    let (server, other) = (Server::start(), Server::start());
+    let server = Server::start();
+    let other = Server::start();
     let url = server.url_as("admin", "/config/default");
     let commit = succeeds(run(program, script, &url, &server.certificate()));
     assert_eq!(server.bare("default", &["rev-parse", "boot"]), commit);

@@ -73,7 +73,8 @@ fn open_port_without_a_response_is_a_failure() {
 
 #[test]
 fn ping_rejects_another_servers_certificate() {
-    let (ours, other) = (Server::start(), Server::start());
+    let ours = Server::start();
+    let other = Server::start();
     let address = other.address.to_string();
     let printed = fails(ours.ecconfigd(&["ping", "--listen", &address], ""));
     assert!(printed.contains("certificate"), "{printed}");

@@ -23,13 +23,15 @@ fn simulate_power_loss(branch: &str, lost: &[Lost]) -> bool {
     };
     push(&server, "before");
     server = server.restart();
-    let (repository, wal) = (server.repository("default"), server.state("cluster/journal-1"));
+    let repository = server.repository("default");
+    let wal = server.state("cluster/journal-1");
     let packs = || {
         fs::read_dir(repository.join("objects/pack")).unwrap().map(|entry| entry.unwrap().path())
     };
     let row = format!("default/refs/heads/{branch}");
     let checkpoints = || String::from_utf8_lossy(&fs::read(&wal).unwrap()).matches(&row).count();
-    let (packs_before, checkpoints_before) = (Vec::from_iter(packs()), checkpoints());
+    let packs_before = Vec::from_iter(packs());
+    let checkpoints_before = checkpoints();
     assert!(checkpoints_before > 0);
     let commit = push(&server, "after");
     server.kill();

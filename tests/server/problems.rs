@@ -24,7 +24,8 @@ fn api_error_is_a_problem_with_a_code_and_fields() {
 #[test]
 fn the_route_and_the_accept_header_choose_between_problem_and_text() {
     let server = Server::start();
-    let (text, problem) = ("text/plain; charset=utf-8", "application/problem+json");
+    let text = "text/plain; charset=utf-8";
+    let problem = "application/problem+json";
     for (accept, for_files, for_api) in [
         ("*/*", text, problem),
         ("", text, text),

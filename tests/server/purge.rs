@@ -37,7 +37,8 @@ fn purge_keeps_and_reports_other_files() {
     let server = used_server();
     let state = server.root.join("var/ecconfigd");
     let copy = |to: &str| {
-        let (from, to) = (state.join("repo/default"), state.join(to));
+        let from = state.join("repo/default");
+        let to = state.join(to);
         succeeds(Command::new("cp").arg("-a").arg(from).arg(to).output().unwrap());
     };
     copy("repo/east");

@@ -49,7 +49,8 @@ fn run_page(page: &str) -> String {
 
 /// Types the commands of a page, compares their output with its `text` blocks, and returns all of it.
 pub fn type_page(terminal: &mut Terminal, page: &str) -> String {
-    let (mut screen, mut output) = (String::new(), String::new());
+    let mut screen = String::new();
+    let mut output = String::new();
     for block in page.split("```").skip(1).step_by(2) {
         match block.split_once('\n').unwrap() {
             ("sh", commands) => {
@@ -134,7 +135,8 @@ impl Terminal {
     }
 
     fn read_to_prompt(&mut self) -> String {
-        let (mut shown, mut buffer) = (Vec::new(), [0; 4096]);
+        let mut shown = Vec::new();
+        let mut buffer = [0; 4096];
         while !shown.ends_with(PROMPT.as_bytes()) {
             let length = self.bash.0.stdout.as_mut().unwrap().read(&mut buffer).unwrap();
             assert_ne!(length, 0, "no prompt after: {}", String::from_utf8_lossy(&shown));

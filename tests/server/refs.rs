@@ -23,7 +23,8 @@ fn name_conflict_rejects_only_that_reference() {
 #[ignore = "long: run by .ci/extended"]
 fn one_rejected_tag_does_not_block_two_thousand_others() {
     let server = Server::start();
-    let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
+    let clone = server.git().clone_of("default");
+    let other = server.git().clone_of("default");
     // This causes a directory/file conflict with the tag `taken`.
     succeeds(other.git(&["push", "--quiet", "origin", "HEAD:refs/tags/taken/one"]));
     let head = clone.rev("HEAD");

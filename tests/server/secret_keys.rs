@@ -275,7 +275,8 @@ fn age_files_are_ordinary_until_the_first_key() {
 #[test]
 fn only_secrets_of_revisions_are_decrypted_and_each_access_is_audited() {
     let server = Server::start();
-    let (clone, key) = (server.git().clone_of("default"), create_key(server.curl(KEYS), None));
+    let clone = server.git().clone_of("default");
+    let key = create_key(server.curl(KEYS), None);
     assert_eq!(server.curl("/subclusters/default/recipient").send().text(), format!("{key}\n"));
     clone.write("large.age", encrypt(&key, vec![0; MAX_PLAINTEXT_BYTES]));
     let commit = clone.push_file("dkim/a.key.age", encrypt(&key, "marker"));
@@ -309,7 +310,8 @@ fn only_secrets_of_revisions_are_decrypted_and_each_access_is_audited() {
 #[test]
 fn old_key_is_erased_once_nothing_needs_it() {
     let server = Server::start();
-    let (clone, old) = (server.git().clone_of("default"), create_key(server.curl(KEYS), None));
+    let clone = server.git().clone_of("default");
+    let old = create_key(server.curl(KEYS), None);
     let destroy = |key: &str| server.curl(&format!("{KEYS}/{key}")).method("DELETE");
     let first = clone.push_file("a.age", encrypt(&old, "one"));
     assert_problem(destroy(&old), "secret-key-in-use", "it is the current key");
@@ -375,7 +377,8 @@ fn lost_keys_are_restored_by_appending_a_copy_and_no_backup_is_replaced_meanwhil
     let mut server = Server::start();
     let key = create_key(server.curl(KEYS), None);
     let commit = server.git().clone_of("default").push_file("a.age", encrypt(&key, "kept"));
-    let (file, archive) = (server.state("secret-keys"), server.root.join("backup.tar"));
+    let file = server.state("secret-keys");
+    let archive = server.root.join("backup.tar");
     let copy = fs::read_to_string(&file).unwrap();
     server.stop();
     fs::write(&file, "damaged").unwrap();

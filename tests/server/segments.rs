@@ -39,7 +39,8 @@ fn reachable(clone: &Clone) -> BTreeSet<String> {
 /// Checks that only wanted objects were sent.
 #[track_caller]
 fn assert_exact(clone: &Clone) {
-    let (received, wanted) = (objects(clone), reachable(clone));
+    let received = objects(clone);
+    let wanted = reachable(clone);
     let extra: Vec<String> = received.difference(&wanted).map(|id| describe(clone, id)).collect();
     assert!(extra.is_empty(), "received unwanted objects: {extra:#?}");
 }
@@ -282,8 +283,9 @@ fn waiting_for_a_shared_pack_does_not_block_other_clients() {
     let commit = server.bare("default", &["commit-tree", "-m", "Held", tree.trim()]);
     server.bare("default", &["update-ref", "refs/heads/held", commit.trim()]);
     // Reading this object blocks until something is written into the pipe.
-    let (object, aside, pipe) =
-        (server.object("default", blob.trim()), server.state("aside"), server.state("pipe"));
+    let object = server.object("default", blob.trim());
+    let aside = server.state("aside");
+    let pipe = server.state("pipe");
     fs::rename(&object, &aside).unwrap();
     mkfifo(&pipe, Mode::S_IRWXU).unwrap();
     fs::hard_link(&pipe, &object).unwrap();
@@ -292,7 +294,8 @@ fn waiting_for_a_shared_pack_does_not_block_other_clients() {
     let git = server.git();
     let dir = scratch_dir();
     let clone = |branch: &str, name: String| {
-        let (url, path) = (git.url("default"), dir.path().join(name));
+        let url = git.url("default");
+        let path = dir.path().join(name);
         let path = path.to_str().unwrap();
         git.run(&["clone", "--quiet", "--bare", "--single-branch", "--branch", branch, &url, path])
     };

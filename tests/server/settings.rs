@@ -122,7 +122,8 @@ fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
 #[test]
 fn without_a_valid_version_only_a_repair_is_accepted() {
     let server = Server::start();
-    let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    let global = server.git().clone_of("global");
+    let clone = server.git().clone_of("default");
     global.write(FILE, format!("rollout {{ freeze = yes }}\n{TYPO}"));
     server.commit_unchecked("global", &global);
     for clone in [&global, &clone] {
@@ -143,8 +144,8 @@ fn removing_the_file_is_reported() {
     global.push_file(FILE, "# Valid\n");
     succeeds(global.git(&["mv", FILE, "ecconfigd.conf.old"]));
     global.commit("Rename");
-    let (pushed, warning) =
-        (global.git(&["push"]), "removing global/ecconfigd.conf disables all of its rules");
+    let pushed = global.git(&["push"]);
+    let warning = "removing global/ecconfigd.conf disables all of its rules";
     assert!(pushed.status.success() && text(&pushed).contains(warning), "{}", text(&pushed));
     server.wait_for_log(warning);
 }

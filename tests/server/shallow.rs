@@ -68,7 +68,8 @@ fn history_can_be_shortened() {
 fn unshallowed_clone_matches_a_full_clone() {
     let server = server_with_history();
     for git in server.gits(&["0", "2"]) {
-        let (shallow, full) = (git.clone_with("default", &["--depth=1"]), git.clone_of("default"));
+        let shallow = git.clone_with("default", &["--depth=1"]);
+        let full = git.clone_of("default");
         assert_ne!(history(&shallow), history(&full));
         succeeds(shallow.git(&["fetch", "--quiet", "--unshallow"]));
         let boot = |clone: &Clone| succeeds(clone.git(&["rev-list", "--objects", "origin/boot"]));

@@ -122,7 +122,8 @@ fn server_errors() {
     let empty = scratch_dir();
     let mut server = Server::start();
     let address = server.address.to_string();
-    let (listen, ping) = (format!("--listen {address}"), format!("ping --listen {address}"));
+    let listen = format!("--listen {address}");
+    let ping = format!("ping --listen {address}");
     let mut text = errors(empty.path(), &["ping", &listen], "");
     text += &errors(&server.root, &["--listen 127.0.0.1:0", "check west", "notify test chat"], "");
     text = text.replace(&format!("process {}", server.pid()), "process [PID]");

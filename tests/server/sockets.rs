@@ -27,7 +27,8 @@ fn passed_socket_is_served() {
 
 #[test]
 fn several_sockets_are_all_served() {
-    let (one, other) = (listener(), listener());
+    let one = listener();
+    let other = listener();
     let server = Server::with(passing(&[&one, &other], "public:local"));
     let addresses = [one, other].map(|socket| socket.local_addr().unwrap());
     let [first, second] = addresses.map(|address| address.to_string());
@@ -41,7 +42,8 @@ fn several_sockets_are_all_served() {
 #[test]
 fn listen_is_ignored_with_a_warning_when_sockets_are_passed() {
     // The address is in use, so the server starts only if it ignores the option.
-    let (socket, other) = (listener(), listener());
+    let socket = listener();
+    let other = listener();
     let address = other.local_addr().unwrap();
     let mut options = passing(&[&socket], "config");
     options.arguments = vec!["--listen".into(), address.to_string()];
@@ -102,7 +104,8 @@ fn passed_socket_loses_no_connections_across_restarts() {
     let ended = AtomicBool::new(false);
     thread::scope(|scope| {
         let spawn_client = |version| {
-            let (certificate, ended) = (&certificate, &ended);
+            let certificate = &certificate;
+            let ended = &ended;
             scope.spawn(move || request_until(ended, certificate, address, version))
         };
         let clients = ["--http1.1", "--http2", "--http1.1", "--http2"].map(spawn_client);

@@ -59,7 +59,8 @@ fn download_in_progress_completes() {
     let content = random(LARGE);
     server.git().clone_of("default").push_file("large", &content);
     for (option, _) in HTTP {
-        let (certificate, password) = (server.certificate(), server.password("admin"));
+        let certificate = server.certificate();
+        let password = server.password("admin");
         let output = stop_during(&mut server, Side::Server, move |gate| {
             let curl =
                 Curl::new(&certificate, &format!("https://{gate}/config/default/boot/large"));
@@ -81,7 +82,8 @@ fn clone_in_progress_completes() {
     for (_, version) in HTTP {
         let dir = scratch_dir();
         let path = dir.path().join("clone");
-        let (git, password) = (server.git(), server.password("admin"));
+        let git = server.git();
+        let password = server.password("admin");
         let output = stop_during(&mut server, Side::Server, |gate| {
             let url = format!("https://admin:{password}@{gate}/config/default");
             let mut command = git.option(&format!("http.version={version}")).command(dir.path());
@@ -281,7 +283,8 @@ impl Gate {
     fn before(server: SocketAddr, side: Side) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let ((reached_sender, reached), (open_on_drop, opened)) = (channel(), channel());
+        let (reached_sender, reached) = channel();
+        let (open_on_drop, opened) = channel();
         let gate_state = Arc::new(GateState {
             passed: AtomicUsize::new(0),
             reached: reached_sender,
@@ -289,7 +292,8 @@ impl Gate {
         });
         thread::spawn(move || {
             for client in listener.incoming() {
-                let (client, server) = (client.unwrap(), TcpStream::connect(server).unwrap());
+                let client = client.unwrap();
+                let server = TcpStream::connect(server).unwrap();
                 let ways = [
                     (Side::Client, client.try_clone().unwrap(), server.try_clone().unwrap()),
                     (Side::Server, server, client),

@@ -144,7 +144,8 @@ fn creation_is_atomic_if_the_server_is_killed() {
     let large = server.git().clone_of("default");
     (0..100).for_each(|n| large.write(&format!("default/{n}.conf"), format!("{n}\n").repeat(n)));
     large.push_file("default/last.conf", "last\n");
-    let (mut created, mut lost) = (Vec::new(), 0);
+    let mut created = Vec::new();
+    let mut lost = 0;
     for round in 0..rounds(8, 15) {
         let names: Vec<String> = (0..100).map(|number| format!("r{round}n{number}")).collect();
         let acknowledged = create_until_killed(&mut server, &names, random.fraction());

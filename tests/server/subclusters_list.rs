@@ -68,7 +68,8 @@ fn unchanged_status_returns_304() {
         assert!(reply.header("etag").is_some());
         reply.status == 304
     };
-    let (all, global) = (etag(""), etag("?name=global"));
+    let all = etag("");
+    let global = etag("?name=global");
     assert!(all.starts_with('"') && all != global);
     assert!(is_known("", &all) && is_known("?name=global", &global));
     assert!(is_known("", &format!("\"x\", {all}")) && is_known("", "*"));

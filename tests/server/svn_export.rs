@@ -6,8 +6,8 @@ use crate::fixture::{Server, Svn, eventually, fails, succeeds, text};
 #[test]
 #[ignore = "needs Subversion"]
 fn exported_revisions_reach_the_old_repository_and_its_working_copies() {
-    let (server, svn) =
-        (Server::start(), Svn::new("default", "mkdir -p boot/{empty/below,other}; ci"));
+    let server = Server::start();
+    let svn = Svn::new("default", "mkdir -p boot/{empty/below,other}; ci");
     succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
     let clone = server.git().clone_of("default");
     for change in [
@@ -32,7 +32,8 @@ fn exported_revisions_reach_the_old_repository_and_its_working_copies() {
 #[ignore = "needs Subversion"]
 fn old_nodes_get_the_committed_line_endings() {
     let script = "cd boot; for n in kept changed; do echo 1 >$n; svn add $n; svn ps svn:eol-style CRLF $n; svn ps owner x $n; done; ci";
-    let (server, svn) = (Server::start(), Svn::new("default", script));
+    let server = Server::start();
+    let svn = Svn::new("default", script);
     succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "no property\r\n");

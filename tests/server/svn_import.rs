@@ -15,7 +15,8 @@ fn import(server: &Server, arguments: &[&str]) -> Output {
 #[test]
 #[ignore = "needs Subversion"]
 fn import_replaces_the_sample_files_and_later_imports_add_new_revisions() {
-    let (mut server, svn) = (Server::start(), Svn::new("default", SECOND));
+    let mut server = Server::start();
+    let svn = Svn::new("default", SECOND);
     server.git().clone_of("default");
     let printed = succeeds(import(&server, &["--dry-run", "--verify", svn.path(), "default"]));
     assert!(printed.starts_with("default: revisions 1 to 2 would be imported."), "{printed}");
@@ -44,7 +45,8 @@ fn import_replaces_the_sample_files_and_later_imports_add_new_revisions() {
 #[test]
 #[ignore = "needs Subversion"]
 fn local_commits_are_replaced_only_on_request_and_kept_in_a_tag() {
-    let (server, svn) = (Server::start(), Svn::new("default", ""));
+    let server = Server::start();
+    let svn = Svn::new("default", "");
     server.git().clone_of("default").push_file("here", "1");
     assert!(fails(import(&server, &[svn.path(), "default"])).contains("not from Subversion"));
     succeeds(import(&server, &[svn.path(), "west"]));
@@ -64,7 +66,8 @@ fn local_commits_are_replaced_only_on_request_and_kept_in_a_tag() {
 #[test]
 #[ignore = "needs Subversion"]
 fn compressed_dumps_are_read_and_authors_are_mapped() {
-    let (server, svn) = (Server::start(), Svn::new("default", SECOND));
+    let server = Server::start();
+    let svn = Svn::new("default", SECOND);
     svn.run("cd; svnadmin dump -q $REPO >d; gzip -k d; zstd -q d; echo 'operator = On Call <call@example.com>' >map");
     let file = |name| svn.dir.path().join(name).display().to_string();
     for (dump, name) in [("d.gz", "one"), ("d.zst", "two")] {
@@ -79,7 +82,8 @@ fn compressed_dumps_are_read_and_authors_are_mapped() {
 #[test]
 #[ignore = "needs Subversion"]
 fn corrupt_source_imports_nothing_and_reports_the_position() {
-    let (server, svn) = (Server::start(), Svn::new("default", SECOND));
+    let server = Server::start();
+    let svn = Svn::new("default", SECOND);
     svn.run("cd; svnadmin dump -q $REPO >d; head -c -4 d >cut; sed 's/^# 50/# 05/' d >flipped; gzip <d | head -c -3 >cut.gz
         svnadmin dump -q --incremental -r 2 $REPO >partial; echo text >text; rm $REPO/db/revs/0/2");
     let length = fs::metadata(svn.dir.path().join("cut")).unwrap().len();
@@ -92,7 +96,8 @@ fn corrupt_source_imports_nothing_and_reports_the_position() {
         ("default", "svnadmin failed"),
     ] {
         let output = import(&server, &[svn.dir.path().join(source).to_str().unwrap(), "west"]);
-        let (code, printed) = (output.status.code(), fails(output));
+        let code = output.status.code();
+        let printed = fails(output);
         assert!(code == Some(65) && printed.contains(reason), "{source}: {printed}");
         assert!(!server.repository("west").exists());
     }
@@ -102,7 +107,8 @@ fn corrupt_source_imports_nothing_and_reports_the_position() {
 #[ignore = "needs Subversion"]
 fn forbidden_files_stop_an_import_only_if_they_are_live() {
     let script = "cd boot; mkdir .git global; echo >.git/x; echo >global/x; echo '* text' >.gitattributes; truncate -s 129M big; ci";
-    let (server, svn) = (Server::start(), Svn::new("default", script));
+    let server = Server::start();
+    let svn = Svn::new("default", script);
     let error = fails(import(&server, &[svn.path(), "west"]));
     for name in [".git", ".gitattributes", "big", "global"] {
         assert!(error.contains(&format!("\"boot/{name}\" in the latest revision")), "{error}");

@@ -16,7 +16,8 @@ const WATCHDOG: Duration = Duration::from_millis(400);
 #[test]
 fn first_notification_is_ready_and_the_port_is_open() {
     let dir = scratch_dir();
-    let (socket, root) = (dir.path().join("notify"), dir.path().join("root"));
+    let socket = dir.path().join("notify");
+    let root = dir.path().join("root");
     let notify = UnixDatagram::bind(&socket).unwrap();
     let mut command = ecconfigd();
     command.args(["--listen", "127.0.0.1:0", "--root"]).arg(&root).env("NOTIFY_SOCKET", &socket);
@@ -109,7 +110,8 @@ fn hung_server_does_not_reset_the_watchdog() {
 #[test]
 fn missing_repositories_stop_watchdog_resets_and_are_logged() {
     let mut server = Server::with(watched());
-    let (here, away) = (server.state("repo"), server.state("away"));
+    let here = server.state("repo");
+    let away = server.state("away");
     fs::rename(&here, &away).unwrap();
     server.wait_for_log("not resetting the watchdog");
     while server.next_notification(WATCHDOG / 8).is_some() {}

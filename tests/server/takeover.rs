@@ -71,7 +71,8 @@ fn takeover_preserves_passwords_and_svn_access_permissions() {
 #[ignore = "needs Subversion"]
 fn plan_failure_and_undo_leave_the_original_unchanged() {
     let root = scratch_dir();
-    let (svn, root) = (old_site(root.path()), root.path());
+    let svn = old_site(root.path());
+    let root = root.path();
     let sums = || {
         svn.run_in(
             root,
@@ -111,7 +112,8 @@ fn plan_failure_and_undo_leave_the_original_unchanged() {
 #[ignore = "needs Subversion"]
 fn takeover_grants_no_access_that_apache_denied_and_requires_configured_files() {
     let root = scratch_dir();
-    let (svn, root) = (old_site(root.path()), root.path());
+    let svn = old_site(root.path());
+    let root = root.path();
     svn.run_in(root, "echo 'AuthName old' >opt/msys/ecelerity/etc/ecconfigd.conf; cd var/ecconfigd/repo; svnadmin create empty
         sed -i s/lists:old/lists:other/ svn-auth.htdigest; printf '[/boot]\n~@undefined = rw\n' >>svn-access");
     let plan = succeeds(takeover(root, &["--dry-run"]));
@@ -125,7 +127,8 @@ fn takeover_grants_no_access_that_apache_denied_and_requires_configured_files() 
 #[ignore = "needs Subversion"]
 fn undo_requires_the_old_repositories_but_with_force_not_the_new_ones() {
     let root = scratch_dir();
-    let (svn, root) = (old_site(root.path()), root.path());
+    let svn = old_site(root.path());
+    let root = root.path();
     succeeds(takeover(root, &[]));
     svn.run_in(root, "mv var/ecconfigd/repo.original .");
     assert!(fails(takeover(root, &["--undo"])).contains("repo.original"));
@@ -139,7 +142,8 @@ fn undo_requires_the_old_repositories_but_with_force_not_the_new_ones() {
 #[ignore = "needs Subversion"]
 fn subcluster_created_during_a_takeover_is_not_lost() {
     let root = scratch_dir();
-    let (svn, root) = (old_site(root.path()), root.path());
+    let svn = old_site(root.path());
+    let root = root.path();
     // The authors file is read after the plan has been computed.
     let printed = svn.run_in(
         root,
@@ -154,7 +158,8 @@ fn subcluster_created_during_a_takeover_is_not_lost() {
 #[ignore = "needs Subversion"]
 fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_directory() {
     let root = scratch_dir();
-    let (svn, root) = (old_site(root.path()), root.path());
+    let svn = old_site(root.path());
+    let root = root.path();
     svn.run_in(root, r"cd var/ecconfigd/repo; printf '[global:/lists]\nlists = rw\n' >>svn-access
         for name in global scripts; do svnadmin create $name; svnmucc -m Add put <(echo) file://$PWD/$name/a.conf; done");
     assert!(fails(takeover(root, &["--skip", "script"])).contains("unknown repository \"script\""));
@@ -184,7 +189,8 @@ fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_direct
 #[ignore = "needs Subversion"]
 fn plan_reports_everything_that_would_stop_the_takeover() {
     let root = scratch_dir();
-    let (svn, root) = (old_site(root.path()), root.path());
+    let svn = old_site(root.path());
+    let root = root.path();
     svn.run_in(root, "echo 'EXTRA_ARGS=--log-level=loud' >opt/msys/ecelerity/etc/environment
         echo nonsense >authors; ln -s unmounted var/ecconfigd-takeover; cd var/ecconfigd; mkdir repo.original apache.original
         cd repo; rm west/db/revs/0/1; svnmucc -m Add put <(echo) file://$PWD/default/boot/.git

@@ -115,7 +115,8 @@ fn token_from_the_command_line_adds_a_node_but_cannot_take_one_from_another_subc
     server.curl("/subclusters/west").method("PUT").json();
     let roots = [(); 4].map(|()| scratch_dir());
     let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();
-    let (address, password) = (server.address.to_string(), server.password("admin"));
+    let address = server.address.to_string();
+    let password = server.password("admin");
     let eccfg = |root: usize, variables: &[(&str, &str)], line: &str| -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
         command.arg("--root").arg(roots[root].path()).args(line.split(' ')).stdin(Stdio::null());

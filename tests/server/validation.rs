@@ -164,7 +164,8 @@ fn force_invalid_requires_and_records_a_reason() {
 #[test]
 fn change_is_validated_with_the_previous_settings() {
     let server = Server::start();
-    let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    let global = server.git().clone_of("global");
+    let clone = server.git().clone_of("default");
     let stderr = rejected(push(&global, "ecconfigd.conf", "validation { error = off }\n", &[]));
     for line in ["global/ecconfigd.conf:1:14", "did you mean errors?"] {
         assert!(stderr.contains(line), "{line}: {stderr}");
@@ -186,7 +187,8 @@ fn change_is_validated_with_the_previous_settings() {
 #[test]
 fn too_many_files_switch_off_neither_refused_risks_nor_the_validation_of_global() {
     let server = Server::start();
-    let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    let global = server.git().clone_of("global");
+    let clone = server.git().clone_of("default");
     accepted(push(&global, "ecconfigd.conf", "validation { refuse_risks = ( all ) }\n", &[]));
     // Each repository stays within the limit of a commit, and together they exceed that of validation.
     for number in 0..2_000 {
@@ -214,7 +216,8 @@ fn too_many_files_switch_off_neither_refused_risks_nor_the_validation_of_global(
 #[test]
 fn removing_an_included_file_warns() {
     let server = Server::start();
-    let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    let global = server.git().clone_of("global");
+    let clone = server.git().clone_of("default");
     accepted(push(&global, "shared.conf", "# For all\n", &[]));
     // This replaces the initial main file with its listeners and its logger.
     let include = "include \"shared.conf\"\ninclude \"own.conf\"\n\
@@ -242,7 +245,8 @@ fn removing_an_included_file_warns() {
 #[test]
 fn edits_are_validated_as_the_subclusters_read_them() {
     let server = Server::start();
-    let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    let global = server.git().clone_of("global");
+    let clone = server.git().clone_of("default");
     let listener = |option| format!("ESMTP_Listener {{ Listen \":26\" {{ {option} }} }}\n");
     accepted(push(&global, "inbound", &listener(""), &[]));
     clone.write("default/own.conf", listener("Open_Relay = false"));
@@ -263,7 +267,8 @@ fn edits_are_validated_as_the_subclusters_read_them() {
 #[test]
 fn manually_committed_invalid_settings_have_no_effect() {
     let server = Server::start();
-    let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    let global = server.git().clone_of("global");
+    let clone = server.git().clone_of("default");
     let broken = "validation { errors = off warnings = of }\n";
     global.push_file("ecconfigd.conf", "validation { }\n");
     global.write("ecconfigd.conf", broken);

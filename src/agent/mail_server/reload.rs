@@ -82,7 +82,8 @@ pub fn recover_from_interrupted_trial(context: Context<'_>, working_copy: &Worki
 }
 
 fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
-    let (paths, state) = (&working_copy.paths, AgentState::load(&working_copy.paths.state));
+    let paths = &working_copy.paths;
+    let state = AgentState::load(&working_copy.paths.state);
     if !state.memory.reload_pending || !is_enabled(context)? {
         return Ok(());
     }
@@ -115,7 +116,8 @@ fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Re
 pub fn may_load_node_files(context: Context<'_>) -> Result<bool, Error> {
     let paths = WorkingCopyPaths::of(&context.layout.working_copy())?;
     let Some(working_copy) = WorkingCopy::open(&paths)? else { return Ok(true) };
-    let (state, current) = (AgentState::load(&paths.state), Some(checked_out(&working_copy)?));
+    let state = AgentState::load(&paths.state);
+    let current = Some(checked_out(&working_copy)?);
     if state.memory.installed == current {
         return Ok(true);
     }

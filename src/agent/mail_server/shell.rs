@@ -138,7 +138,8 @@ impl<'a> ShellCommand<'a> {
 
     fn output(&self) -> Result<Output, CommandFailureCause> {
         let stdin = MemoryFile::new(self.input)?;
-        let (stdout, stderr) = (MemoryFile::new(b"")?, MemoryFile::new(b"")?);
+        let stdout = MemoryFile::new(b"")?;
+        let stderr = MemoryFile::new(b"")?;
         let mut shell = detached_shell();
         shell.args(["-c", self.line]).env("PATH", self.context.search_path()).envs(self.variable);
         // The mail server does not need the password, and might disclose it.

@@ -162,7 +162,8 @@ impl<'a> MailCounters<'a> {
         if !remaining(&before).is_zero() {
             return remaining(&before);
         }
-        let (start, reading) = (now(), self.read(TIMEOUT));
+        let start = now();
+        let reading = self.read(TIMEOUT);
         if let Err(error) = &reading
             && before.error().is_none()
         {
@@ -202,7 +203,8 @@ impl<'a> MailCounters<'a> {
     }
 
     fn lock_readings(&self, time_limit: Duration) -> Option<File> {
-        let (path, start) = (self.directory.join(READING_LOCK), Instant::now());
+        let path = self.directory.join(READING_LOCK);
+        let start = Instant::now();
         let file = File::open(&path).or_else(|_| File::create(&path)).ok()?;
         while file.try_lock().is_err() {
             if start.elapsed() >= time_limit {
@@ -248,7 +250,8 @@ pub fn sample(context: Context<'_>) -> Duration {
     match MailCounters::of(context) {
         Some(counters) => {
             let interval = counters.demand.sample_interval();
-            let (start, remaining) = (Instant::now(), counters.read_after(interval));
+            let start = Instant::now();
+            let remaining = counters.read_after(interval);
             remaining.saturating_sub(start.elapsed()).clamp(LOCK_RETRY, DEMAND_INTERVAL)
         }
         None => TrafficDemand::default().sample_interval(),
@@ -266,7 +269,8 @@ pub fn around_reload<E>(
     let Some(counters) = MailCounters::of(context) else {
         return reload();
     };
-    let (start, history) = (Instant::now(), counters.load());
+    let start = Instant::now();
+    let history = counters.load();
     // A command that hangs must not delay a revert.
     let is_working = history.error().is_none();
     let lock = is_working.then(|| counters.lock_readings(RELOAD_TIMEOUT)).flatten();

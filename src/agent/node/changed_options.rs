@@ -40,8 +40,8 @@ pub fn may_need_restart(
             if old.is_none() || new.is_none() {
                 added_or_removed.insert((number, path));
             }
-            let (old, new) =
-                (analysis(repository, old, format)?, analysis(repository, new, format)?);
+            let old = analysis(repository, old, format)?;
+            let new = analysis(repository, new, format)?;
             if validation::may_need_restart(&old, &new) {
                 return Ok(true);
             }

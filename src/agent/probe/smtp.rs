@@ -448,7 +448,8 @@ mod tests {
     const SECRET: &str = "hunter2 grün and more words";
 
     fn rules() -> ProbeRules {
-        let (accept, reject) = (vec!["in@example.com".into()], vec!["out@example.net".into()]);
+        let accept = vec!["in@example.com".into()];
+        let reject = vec!["out@example.net".into()];
         ProbeRules {
             accept,
             reject,
@@ -572,7 +573,8 @@ mod tests {
     #[test]
     fn recipients_are_checked_and_counted_after_starttls() {
         let directory = tempfile::tempdir().unwrap();
-        let (prefix, now) = (directory.path().join("server"), std::time::SystemTime::now());
+        let prefix = directory.path().join("server");
+        let now = std::time::SystemTime::now();
         let names = ecconfigd_tls::Names::for_machine("mta1.example.com").unwrap();
         let (pair, _) = ecconfigd_tls::ensure(&prefix, &names, now).unwrap();
         let config = ecconfigd_tls::ServerTls::new(pair).unwrap().config();

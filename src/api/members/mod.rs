@@ -144,7 +144,8 @@ impl MemberStatus {
         let status = self.word();
         let number =
             |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
-        let (log, behind) = (number(own.map(|own| own.log)), number(self.behind));
+        let log = number(own.map(|own| own.log));
+        let behind = number(self.behind);
         [self.name.clone(), self.address.clone(), role.into(), status.into(), log, behind]
     }
 
@@ -353,7 +354,8 @@ mod tests {
             read_replica: role == MemberRole::Learner,
             impairment: (role == MemberRole::Learner).then_some(Impairment::DiskFull),
         });
-        let (address, behind) = (format!("{name}:2027"), version.map(|_| 0));
+        let address = format!("{name}:2027");
+        let behind = version.map(|_| 0);
         MemberStatus {
             clock_skew: None,
             name: name.into(),

@@ -47,7 +47,8 @@ impl TrafficCounts {
 impl TrafficInterval {
     fn numbers(&self) -> [Option<u64>; 8] {
         let TrafficCounts { received, rejected, delivered, deferred, failed } = self.counts;
-        let (from, to) = (Some(self.from.into()), Some(self.to.into()));
+        let from = Some(self.from.into());
+        let to = Some(self.to.into());
         [from, to, received, rejected, delivered, deferred, failed, self.queue]
     }
 }
@@ -166,7 +167,9 @@ mod tests {
 
     #[test]
     fn series_round_trips() {
-        let (loaded, reset, error) = (Some(20), Some(900), Some("a & b".to_owned()));
+        let loaded = Some(20);
+        let reset = Some(900);
+        let error = Some("a & b".to_owned());
         let full = TrafficReport { loaded, reset, error, estimates_deferrals: true, ..longest() };
         for traffic in [full, series(&[])] {
             assert_eq!(received(&traffic), traffic);

@@ -134,7 +134,8 @@ fn wait_or_remove(path: &Path) -> io::Result<()> {
 
 /// Whether `path` still refers to this open file.
 fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let (file, current) = (file.metadata()?, if_present(fs::symlink_metadata(path))?);
+    let file = file.metadata()?;
+    let current = if_present(fs::symlink_metadata(path))?;
     Ok(current.is_some_and(|current| (file.dev(), file.ino()) == (current.dev(), current.ino())))
 }
 

@@ -130,7 +130,9 @@ fn is_mounted(mounts: &[Mount], point: &Path) -> bool {
 /// Follows symbolic links like [`fs::canonicalize`], but keeps the part that is missing or inaccessible.
 fn resolve(path: &Path) -> PathBuf {
     let reversed = |path: &Path| path.iter().rev().map(OsString::from).collect::<Vec<_>>();
-    let (mut resolved, mut rest, mut links) = (PathBuf::new(), reversed(path), 0);
+    let mut resolved = PathBuf::new();
+    let mut rest = reversed(path);
+    let mut links = 0;
     while let Some(part) = rest.pop() {
         if part == ".." {
             resolved.pop();

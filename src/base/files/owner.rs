@@ -127,7 +127,8 @@ pub fn act_as_owner(owner: &fs::Metadata) -> io::Result<Option<ActingAsOwner>> {
     if !geteuid().is_root() || owner.uid() == 0 {
         return Ok(None);
     }
-    let (uid, gid) = (Uid::from_raw(owner.uid()), Gid::from_raw(owner.gid()));
+    let uid = Uid::from_raw(owner.uid());
+    let gid = Gid::from_raw(owner.gid());
     let acting = ActingAsOwner { gid: getegid(), groups: getgroups()? };
     match User::from_uid(uid)? {
         Some(user) => {

@@ -119,7 +119,8 @@ pub fn compare_revisions(
         let compared = [changes[0].base, changes[0].source].map(|id| (name.to_owned(), id));
         Vec::from_iter(heads.chain(compared))
     };
-    let (recent, before) = (&store.checks.comparisons, key());
+    let recent = &store.checks.comparisons;
+    let before = key();
     if let Some((_, known)) = recent.lock().iter().find(|(key, _)| *key == before) {
         return Ok(known.clone());
     }
@@ -219,7 +220,8 @@ fn summarize(
     changes: &[RepositoryChange<'_>],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<String> {
-    let (names, global) = (affected(store, changes, is_visible), change_of(changes, GLOBAL));
+    let names = affected(store, changes, is_visible);
+    let global = change_of(changes, GLOBAL);
     let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
         return vec![BUSY.to_owned()];
     };

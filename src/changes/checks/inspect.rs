@@ -42,7 +42,8 @@ impl InspectionRequest {
         name: &str,
         nodes: &[NodeProfile],
     ) -> Result<Result<Inspection, InspectionError>, Error> {
-        let (own, global) = (store.get(name)?, store.get(GLOBAL)?);
+        let own = store.get(name)?;
+        let global = store.get(GLOBAL)?;
         let mut latest = [0; 2];
         for (latest, snapshot) in latest.iter_mut().zip(store.snapshots_of([name, GLOBAL])) {
             *latest = snapshot.transpose()?.and_then(|it| it.head).map_or(0, |head| head.revision);

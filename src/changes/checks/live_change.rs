@@ -184,7 +184,8 @@ impl LiveChange<'_> {
         let odb = self.repository.odb()?;
         let tree =
             |of: RevisionTree<'_>| of.tree.map(|id| self.repository.find_tree(id)).transpose();
-        let (before, after) = (tree(old)?, tree(new)?);
+        let before = tree(old)?;
+        let after = tree(new)?;
         let content = |tree: &Option<git2::Tree<'_>>, path: &str| {
             let id = tree.as_ref()?.get_path(path.strip_prefix(&dir)?.as_ref()).ok()?.id();
             odb.read_header(id).ok().filter(|(size, _)| *size <= MAX_KEY_SEARCH)?;
@@ -332,7 +333,8 @@ impl LiveChange<'_> {
             return Ok(Findings::default());
         }
         let changed = settings_at(self.repository, self.new)?.settings;
-        let (mut before, mut after) = (RuleSurvey::new(self.settings), RuleSurvey::new(&changed));
+        let mut before = RuleSurvey::new(self.settings);
+        let mut after = RuleSurvey::new(&changed);
         if after.is_empty() {
             return Ok(Findings::default());
         }
@@ -352,7 +354,8 @@ impl LiveChange<'_> {
             before.add(name.as_str(), &paths);
             after.add(name.as_str(), &paths);
         }
-        let (known, mut diagnostics) = (before.warnings(), warnings_of(&after));
+        let known = before.warnings();
+        let mut diagnostics = warnings_of(&after);
         diagnostics.retain(|found| known.iter().all(|it| it.message != found.diagnostic.message));
         Ok(Findings::new(&Report { diagnostics }, &SiteFiles::list(None, Some(new), cache)?))
     }

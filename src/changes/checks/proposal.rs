@@ -28,13 +28,15 @@ pub fn check_proposal(
     let repositories = repositories.collect::<Result<Vec<_>, _>>()?;
     let mut halves = Vec::new();
     for (half, repository) in review.halves.iter().zip(&repositories) {
-        let (subcluster, new) = (&*half.subcluster, half.proposal.commit);
+        let subcluster = &*half.subcluster;
+        let new = half.proposal.commit;
         let old = half.base.into();
         halves.push(OtherHalf { subcluster, repository, old, new });
     }
     let mut findings = Findings::default();
     for (index, &OtherHalf { subcluster, repository, old, new }) in halves.iter().enumerate() {
-        let (settings, other_half) = (&active.settings, halves.get(1 - index).copied());
+        let settings = &active.settings;
+        let other_half = halves.get(1 - index).copied();
         let change = LiveChange {
             store,
             settings,

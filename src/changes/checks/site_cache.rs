@@ -200,7 +200,8 @@ mod tests {
         let repository = Repository::init_bare(dir.path()).unwrap();
         let listener = "ESMTP_Listener { Listen \":25\" { Open_Relay = false } }";
         let files = [MAIN, ("relay", listener), ("limits.conf", "#"), ("notes.txt", "a")];
-        let (caches, policy) = (CheckCaches::default(), ValidationSettings::default());
+        let caches = CheckCaches::default();
+        let policy = ValidationSettings::default();
         let codes = |name: &str, text: &str| {
             let changed = [&files[..], &[(name, text)]].concat();
             let sites = [trees(&repository, &files), trees(&repository, &changed)];
@@ -268,7 +269,8 @@ mod tests {
 
     #[test]
     fn keeps_one_site_for_each_subcluster_within_the_limit() {
-        let (cache, site) = (SiteCache::default(), Arc::new(Site::default()));
+        let cache = SiteCache::default();
+        let site = Arc::new(Site::default());
         let limit = 2 * (size_of::<CachedSite>() + site.size());
         let key = |number: u8| SiteKey {
             trees: [Some(Oid::from_bytes(&[number; 20]).unwrap()), None],

@@ -108,7 +108,8 @@ pub fn check_new(
 /// # Errors
 /// If the subcluster or a file cannot be read.
 pub fn check_applied(store: &ConfigStore, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
-    let (subcluster, active) = (store.get(name)?, active_settings(store)?);
+    let subcluster = store.get(name)?;
+    let active = active_settings(store)?;
     subcluster.read(|repository| {
         // After a manual ref update, the old commit may have been pruned.
         let old = if repository.find_commit(old.into()).is_ok() { old } else { Id::ZERO };

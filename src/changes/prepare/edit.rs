@@ -55,7 +55,8 @@ pub fn commit(
     if tree == before.id() {
         return Ok(None);
     }
-    let (who, tree) = (signature(author)?, repository.find_tree(tree)?);
+    let who = signature(author)?;
+    let tree = repository.find_tree(tree)?;
     let commit = repository.commit(None, &who, &who, message, &tree, &Vec::from_iter(&parent))?;
     let boot =
         RefCommand { name: BOOT.into(), old: old.map_or(Id::ZERO, Id::from), new: commit.into() };

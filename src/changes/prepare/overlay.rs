@@ -45,7 +45,8 @@ fn with_secrets(
     commit: Oid,
     OverlaidSecrets { same, reencrypted }: &OverlaidSecrets,
 ) -> Result<Oid, Error> {
-    let (tree, mut update) = (repository.find_commit(commit)?.tree()?, TreeUpdateBuilder::new());
+    let tree = repository.find_commit(commit)?.tree()?;
+    let mut update = TreeUpdateBuilder::new();
     if same.is_empty() && reencrypted.is_empty() {
         return Ok(tree.id());
     }

@@ -116,7 +116,8 @@ fn changed_files(
     for path in before.keys().filter(|path| !files.contains_key(*path)) {
         changes.push(MergedFile { path: text(path)?, content: None });
     }
-    let (odb, mut bytes) = (repository.odb()?, 0);
+    let odb = repository.odb()?;
+    let mut bytes = 0;
     for (path, version) in files.iter().filter(|(path, new)| before.get(*path) != Some(new)) {
         bytes += odb.read_header(version.id)?.0;
         if bytes > MAX_BYTES {
@@ -160,8 +161,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let create = |name: &str, revisions: &[&[(&str, &str)]]| {
             let repository = Repository::init_bare(dir.path().join(name)).unwrap();
-            let (who, mut parent) =
-                (git2::Signature::now("admin", "admin@localhost").unwrap(), None);
+            let who = git2::Signature::now("admin", "admin@localhost").unwrap();
+            let mut parent = None;
             for files in revisions {
                 let mut tree = repository.treebuilder(None).unwrap();
                 for (path, text) in *files {
@@ -176,7 +177,8 @@ mod tests {
         create("staging", &[&[("a", "1\n2\n3\n")], &[("a", "x\n2\n3\n"), ("k.age", "old")]]);
         create("west", &[&[("a", "1\n2\n3\n")], &[("a", "1\n2\ny\n"), ("b", "")]]);
         let store = ConfigStore::open(dir.path().to_owned()).unwrap();
-        let (staging, west) = (store.get("staging").unwrap(), store.get("west").unwrap());
+        let staging = store.get("staging").unwrap();
+        let west = store.get("west").unwrap();
         let files = |merged: &MergedRevision| {
             let line = |MergedFile { path, content }: &MergedFile| match content {
                 Some((_, content)) => format!("{path}={}", str::from_utf8(content).unwrap()),

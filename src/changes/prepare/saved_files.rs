@@ -85,7 +85,8 @@ fn write_commit(
     if tree == before.id() {
         return Ok(None);
     }
-    let (who, tree) = (signature(author)?, repository.find_tree(tree)?);
+    let who = signature(author)?;
+    let tree = repository.find_tree(tree)?;
     let parents = Vec::from_iter(&parent);
     let commit = repository.commit(None, &who, &who, &message(files), &tree, &parents)?;
     Ok(Some((commit, changed)))

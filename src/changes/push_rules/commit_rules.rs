@@ -168,7 +168,8 @@ fn changed_since_templates(
     name: &SubclusterName,
     tip: Oid,
 ) -> Result<Vec<String>, Error> {
-    let (mut paths, mut commit) = (BTreeSet::new(), repository.find_commit(tip)?);
+    let mut paths = BTreeSet::new();
+    let mut commit = repository.find_commit(tip)?;
     while commit.parent_count() > 0 {
         let parent = commit.parent(0)?;
         paths.extend(changed_between(repository, parent.id(), commit.id())?);

@@ -42,7 +42,8 @@ impl<'a> TreeRules<'a> {
         // A file and a directory with the same name need not be adjacent.
         let mut names = HashSet::new();
         for entry in tree.iter() {
-            let (name, path) = (entry.name_bytes(), join(path, entry.name_bytes()));
+            let name = entry.name_bytes();
+            let path = join(path, entry.name_bytes());
             if let Some(reason) = name_obstacle(name, &path) {
                 return Err(reject_path(&path, reason));
             }

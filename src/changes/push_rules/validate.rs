@@ -360,7 +360,8 @@ impl PushValidator<'_> {
             return Ok(());
         };
         let Self { store, repository, subcluster, .. } = *self;
-        let (settings, old) = (&self.active.settings, self.before(command)?.into());
+        let settings = &self.active.settings;
+        let old = self.before(command)?.into();
         let change = LiveChange {
             store,
             settings,
@@ -415,7 +416,8 @@ impl PushValidator<'_> {
         paths: &[String],
     ) -> Result<Option<PolicyRejection>, Error> {
         let Pusher { account, source, .. } = self.pusher;
-        let (subcluster, is_proposal) = (self.subcluster.name().as_str(), command.name != BOOT);
+        let subcluster = self.subcluster.name().as_str();
+        let is_proposal = command.name != BOOT;
         let change = ConfigChange { subcluster, account, source, is_proposal, commit: command.new };
         let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
         let live = if is_proposal { head } else { command.old };

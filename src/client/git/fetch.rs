@@ -49,7 +49,8 @@ impl Remote {
             result = self.fetch_pack(subcluster, repository, &odb, want, &[], &progress)?;
         }
         let corrupt = |reason| {
-            let (server, subcluster) = (self.address().clone(), subcluster.to_owned());
+            let server = self.address().clone();
+            let subcluster = subcluster.to_owned();
             Error::from(ConnectionError::CorruptPack { server, subcluster, reason })
         };
         result.map_err(corrupt)?;
@@ -120,7 +121,8 @@ impl Remote {
         let content = RequestContent::Memory(protocol::encode_ls_refs(&[&name]).into());
         let request = upload_pack_request(subcluster, content, QUICK_RESPONSE_TIMEOUT);
         let response = self.client.execute(&request, &mut |_| {})?;
-        let (address, revision) = (response.address().clone(), response.revision());
+        let address = response.address().clone();
+        let revision = response.revision();
         let reader = response.body_of_type(UPLOAD_PACK_RESULT)?;
         let refs = protocol::read_refs(reader.take(MAX_REPORT_BYTES))
             .map_err(|error| protocol_error(&address, error))?;

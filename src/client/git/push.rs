@@ -143,7 +143,8 @@ impl Remote {
         let mut on_sent = |bytes| progress(TransferProgress::Sending { bytes, total });
         let request = receive_pack_request(update.subcluster, update.content.clone());
         let response = self.client.execute(&request, &mut on_sent)?;
-        let (address, newest) = (response.address().clone(), response.revision());
+        let address = response.address().clone();
+        let newest = response.revision();
         let reader =
             response.body_of_type(RECEIVE_PACK_RESULT).map_err(RequestError::NotExecuted)?;
         let bands = SidebandReader::new(reader.take(MAX_REPORT_BYTES));

@@ -60,7 +60,8 @@ impl HttpConnection {
         response_timeout: Duration,
         on_sent: &mut dyn FnMut(u64),
     ) -> Result<Response<Incoming>, SendError> {
-        let (sent, length) = (request.body().sent.clone(), request.body().content.len());
+        let sent = request.body().sent.clone();
+        let length = request.body().content.len();
         let response = self.sender.try_send_request(request);
         tokio::pin!(response);
         // The connection's task sends a small body at once, so a long poll need not wake up to check its progress.

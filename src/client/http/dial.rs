@@ -96,7 +96,8 @@ async fn dial(address: &Address, tls: &Arc<ClientConfig>) -> Result<TlsConnectio
 }
 
 async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, Error> {
-    let (host, port) = (address.host.as_str(), address.port.unwrap_or(DEFAULT_PORT));
+    let host = address.host.as_str();
+    let port = address.port.unwrap_or(DEFAULT_PORT);
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![(ip, port).into()]);
     }

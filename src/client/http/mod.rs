@@ -71,7 +71,8 @@ impl HttpClient {
         let tls = Arc::new(tls);
         let (address, dialed) = runtime.block_on(dial_any(addresses, &tls, retry_delays))?;
         let address = address.clone();
-        let (certificate, presents_key) = (dialed.certificate.clone(), dialed.presents_key);
+        let certificate = dialed.certificate.clone();
+        let presents_key = dialed.presents_key;
         let connection = Some(runtime.block_on(HttpConnection::open(&address, dialed))?);
         let runtime = Some(runtime);
         Ok(Self {
@@ -142,8 +143,9 @@ impl HttpClient {
             let start = Instant::now();
             match self.send(request, on_sent) {
                 Ok(response) => {
-                    let (method, path, status) =
-                        (&request.method, &request.path, response.status());
+                    let method = &request.method;
+                    let path = &request.path;
+                    let status = response.status();
                     tracing::debug!(%method, path, %status, time = ?start.elapsed(), "received response");
                     return Ok(response);
                 }

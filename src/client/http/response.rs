@@ -92,8 +92,11 @@ impl<'a> HttpResponse<'a> {
     fn into_error(self) -> Error {
         /// Generous, to allow for fields added in later versions.
         const MAX_PROBLEM_BYTES: u64 = 64 << 10;
-        let (address, credentials, status) = (self.address, self.credentials, self.status);
-        let (media_type, mut body) = (self.content_type().to_owned(), Vec::new());
+        let address = self.address;
+        let credentials = self.credentials;
+        let status = self.status;
+        let media_type = self.content_type().to_owned();
+        let mut body = Vec::new();
         if [PROBLEM_JSON, "text/plain"].contains(&&*media_type) {
             // If the body is truncated or missing, the status is enough to classify the error.
             let _ = self.reader().take(MAX_PROBLEM_BYTES).read_to_end(&mut body);

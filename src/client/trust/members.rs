@@ -109,7 +109,8 @@ impl KnownMembers {
     /// The new state after a trusted server sent `list`. Returns `None` if the list belongs to another cluster, which
     /// can happen because `repo=` may name unrelated servers.
     pub fn updated(&self, list: &str, sender: &PinnedKey, trust: &TrustStore) -> Option<Self> {
-        let (key, address) = (sender.key.to_string(), sender.address.to_string());
+        let key = sender.key.to_string();
+        let address = sender.address.to_string();
         let origin_key = match address == self.origin {
             true => Some(sender.key),
             false => self.origin_key().or_else(|| self.pin_of_origin(trust)),

@@ -147,7 +147,8 @@ fn parse(text: &str) -> Result<Vec<PinnedKey>, usize> {
 
 fn parse_line(line: &str) -> Option<PinnedKey> {
     let mut words = line.split_whitespace();
-    let (key, address) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let key = words.next()?.parse().ok()?;
+    let address = words.next()?.parse().ok()?;
     words.next().is_none().then_some(PinnedKey { key, address })
 }
 

@@ -73,7 +73,8 @@ impl TrustStore {
             ServerVerification::Key(expected) => {
                 let (_, pin) = presented_by(address)?;
                 if pin.key != expected {
-                    let (server, presented) = (pin.address, pin.key);
+                    let server = pin.address;
+                    let presented = pin.key;
                     return Err(TrustError::KeyMismatch { server, presented, expected }.into());
                 }
                 self.pin(pin);

@@ -108,11 +108,14 @@ impl<'a> ComparisonChart<'a> {
     }
 
     fn path(&self, is_updated: bool) -> String {
-        let (top, mut path, mut is_drawing) = (self.top(), String::new(), false);
+        let top = self.top();
+        let mut path = String::new();
+        let mut is_drawing = false;
         for point in &self.points {
             let value = if is_updated { point.updated } else { point.others };
             if let Some(value) = value {
-                let (x, y) = (SCALE * self.x(point.time), SCALE * (1.0 - value / top));
+                let x = SCALE * self.x(point.time);
+                let y = SCALE * (1.0 - value / top);
                 // A line of length zero makes a lone point visible.
                 path += &match is_drawing {
                     true => format!("L{x:.0} {y:.0}"),

@@ -107,9 +107,11 @@ impl<'a> SourceFile<'a> {
 
     /// Renders a line, highlighting the bytes in `marked`.
     pub(crate) fn line(&self, index: usize, marked: Range<usize>) -> SourceLine {
-        let (start, full_line) = (self.starts[index], self.text_of(index));
+        let start = self.starts[index];
+        let full_line = self.text_of(index);
         let text = &full_line[..full_line.floor_char_boundary(MAX_LINE)];
-        let (mut spans, mut at) = (Vec::new(), 0);
+        let mut spans = Vec::new();
+        let mut at = 0;
         while at < text.len() {
             let token = self.tokens.get(self.tokens.partition_point(|(end, _)| *end <= start + at));
             let (end, class) = token.map_or((text.len(), ""), |(end, class)| (end - start, class));

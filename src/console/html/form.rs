@@ -118,7 +118,8 @@ impl HtmlForm {
         label: &'static str,
         value: impl Display,
     ) -> Self {
-        let (value, choices) = (value.to_string(), Vec::new());
+        let value = value.to_string();
+        let choices = Vec::new();
         self.fields.push(Field {
             kind,
             name,

@@ -36,7 +36,8 @@ pub(super) struct ConfirmationForm {
 
 impl ConsoleDraft<'_> {
     fn run(&self, message: &str, dry_run: bool) -> Result<CommitResponse, Error> {
-        let (app, caller) = (&*self.visit.app, &self.visit.visitor.caller);
+        let app = &*self.visit.app;
+        let caller = &self.visit.visitor.caller;
         app.authorize(caller.actor(), Action::Push(self.subcluster.name().as_str()))?;
         let options = if dry_run { Vec::new() } else { choice::push_options(self.visit) };
         let Self { parent, content, .. } = *self;

@@ -42,7 +42,8 @@ struct Exploration<'a> {
 }
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
-    let (app, caller) = (&visit.app, &visit.visitor.caller);
+    let app = &visit.app;
+    let caller = &visit.visitor.caller;
     let mut page = Page::new("Explore");
     page.subtitle =
         "The value that the mail server uses for an option, and where it comes from.".into();

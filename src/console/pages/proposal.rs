@@ -54,7 +54,8 @@ pub(super) fn discard_url(status: &ProposalStatus) -> String {
 }
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
-    let (app, caller) = (&visit.app, &visit.visitor.caller);
+    let app = &visit.app;
+    let caller = &visit.visitor.caller;
     let wanted = (visit.parameters.get("s"), visit.parameters.get("name"));
     app.authorize(caller.actor(), Action::ReadFiles(wanted.0))?;
     let details = approval::details(app, caller, wanted)?;
@@ -147,7 +148,8 @@ fn facts_of(status: &ProposalStatus) -> FactList {
 
 /// Adds the buttons, or the reason why the visitor cannot approve.
 fn with_decision(card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
-    let (status, caller) = (&details.status, &visit.visitor.caller);
+    let status = &details.status;
+    let caller = &visit.visitor.caller;
     let missing = status.required.saturating_sub(status.approved_by.len());
     let is_scheduled = status.schedule.is_some();
     let is_settled = status.problem.is_some() && !is_scheduled

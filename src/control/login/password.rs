@@ -78,7 +78,9 @@ impl OfferedCredentials {
     }
 
     async fn verify(&self, app: &Arc<App>) -> Result<Account, LoginError> {
-        let (name, password, worker) = (self.name.clone(), self.password.clone(), app.clone());
+        let name = self.name.clone();
+        let password = self.password.clone();
+        let worker = app.clone();
         let verified = app.pools.hashes.run(self.client, move || {
             // The password may have been verified while this check waited for a worker.
             let cached = worker.accounts.recall(&name, &password);

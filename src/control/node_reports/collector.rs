@@ -178,7 +178,8 @@ mod tests {
 
     #[test]
     fn node_on_a_server_host_is_recognized_when_it_polls_another_server() {
-        let (here, elsewhere) = ("127.0.0.1", "192.0.2.1");
+        let here = "127.0.0.1";
+        let elsewhere = "192.0.2.1";
         let reports = [received("mta", 7, here, 60), received("mta", 7, elsewhere, 1)];
         assert_eq!(remaining(&reports), [(7, elsewhere.into())]);
         let reports = [received("mta", 7, "::", 1), received("mta", 7, elsewhere, 60)];
@@ -189,7 +190,8 @@ mod tests {
 
     #[test]
     fn nodes_with_the_same_name_are_listed_until_they_go_offline() {
-        let (one, other) = ("192.0.2.1", "192.0.2.2");
+        let one = "192.0.2.1";
+        let other = "192.0.2.2";
         let offline = OFFLINE_AFTER.as_secs() + 10;
         let reports = [received("mta", 7, one, 60), received("mta", 7, other, 1)];
         assert_eq!(remaining(&reports).len(), 2);

@@ -72,7 +72,9 @@ impl NodeRegistry {
             received.seen = received.seen.min(now);
             reports.insert(received, MAX_NODES, MAX_NODES);
         }
-        let (reports, changed, is_unsaved) = (reports.into(), Notify::new(), false.into());
+        let reports = reports.into();
+        let changed = Notify::new();
+        let is_unsaved = false.into();
         Self { reports, changed, urgent: Notify::new(), is_unsaved, file: file.into() }
     }
 
@@ -230,8 +232,8 @@ impl Reports {
     /// Stores a new report. Returns whether the planner should get it at once.
     fn insert_tracked(&mut self, received: ReceivedReport) -> bool {
         let node = self.unsent.is_some().then(|| received.report.node.clone());
-        let (seen, before) =
-            (received.seen, node.as_ref().and_then(|it| observe(&self.by_sender, it)));
+        let seen = received.seen;
+        let before = node.as_ref().and_then(|it| observe(&self.by_sender, it));
         self.insert(received, MAX_NODES, MAX_NODES_PER_ADDRESS);
         let Some((node, unsent)) = node.zip(self.unsent.as_mut()) else { return false };
         let online = before.filter(|before| seen.after(before.seen) <= OFFLINE_AFTER);
@@ -585,7 +587,8 @@ mod tests {
 
     #[test]
     fn namesake_is_listed_but_does_not_speak_for_the_node() {
-        let (nodes, address) = (registry(), IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let nodes = registry();
+        let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let report = |instance, error: Option<&str>| NodeReport {
             instance,
             error: error.map(str::to_owned),

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn alternating_machines_are_detected_but_a_reboot_is_not() {
-        let (keys, key) = (SharedKeys::default(), Arc::from("key"));
+        let keys = SharedKeys::default();
+        let key = Arc::from("key");
         let shared = |machine| keys.is_shared(&key, machine);
         assert!(["first", "first", "second", "third"].iter().all(|machine| !shared(machine)));
         assert!(shared("second"));

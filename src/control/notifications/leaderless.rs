@@ -23,7 +23,8 @@ pub(crate) async fn watch(app: Arc<App>) {
     let mut settings = app.settings.subscribe();
     while settings.wait_for(|active| active.settings.receivers.iter().any(wants)).await.is_ok() {
         // Dropping the set cancels the retries once there is a leader again.
-        let (since, mut attempts) = (Instant::now(), JoinSet::new());
+        let since = Instant::now();
+        let mut attempts = JoinSet::new();
         while let MemberHealth { has_leader: false, impairment: Some(impairment), .. } =
             app.log.health().current()
             && !app.log.is_removed()

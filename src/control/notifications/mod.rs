@@ -29,7 +29,8 @@ const NODES_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The notification loop. It is idle while no receivers are configured.
 pub(crate) async fn run(app: Arc<App>) {
-    let (mut settings, mut sender) = (app.settings.subscribe(), NotificationSender::default());
+    let mut settings = app.settings.subscribe();
+    let mut sender = NotificationSender::default();
     let mut nodes_due = Instant::now();
     loop {
         let active = settings.borrow_and_update().clone();

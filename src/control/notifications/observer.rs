@@ -84,7 +84,8 @@ impl Observer {
     }
 
     fn commits(&self, subcluster: &Subcluster) -> Option<OutboxChange> {
-        let (kind, name) = (EventKind::Commit, subcluster.name().as_str());
+        let kind = EventKind::Commit;
+        let name = subcluster.name().as_str();
         let Head { revision: newest, commit, .. } = subcluster.snapshot().head?;
         let observation = self.observe(kind, name, Some(format!("{newest} {commit}")))?;
         let last =
@@ -166,7 +167,8 @@ impl Observer {
 
     /// Reads the history, because a retry or a commit can lift a stop between two passes.
     fn stopped_rollout(&self, name: &str) -> Option<OutboxChange> {
-        let (kind, rollout) = (EventKind::RolloutStopped, SubclusterRollout::of(&self.app, name)?);
+        let kind = EventKind::RolloutStopped;
+        let rollout = SubclusterRollout::of(&self.app, name)?;
         let (record, value) = last_stop(rollout.state.history())?;
         let observation = self.observe(kind, name, Some(value))?;
         let stop = rollout.stop().filter(|it| it.subcluster == name && it.time == record.ended);
@@ -180,7 +182,8 @@ impl Observer {
                     record.release,
                     record.reason.as_deref().unwrap_or_default()
                 );
-                let (subcluster, revision) = (name.to_owned(), record.release.own.revision);
+                let subcluster = name.to_owned();
+                let revision = record.release.own.revision;
                 let event = self.event(kind, &text, None);
                 Event { subcluster: Some(subcluster), revision: Some(revision), ..event }
             }
@@ -213,7 +216,8 @@ impl Observer {
     }
 
     fn gate_warning(&self, name: &str) -> Option<OutboxChange> {
-        let (kind, rollout) = (EventKind::GateWarning, SubclusterRollout::of(&self.app, name)?);
+        let kind = EventKind::GateWarning;
+        let rollout = SubclusterRollout::of(&self.app, name)?;
         let warning = GateWarning::of(&rollout.state, node_reports::now().seconds())?;
         let observation = self.observe(kind, name, Some(warning.id()));
         let observation =

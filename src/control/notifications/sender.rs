@@ -39,7 +39,8 @@ impl NotificationSender {
         // A notification that always fails must not starve later ones.
         waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|(when, _)| *when));
         for (key, notification) in waiting {
-            let (name, last) = (&notification.receiver, self.tried.get(key));
+            let name = &notification.receiver;
+            let last = self.tried.get(key);
             if last.is_some_and(|(when, backoff)| when.elapsed() < *backoff)
                 || self.busy.values().any(|busy| busy == name)
             {
@@ -79,7 +80,8 @@ async fn attempt(
     let reader = app.clone();
     let failure = match &receiver {
         Some(receiver) => {
-            let (app, about) = (app.clone(), event.clone());
+            let app = app.clone();
+            let about = event.clone();
             let changes = task::spawn_blocking(move || effective_changes(&app, &about)).await;
             let effective_changes = changes.ok().flatten().unwrap_or_default();
             let details = move |event: &Event| details(&reader, event).unwrap_or_default();

@@ -266,7 +266,8 @@ impl Push<'_> {
     }
 
     fn outdated(&self, draft: &DraftCommit<'_>) -> Error {
-        let (name, newest) = (self.subcluster.name(), self.newest());
+        let name = self.subcluster.name();
+        let newest = self.newest();
         let text = format!(
             "subcluster {name} is at revision {newest}, not at the expected revision {}\n\
              note: nothing was changed\n\

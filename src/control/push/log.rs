@@ -15,7 +15,9 @@ impl Push<'_> {
     /// Logs the outcome of a command.
     pub fn log(&self, command: &RefCommand, verdict: &Verdict, outcome: &CommandOutcome) {
         let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
-        let (who, name, reference) = (self.caller.label(), subcluster.name(), &command.name);
+        let who = self.caller.label();
+        let name = subcluster.name();
+        let reference = &command.name;
         let paths = paths(verdict);
         match outcome {
             Err(reason) => tracing::info!(
@@ -76,7 +78,9 @@ impl Push<'_> {
         let live = finished.find(|(command, _)| command.name == BOOT);
         let Some((_, Ok(Applied { head: Some(head), .. }))) = live else { return };
         let Caller { account, client, .. } = self.caller;
-        let (who, name, revision) = (self.caller.label(), self.subcluster.name(), head.revision);
+        let who = self.caller.label();
+        let name = self.subcluster.name();
+        let revision = head.revision;
         let found = &validation.findings.summary;
         match &validation.forced {
             Some(reason) => tracing::warn!(
@@ -104,7 +108,9 @@ impl Push<'_> {
     /// Logs the full cause of a failure, which the client does not see.
     pub(crate) fn log_failure(&self, error: &Error) {
         let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
-        let (who, name, cause) = (self.caller.label(), subcluster.name(), error.chain());
+        let who = self.caller.label();
+        let name = subcluster.name();
+        let cause = error.chain();
         if error.is_unexpected() {
             let message_id = error.event();
             tracing::error!(message_id, account = account.name, %client, subcluster = %name, "push by {who} to {name} failed: {cause}");
@@ -118,7 +124,8 @@ impl Push<'_> {
         if revisions == 0 {
             return;
         }
-        let (who, name) = (self.caller.label(), self.subcluster.name());
+        let who = self.caller.label();
+        let name = self.subcluster.name();
         tracing::warn!(
             account = self.caller.account.name,
             subcluster = %name,

@@ -126,7 +126,8 @@ impl RolloutNotice {
         if is_planned && is_immediate && self.was_settled {
             return None;
         }
-        let (worker, reader) = (app.clone(), caller.clone());
+        let worker = app.clone();
+        let reader = caller.clone();
         let describe = move || self.describe(&worker, &reader, moves);
         // The commit has succeeded, so a busy server only omits the notice.
         app.pools.reads.run_for(caller, describe).await.ok()?
@@ -296,7 +297,8 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
         });
     let is_finished =
         status.waiting.as_ref().is_some_and(|it| it.reason == WaitReason::Subclusters);
-    let (settings, mut timed) = (&app.settings().settings, status.clone());
+    let settings = &app.settings().settings;
+    let mut timed = status.clone();
     let rules = (settings, &time_zones(settings));
     add_window(&mut timed, Some(&rollout.state), rules, node_reports::now());
     let window = timed.window.filter(|window| !window.is_open || window.closes.is_some());
@@ -336,7 +338,9 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
 /// The lines of the notice. Empty if there is nothing to add to the revision number.
 fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> String {
     let command = |verb: &str, name: &str| format!("run `eccfg rollout {verb}--subcluster {name}`");
-    let (mut lines, mut details, mut hints) = (Vec::new(), Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut details = Vec::new();
+    let mut hints = Vec::new();
     for delivery in deliveries.iter().take(MAX_LINES) {
         lines.push(match delivery {
             Delivery::Immediate if includes.is_empty() || deliveries.len() > 1 => continue,

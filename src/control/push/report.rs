@@ -34,7 +34,8 @@ pub struct PushResponse {
 impl PushResponse {
     /// Appends the response to the other half of a joint push.
     pub(super) fn followed_by(self, next: Self) -> Self {
-        let (bytes, moves) = ([self.bytes, next.bytes].concat(), [self.moves, next.moves].concat());
+        let bytes = [self.bytes, next.bytes].concat();
+        let moves = [self.moves, next.moves].concat();
         Self { bytes, sideband: next.sideband, moves }
     }
 

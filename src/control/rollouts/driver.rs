@@ -97,7 +97,8 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
 
 /// Records the reports among the jobs. Returns the other jobs, and whether a report may affect a rollout.
 fn sort_jobs(leader: &mut LeaderState, jobs: Vec<PlannerJob>) -> (PendingRequests, bool) {
-    let (mut requests, mut has_news) = (PendingRequests::default(), false);
+    let mut requests = PendingRequests::default();
+    let mut has_news = false;
     // A request whose sender has given up must not take effect much later.
     for job in jobs.into_iter().filter(|job| !job.respond.is_closed()) {
         let PlannerJob { member, request, arrived, respond } = job;

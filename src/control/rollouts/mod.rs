@@ -99,7 +99,8 @@ pub async fn execute(
     let control = || {
         let release = release.ok_or_else(|| missing("the release that the status shows"))?;
         let record = describe_action(action, subcluster);
-        let (subcluster, by) = (subcluster.to_owned(), caller.label());
+        let subcluster = subcluster.to_owned();
+        let by = caller.label();
         Ok::<_, Error>((
             record,
             PlannerCommand::Control { subcluster, action, release, stop_time, by },

@@ -205,7 +205,8 @@ mod tests {
 
     #[test]
     fn newest_report_wins_but_a_member_always_replaces_its_own() {
-        let (mut reports, now) = (CollectedReports::default(), now());
+        let mut reports = CollectedReports::default();
+        let now = now();
         reports.record("a", batch(100, "first"), now);
         reports.record("b", batch(500, "older"), now);
         assert_eq!(error(&reports), Some("first"));
@@ -217,7 +218,8 @@ mod tests {
 
     #[test]
     fn new_table_needs_all_reports_of_each_member() {
-        let (mut reports, members) = (CollectedReports::default(), ["a".to_owned()]);
+        let mut reports = CollectedReports::default();
+        let members = ["a".to_owned()];
         assert_eq!(
             reports.record("a", ReportBatch { is_first: false, ..batch(0, "") }, now()),
             None

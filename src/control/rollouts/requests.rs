@@ -73,8 +73,8 @@ pub(crate) struct PlannerLink {
 impl PlannerLink {
     /// Starts accepting the requests of other members.
     pub(crate) fn new(log: &Log) -> Self {
-        let (leader, (queue, jobs)) =
-            (LeaderChannel::new(log), mpsc::channel(MAX_PLANNER_REQUESTS));
+        let leader = LeaderChannel::new(log);
+        let (queue, jobs) = mpsc::channel(MAX_PLANNER_REQUESTS);
         let shared = queue.clone();
         leader.serve(Box::new(move |member, request| {
             let queue = shared.clone();
@@ -107,7 +107,8 @@ impl PlannerLink {
         &self,
         command: CommandRequest,
     ) -> Result<PlannerResponse, LeaderCallError> {
-        let (started, mut error) = (Instant::now(), LeaderCallError::NotHandled);
+        let started = Instant::now();
+        let mut error = LeaderCallError::NotHandled;
         while started.elapsed() < LEADER_TIMEOUT {
             let request = PlannerRequest::Command(command.clone().into());
             let response = match self.leader.term() {

@@ -101,7 +101,8 @@ impl LeaderState {
 
     /// Whether the times that the planner would store no longer match the system clock.
     pub(super) fn has_clock_stepped(&self) -> bool {
-        let (own, system) = (self.time_of(Instant::now()), node_reports::now());
+        let own = self.time_of(Instant::now());
+        let system = node_reports::now();
         own.after(system).max(system.after(own)) > MAX_CLOCK_DIFFERENCE
     }
 
@@ -353,7 +354,8 @@ fn log_event(name: &str, event: &RolloutEvent) {
             );
         }
         RolloutEvent::Gates(release, verdict) => {
-            let ((revision, release), wave) = (describe(release), verdict.wave);
+            let (revision, release) = describe(release);
+            let wave = verdict.wave;
             let mode = if verdict.is_enforced { "" } else { " (report only)" };
             let outcome = match verdict.verdict {
                 GateVerdict::Passed => "passed its gates",

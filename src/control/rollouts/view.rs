@@ -42,7 +42,8 @@ impl SubclusterRollout {
     /// Returns `None` if the subcluster or `global` has no revision or cannot be read.
     pub fn of(app: &App, subcluster: &str) -> Option<Self> {
         let mut snapshots = app.store.snapshots_of([subcluster, GLOBAL]).into_iter();
-        let (own, global) = (snapshots.next()??.ok()?, snapshots.next()??.ok()?);
+        let own = snapshots.next()??.ok()?;
+        let global = snapshots.next()??.ok()?;
         Self::of_snapshots(app, subcluster, &own, &global)
     }
 
@@ -127,7 +128,8 @@ pub fn local_status(app: &App, subcluster: &str) -> RolloutStatus {
 
 /// The [`local_status`] of every readable subcluster, by name. Reads each state only once.
 pub fn local_statuses(app: &App) -> BTreeMap<String, RolloutStatus> {
-    let (snapshots, active) = (snapshots(app), app.settings());
+    let snapshots = snapshots(app);
+    let active = app.settings();
     let names = Vec::from_iter(snapshots.keys().cloned());
     let status = status_reader(snapshots, &active.settings, |_| true);
     names.into_iter().map(|name| (name.clone(), status(&name))).collect()

@@ -153,7 +153,8 @@ struct CommitTask {
 impl CommitTask {
     async fn save_all(&self, key: &BatchKey) {
         loop {
-            let (full, delay) = (self.app.saves.full.notified(), self.app.saves.delay(key));
+            let full = self.app.saves.full.notified();
+            let delay = self.app.saves.delay(key);
             if !delay.is_zero() {
                 let _ = tokio::time::timeout(delay, full).await;
             }
@@ -199,8 +200,9 @@ impl CommitTask {
     }
 
     async fn commit_once(&self, files: &[QueuedFile]) -> Result<Option<Id>, Error> {
-        let (app, subcluster, caller) =
-            (self.app.clone(), self.subcluster.clone(), self.caller.clone());
+        let app = self.app.clone();
+        let subcluster = self.subcluster.clone();
+        let caller = self.caller.clone();
         let senders = Vec::from_iter(files.iter().map(|queued| queued.authority.clone()));
         let files = Vec::from_iter(files.iter().map(|queued| queued.file.clone()));
         let commit = move || {

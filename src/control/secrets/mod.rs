@@ -126,7 +126,8 @@ pub async fn create_key(
     let author = caller.submitter();
     let submission = caller.submission();
     let create = move || {
-        let (name, keys) = (subcluster.name().as_str(), keys_of(&worker, &subcluster));
+        let name = subcluster.name().as_str();
+        let keys = keys_of(&worker, &subcluster);
         if keys.first().map(|(recipient, _)| recipient) != replaces.as_ref() {
             return Err(Error::RejectedCommand(Rejection::StaleSecretKeys(name.into())));
         }
@@ -140,7 +141,8 @@ pub async fn create_key(
         if keys.is_empty() {
             check_first_key(&worker, &subcluster)?;
         }
-        let (by, when) = (author.who.clone(), author.when);
+        let by = author.who.clone();
+        let when = author.when;
         let recipient = Keyring::of(&worker.log).create(name, replaces, author, submission)?;
         Ok(SecretKeyStatus { recipient, by, when, needed_by: None })
     };
@@ -241,7 +243,8 @@ fn live_secrets(app: &App, subcluster: &Subcluster) -> Result<Vec<LiveSecret>, E
 /// The commits of a subcluster that nodes may be assigned besides the newest, each with a description. The releases of
 /// every subcluster contain a commit of `global`.
 fn released_commits(app: &App, name: &str) -> Vec<(Id, String)> {
-    let (state, mut releases) = (app.log.state(), Vec::new());
+    let state = app.log.state();
+    let mut releases = Vec::new();
     for other in state.subcluster_names().filter(|other| name == GLOBAL || *other == name) {
         // The replicated state also covers a subcluster whose repository cannot be read here.
         let rollout = state.overrides_of(other).rollout.unwrap_or_else(|| state_of(app, other));
@@ -438,7 +441,8 @@ pub async fn compare(
     name: String,
     SecretComparisonRequest { commit, other, other_commit }: SecretComparisonRequest,
 ) -> Result<BTreeSet<String>, Error> {
-    let (app, caller) = (&administrator.app, &administrator.caller);
+    let app = &administrator.app;
+    let caller = &administrator.caller;
     let one = current(app, caller, &name, Action::ReadSecrets(&name)).await?;
     let other = current(app, caller, &other, Action::ReadSecrets(&other)).await?;
     let compare =
@@ -479,7 +483,8 @@ pub(crate) fn reencrypt(
         return Ok(Vec::new());
     }
     let Administrator { app, caller } = administrator;
-    let (name, keyring) = (source.name().as_str(), Keyring::of(&app.log));
+    let name = source.name().as_str();
+    let keyring = Keyring::of(&app.log);
     authorize(administrator, Action::ReadSecrets(name))?;
     if keys_of(app, target).is_empty() {
         check_first_key(app, target)?;
@@ -487,7 +492,8 @@ pub(crate) fn reencrypt(
     let recipient = current_or_first_key(administrator, target)?;
     let keys = keyring.private_keys(name);
     let ciphertexts = secrets::reencrypt((source, commit, &keys), paths, &recipient)?;
-    let (revision, target) = (secrets::describe(source, commit), target.name());
+    let revision = secrets::describe(source, commit);
+    let target = target.name();
     for paths in paths.chunks(MAX_AUDITED_PATHS) {
         let noun = if paths.len() == 1 { "secret" } else { "secrets" };
         let paths = paths.join(", ");
@@ -504,7 +510,8 @@ pub(crate) fn current_or_first_key(
     administrator: &Administrator,
     subcluster: &Subcluster,
 ) -> Result<String, Error> {
-    let (Administrator { app, caller }, name) = (administrator, subcluster.name().as_str());
+    let Administrator { app, caller } = administrator;
+    let name = subcluster.name().as_str();
     if let Some((recipient, _)) = keys_of(app, subcluster).into_iter().next() {
         return Ok(recipient);
     }

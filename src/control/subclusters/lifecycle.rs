@@ -63,7 +63,8 @@ fn with_content(
     content: InitialContent,
 ) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    let (store, author) = (&app.store, &caller.author());
+    let store = &app.store;
+    let author = &caller.author();
     let (prepared, how) = match content {
         InitialContent::Templates => {
             (prepare::from_templates(store, name, author)?, "from the templates")
@@ -72,7 +73,8 @@ fn with_content(
         InitialContent::NoHistory => (prepare::without_history(store)?, "without revisions"),
     };
     propose(administrator, name, prepared)?;
-    let (who, client) = (&caller.label(), caller.client);
+    let who = &caller.label();
+    let client = caller.client;
     tracing::info!(
         account = caller.account.name,
         %client,
@@ -91,7 +93,8 @@ pub(super) fn propose(
     name: &SubclusterName,
     prepared: PreparedChange,
 ) -> Result<(), Error> {
-    let (store, account) = (&administrator.app.store, &administrator.caller.account.name);
+    let store = &administrator.app.store;
+    let account = &administrator.caller.account.name;
     if let Some(rejection) = changes::authorize_creation(store, name, account, &prepared)? {
         return Err(rejection.into());
     }
@@ -161,7 +164,9 @@ fn with_history(
     let paths = copied.map(to_copy).transpose()?.unwrap_or_default();
     require_unprotected_secrets(administrator, (source.name(), name), &paths)?;
     propose(administrator, name, prepared)?;
-    let (who, client, from) = (&caller.label(), caller.client, source.name());
+    let who = &caller.label();
+    let client = caller.client;
+    let from = source.name();
     tracing::info!(
         account = caller.account.name,
         %client,
@@ -248,8 +253,10 @@ fn overlay_once(
     let Some((boot, quarantine)) = prepared else { return Ok(()) };
     let prepared = PreparedChange::new(vec![boot], quarantine);
     Push { app, subcluster: destination, caller }.commit(&prepared, caller.submission())?;
-    let (who, client) = (&caller.label(), caller.client);
-    let (from, name) = (source.name(), destination.name());
+    let who = &caller.label();
+    let client = caller.client;
+    let from = source.name();
+    let name = destination.name();
     tracing::info!(
         account = caller.account.name,
         %client,
@@ -333,7 +340,8 @@ fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), E
         ))
     })?;
     let removed = removed.open(&app.store)?;
-    let (who, client) = (&caller.label(), caller.client);
+    let who = &caller.label();
+    let client = caller.client;
     let mut prepared = prepare::restore(&app.store, &removed, &app.spool_dir)?;
     let rollout = deleted.overrides.rollout;
     let rollout = rollout.map(|state| state.undeleted(&state_of(app, GLOBAL), who).into());

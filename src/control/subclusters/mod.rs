@@ -44,7 +44,8 @@ impl Administrator {
         self,
         work: impl FnOnce(&Self) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let (app, caller) = (self.app.clone(), self.caller.clone());
+        let app = self.app.clone();
+        let caller = self.caller.clone();
         app.pools.pushes.run_for(&caller, move || work(&self)).await?
     }
 

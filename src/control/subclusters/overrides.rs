@@ -30,7 +30,8 @@ fn begin_conflict(administrator: &Administrator, name: &str) -> Result<(), Error
     let subcluster = app.store.get(name)?;
     let name = subcluster.name();
     if !administrator.propose(name, Operation::BeginConflict, None)?.unchanged {
-        let (who, client) = (&caller.label(), caller.client);
+        let who = &caller.label();
+        let client = caller.client;
         tracing::warn!(
             message_id = events::CONFLICT,
             account = caller.account.name,
@@ -52,7 +53,8 @@ fn end_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> 
     }
     app.log.compare(name.as_str()).map_err(|error| still_in_conflict(&subcluster, error))?;
     if !administrator.propose(name, Operation::EndConflict, None)?.unchanged {
-        let (who, client) = (&caller.label(), caller.client);
+        let who = &caller.label();
+        let client = caller.client;
         tracing::info!(
             message_id = events::CONFLICT_RESOLVED,
             account = caller.account.name,
@@ -103,7 +105,8 @@ pub async fn override_leader(
 }
 
 fn not_a_member(app: &App, node: &str) -> Error {
-    let (node, members) = (node.escape_default(), app.log.members().names().join(", "));
+    let node = node.escape_default();
+    let members = app.log.members().names().join(", ");
     Error::NotAMember(format!("{node} is not a member of the cluster (members: {members})"))
 }
 
@@ -118,7 +121,8 @@ fn propose_leader(
     if administrator.propose(name, change.clone(), None)?.unchanged {
         return Ok(());
     }
-    let (who, client) = (&caller.label(), caller.client);
+    let who = &caller.label();
+    let client = caller.client;
     match change {
         Operation::Pin { node } => tracing::info!(
             account = caller.account.name,

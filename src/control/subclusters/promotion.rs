@@ -48,7 +48,8 @@ pub fn cherry_pick(
     selection.changes.check_other_half(source)?;
     let change = selection.changes.part(source).and_then(|part| part.spans.first().copied());
     let change = change.expect("the selection has the revision that was named");
-    let (source, target) = (app.store.get(source)?, app.store.get(target)?);
+    let source = app.store.get(source)?;
+    let target = app.store.get(target)?;
     let subclusters = [&*source, &*target];
     let secrets = CallerSecrets { administrator, subclusters, purpose };
     prepare::cherry_pick(subclusters, change, &secrets)

@@ -112,7 +112,8 @@ impl ExtraArgs {
 /// Warnings about malformed lines that mention the variable. The file is a shell script, so other lines may use syntax
 /// that this parser does not support.
 fn warnings(environment: &Environment, path: &Path, name: &str) -> Vec<String> {
-    let (path, bad_lines) = (path.display(), environment.bad_lines.iter());
+    let path = path.display();
+    let bad_lines = environment.bad_lines.iter();
     let ours = bad_lines.filter(|bad| bad.text.contains(name));
     ours.map(|bad| format!("ignoring {path} line {}: {}", bad.line, bad.problem)).collect()
 }

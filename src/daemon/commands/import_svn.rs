@@ -23,7 +23,8 @@ use crate::daemon::start::{first_start, system_limits, user};
 pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure> {
     system_limits::set_umask();
     system_limits::raise_descriptors();
-    let (layout, name) = (args.layout(), options.name.as_str());
+    let layout = args.layout();
+    let name = options.name.as_str();
     let belongs_to_original = is_original_in_place(&layout);
     if belongs_to_original && !options.dry_run {
         return Err(Failure::usage(format!(

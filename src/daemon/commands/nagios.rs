@@ -36,7 +36,8 @@ pub(crate) fn run(args: &Args, check: fn(&Args) -> Checked) -> ExitCode {
 
 /// Critical unless the server is ready.
 pub(crate) fn ping(args: &Args) -> Checked {
-    let (address, start) = (local_server::address(args), Instant::now());
+    let address = local_server::address(args);
+    let start = Instant::now();
     let (is_ready, body) = readiness(args, address)?;
     let state = match (is_ready, &*body) {
         (true, "ok") => ServiceState::Ok,
@@ -61,8 +62,9 @@ pub(crate) fn members(args: &Args) -> Checked {
         (true, _) => ServiceState::Warning,
         (false, _) => ServiceState::Critical,
     };
-    let (all, healthy, problems) =
-        (members.len(), members.len() - problems.len(), problems.concat());
+    let all = members.len();
+    let healthy = members.len() - problems.len();
+    let problems = problems.concat();
     let behind = members.iter().filter_map(|member| member.behind).max().unwrap_or_default();
     Ok((
         state,

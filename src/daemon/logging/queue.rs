@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn stalled_writer_drops_verbose_messages_first_and_reports_the_loss_once() {
-        let ((write, written), (report, reports)) = (sync_channel(0), channel());
+        let (write, written) = sync_channel(0);
+        let (report, reports) = channel();
         let write = move |level| write.send(level).unwrap();
         let report = move |count| report.send(count).unwrap();
         let queue = Queue::start(write, Counter::default(), report).unwrap();

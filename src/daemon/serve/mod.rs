@@ -115,7 +115,8 @@ impl RunningServer {
         for listener in listeners {
             let (ping, pinged) = mpsc::channel(1);
             pings.push(ping);
-            let (tls, drain) = (self.status.app.tls.clone(), self.drain.clone());
+            let tls = self.status.app.tls.clone();
+            let drain = self.drain.clone();
             let acceptor = Acceptor::new(server.clone(), tls, drain, self.slots.clone(), pinged);
             acceptors.spawn(supervisor::task("accept", acceptor.run(listener)));
         }

@@ -142,7 +142,8 @@ pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failur
             false => prepare::from_templates(store, &name, &author),
         };
         let PreparedChange { change, quarantine } = first.map_err(failed)?;
-        let (subcluster, change) = (name.to_string(), Operation::Create(change));
+        let subcluster = name.to_string();
+        let change = Operation::Create(change);
         log.propose(
             Submission::by_server(),
             &SubclusterChange { subcluster, change, author },

@@ -72,7 +72,8 @@ pub(crate) fn acquire(layout: &Layout) -> Result<ServerLock, Failure> {
 
 /// An fcntl_locking(2) lock on the entire file. Unlike with flock(2), the kernel reports who holds it.
 fn whole_file() -> libc::flock {
-    let (l_type, l_whence) = (F_WRLCK as libc::c_short, SEEK_SET as libc::c_short);
+    let l_type = F_WRLCK as libc::c_short;
+    let l_whence = SEEK_SET as libc::c_short;
     libc::flock { l_type, l_whence, l_start: 0, l_len: 0, l_pid: 0 }
 }
 

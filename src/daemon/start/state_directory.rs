@@ -28,7 +28,8 @@ pub(crate) fn check_available(layout: &Layout) -> Result<(), Failure> {
 /// # Errors
 /// If the directory was replaced during the previous run and now holds no data.
 pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
-    let (state, marker) = (layout.state(), layout.runtime().join("state-replaced"));
+    let state = layout.state();
+    let marker = layout.runtime().join("state-replaced");
     if marker.exists() && !layout.accounts().exists() {
         return Err(Failure::temporary(format!(
             "{} was replaced while the server was running, and now contains no data\n\

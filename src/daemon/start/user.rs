@@ -71,6 +71,7 @@ fn create_state_owned_by(layout: &Layout, user: &User) -> Result<(), Failure> {
     if fs::metadata(&state).map_err(failed)?.uid() != 0 {
         return Ok(());
     }
-    let (owner, group) = (user.uid.as_raw(), user.gid.as_raw());
+    let owner = user.uid.as_raw();
+    let group = user.gid.as_raw();
     chown(&state, Some(owner), Some(group)).map_err(failed)
 }

@@ -76,7 +76,8 @@ fn session() -> Result<Session, Error> {
         let position = words.iter().position(|word| word == option)?;
         words.get(position + 1).map(PathBuf::from)
     };
-    let (root, working_copy) = (value_of("--root"), value_of("--wc"));
+    let root = value_of("--root");
+    let working_copy = value_of("--wc");
     let username = value_of("--username").or_else(|| value_of("-u"));
     let username = username.map(|name| name.to_string_lossy().into_owned());
     let options =

@@ -262,7 +262,8 @@ mod tests {
     fn every_argument_has_help() {
         fn check(command: &Command) {
             for argument in command.get_arguments() {
-                let (name, id) = (command.get_name(), argument.get_id());
+                let name = command.get_name();
+                let id = argument.get_id();
                 assert!(argument.get_help().is_some() || argument.is_hide_set(), "{name}: {id}");
             }
             command.get_subcommands().for_each(check);

@@ -91,7 +91,8 @@ fn missing_directories(tree: &Path, path: &Path) -> usize {
 }
 
 fn outside_error(working_copy: &WorkingCopy, argument: &Path) -> Error {
-    let (argument, tree) = (argument.display(), working_copy.paths.tree.display());
+    let argument = argument.display();
+    let tree = working_copy.paths.tree.display();
     let message = format!("{argument} is outside the working copy {tree}");
     match other_working_copy(&working_copy.paths) {
         Some(other) => Error::usage(

@@ -67,7 +67,8 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
         // The server may have closed the idle connection during the prompt.
         (remote, _) = session.connect_to_any(LoginAs::Password)?;
     }
-    let (commit, digest) = (shown.commit, shown.digest);
+    let commit = shown.commit;
+    let digest = shown.digest;
     let approval = ApprovalRequest { commit, digest, options: push_options };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
     let name = sanitize(approved.name.as_bytes());
@@ -77,7 +78,8 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     match approved.revision {
         Some(revision) => record_revision(&approved.subcluster, revision),
         None => {
-            let (approvals, required) = (approved.approved_by.len(), approved.required);
+            let approvals = approved.approved_by.len();
+            let required = approved.required;
             let proposal =
                 serde_json::json!({ "name": name, "approvals": approvals, "required": required });
             json::push("proposals", proposal);
@@ -180,7 +182,8 @@ pub fn find(
     wanted: &str,
 ) -> Result<(String, ProposalStatus), Error> {
     let (only, name) = split_name(wanted);
-    let (mut found, mut denied): (Vec<(String, ProposalStatus)>, _) = (Vec::new(), None);
+    let mut found: Vec<(String, ProposalStatus)> = Vec::new();
+    let mut denied = None;
     for subcluster in subclusters
         .iter()
         .filter(|head| only.map_or(head.error.is_none(), |only| head.name == only))
@@ -241,7 +244,8 @@ pub(super) fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), E
         [&proposal.name, &proposal.target(), &proposal.proposed_by.join(", ")]
             .map(|text| sanitize(text.as_bytes()));
     let approvals = approvals(proposal);
-    let (commit, patch) = (&proposal.commit, proposal.patch.as_deref().unwrap_or_default());
+    let commit = &proposal.commit;
+    let patch = proposal.patch.as_deref().unwrap_or_default();
     let message: String = proposal.message.lines().map(|line| format!("    {line}\n")).collect();
     let noun = if proposal.schedule.is_some() { "Change" } else { "Proposal" };
     let mut text = format!("{noun} {name} for {subcluster}, by {by}\n");

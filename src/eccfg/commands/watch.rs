@@ -20,7 +20,8 @@ fn exit_on_replacement(session: &Session) -> Result<(), Error> {
     let directory = session.layout.etc();
     let cause = "moved, unmounted or covered by a mount while eccfg watch was running";
     let error = Error::file(&directory)(io::Error::other(cause));
-    let (message, code) = (error.to_string(), error.exit_code());
+    let message = error.to_string();
+    let code = error.exit_code();
     let exit = move || {
         print::error(message);
         process::exit(code.into());

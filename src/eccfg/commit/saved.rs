@@ -76,7 +76,8 @@ fn report(
     saved: &SavedProposal,
     is_confirmed: bool,
 ) -> Result<(), Error> {
-    let (name, edited) = (&saved.name, saved.edited_paths(working_copy)?);
+    let name = &saved.name;
+    let edited = saved.edited_paths(working_copy)?;
     let reset = saved
         .paths()
         .filter(|&(path, is_local)| is_local && !edited.iter().any(|other| other == path));

@@ -66,7 +66,8 @@ impl Signer {
         let (input, output) =
             stdin.as_mut().zip(stdout.as_mut()).expect("stdin and stdout are piped");
         write!(input, "{}\n{commit}", commit.len())?;
-        let (mut output, mut signature) = (BufReader::new(output), String::new());
+        let mut output = BufReader::new(output);
+        let mut signature = String::new();
         while !signature.ends_with(END) {
             if output.read_line(&mut signature)? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());

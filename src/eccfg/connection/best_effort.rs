@@ -68,7 +68,8 @@ pub fn try_nodes(
 
 /// The status of a proposal, or `None` if no server responds quickly.
 pub fn try_proposal(session: &Session, subcluster: &str, name: &str) -> Option<ProposalStatus> {
-    let (subcluster, name) = (percent_encode(subcluster), percent_encode(name));
+    let subcluster = percent_encode(subcluster);
+    let name = percent_encode(name);
     // The proposal may have been pushed to another server a moment ago.
     let path = format!("/subclusters/{subcluster}/proposals/{name}?consistent");
     try_request(session, &session.working_copy().ok()?, move |remote| remote.get(&path))

@@ -36,7 +36,8 @@ impl Session {
     /// On a member, adopts the local server's list if it is newer. eccfg may not have run since the cluster was set up,
     /// and the local server may be the one that is down.
     pub(crate) fn learn_members_locally(&self, working_copy: &WorkingCopy) {
-        let (local, known) = (self.layout.cluster_members(), KnownMembers::path(&self.layout));
+        let local = self.layout.cluster_members();
+        let known = KnownMembers::path(&self.layout);
         let modified = |path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
         if modified(&local) <= modified(&known) {
             return;

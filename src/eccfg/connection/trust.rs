@@ -77,7 +77,8 @@ pub fn trust_server(
 /// The servers that may receive these credentials of a user. A stored token goes only to the keys that are stored with
 /// it. For other credentials, `ECCFG_FINGERPRINT` comes first, then those keys, then the ones that the machine trusts.
 pub fn user_tls(user: &UserContext, credentials: &Credentials) -> Result<ClientConfig, Error> {
-    let (mut layout, mut trust) = (user.layout(), TrustStore::load(&user.layout())?);
+    let mut layout = user.layout();
+    let mut trust = TrustStore::load(&user.layout())?;
     if !matches!(credentials.source, PasswordSource::ApiToken { login: Some(_) }) {
         if let Some(text) = variable(FINGERPRINT_VARIABLE) {
             let invalid = |error| Error::usage(format!("{FINGERPRINT_VARIABLE}: {error}"), []);

@@ -274,7 +274,8 @@ impl<'r> History<'r> {
 pub fn format_time(time: git2::Time) -> String {
     let offset = time.offset_minutes();
     let local = format_utc("%F %T", time.seconds().saturating_add(i64::from(offset) * 60));
-    let (sign, minutes) = (if offset < 0 { '-' } else { '+' }, offset.unsigned_abs());
+    let sign = if offset < 0 { '-' } else { '+' };
+    let minutes = offset.unsigned_abs();
     format!("{local} {sign}{:02}{:02}", minutes / 60, minutes % 60)
 }
 

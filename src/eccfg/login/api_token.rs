@@ -25,7 +25,8 @@ pub fn given_token(user: Option<&UserContext>) -> Option<String> {
 
 /// The token to log in with, unless the user has asked for a password or for another account.
 pub fn credentials(session: &Session) -> Option<Credentials> {
-    let (options, user) = (&session.options, session.user.as_ref());
+    let options = &session.options;
+    let user = session.user.as_ref();
     if options.password.is_some() || options.password_file.is_some() {
         return None;
     }

@@ -65,7 +65,8 @@ fn become_service_user(
     }
     reject_foreign_link(&layout.working_copy())?;
     let Some(user) = User::from_name(SERVICE).map_err(user_error)? else { return Ok(()) };
-    let (etc, paths) = (layout.etc(), paths()?);
+    let etc = layout.etc();
+    let paths = paths()?;
     let environment = layout.environment();
     fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
     reserve_for_root(&environment).map_err(Error::file(&environment))?;

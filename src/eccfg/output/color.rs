@@ -79,7 +79,8 @@ impl PaintedText {
 
     /// The escaped text, in color. Each line is colored separately, because pagers reset the color at a line break.
     pub(super) fn colored(&self) -> String {
-        let (mut shown, mut end) = (String::new(), 0);
+        let mut shown = String::new();
+        let mut end = 0;
         for (range, highlight) in &self.highlights {
             shown += &for_terminal(&self.bytes[end..range.start]);
             let color = match highlight {

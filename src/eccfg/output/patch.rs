@@ -49,7 +49,8 @@ impl PatchFormat {
             let changed = changed.map(|(path, version)| (path.clone(), *version)).collect();
             repository.find_tree(write_tree(repository, &changed)?)
         };
-        let (old, new) = (tree(before, after)?, tree(after, before)?);
+        let old = tree(before, after)?;
+        let new = tree(after, before)?;
         self.between_trees(checkout, Some(&old), Some(&new), b"")
     }
 

@@ -43,7 +43,8 @@ pub fn server_of(paths: &WorkingCopyPaths) -> Result<Address, Error> {
 /// Fails if another user has prepared any part of the checkout, which need not exist yet. Root does not drop its
 /// privileges in a checkout, so on a node, nobody else may be able to replace a part later either.
 pub fn ensure_own(paths: &WorkingCopyPaths, is_node: bool) -> Result<(), Error> {
-    let (user, states) = (geteuid(), paths.parent().join(".eccfg"));
+    let user = geteuid();
+    let states = paths.parent().join(".eccfg");
     let parts = [&paths.tree, &states, &paths.state, &paths.other_tree, &marker(paths)];
     let is_foreign = |part: &&&PathBuf| {
         part.symlink_metadata().is_ok_and(|metadata| metadata.uid() != user.as_raw())

@@ -98,7 +98,8 @@ impl GitClone {
 
     /// The path of a file relative to the clone, or `None` if it is missing or outside.
     pub fn locate(&self, file: &Path) -> Option<Vec<u8>> {
-        let (file, root) = (file.canonicalize().ok()?, self.root.canonicalize().ok()?);
+        let file = file.canonicalize().ok()?;
+        let root = self.root.canonicalize().ok()?;
         Some(file.strip_prefix(root).ok()?.as_os_str().as_bytes().to_vec())
     }
 }

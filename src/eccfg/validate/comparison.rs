@@ -65,7 +65,8 @@ impl<'r> Comparison<'r> {
         let settings = global
             .and_then(|part| Some(settings_at(part.repository, part.base?)))
             .unwrap_or_default();
-        let (has_global, parsed) = (global.is_some(), OnceCell::new());
+        let has_global = global.is_some();
+        let parsed = OnceCell::new();
         Self {
             subcluster: subcluster.to_owned(),
             settings,
@@ -336,7 +337,8 @@ impl<'r> Part<'r> {
             let edits =
                 changes.map(|change| Ok((change.path.clone(), working_copy.store(change)?)));
             let after = with_edits(&before, &edits.collect::<Result<_, Error>>()?);
-            let (repository, prefix) = (&checkout.repository, prefix(checkout));
+            let repository = &checkout.repository;
+            let prefix = prefix(checkout);
             parts.push(Self { repository, prefix, base, before, after });
         }
         Ok(parts)
@@ -345,7 +347,9 @@ impl<'r> Part<'r> {
     fn files(&self, files: &TreeFiles) -> impl Iterator<Item = (String, File<'r>)> {
         files.iter().map(|(path, version)| {
             let path = format!("{}{}", self.prefix, String::from_utf8_lossy(path));
-            let (repository, id, is_link) = (self.repository, version.id, version.is_link());
+            let repository = self.repository;
+            let id = version.id;
+            let is_link = version.is_link();
             (path, File { repository, id, is_link })
         })
     }
@@ -406,7 +410,8 @@ impl<'w> Comparison<'w> {
                 Some((_, before, after)) => (before, after),
                 None => (checkout.files(base)?, checkout.files(base)?),
             };
-            let (repository, prefix) = (&checkout.repository, prefix(checkout));
+            let repository = &checkout.repository;
+            let prefix = prefix(checkout);
             parts.push(Part { repository, prefix, base, before, after });
         }
         Ok(Self::of_parts(working_copy, &parts))

@@ -278,7 +278,9 @@ impl<'c> OptionComparison<'_, 'c> {
         suspects: &NodeSet,
     ) -> Vec<(Places, NodeSet, IndexSet)> {
         let root = self.sides.configurations[0].root().key();
-        let (mut classes, mut indexes, mut first) = (Vec::new(), HashMap::new(), 0);
+        let mut classes = Vec::new();
+        let mut indexes = HashMap::new();
+        let mut first = 0;
         for (index, unit) in subject.units.iter().enumerate() {
             if unit.name != subject.units[first].name {
                 first = index;

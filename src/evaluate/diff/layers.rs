@@ -175,7 +175,8 @@ impl<'c> Layers<'c> {
         // Nodes that are in the same sets, and read the regular expressions in the same order, share a layer.
         let sets = Vec::from_iter(candidates.iter().map(|it| &it.nodes).collect::<HashSet<_>>());
         let any = sets.iter().fold(NodeSet::default(), |any, set| &any | set);
-        let (mut known, mut by_node) = (BTreeMap::new(), HashMap::new());
+        let mut known = BTreeMap::new();
+        let mut by_node = HashMap::new();
         let ordered: Vec<_> = patterns().filter(|_| !has_one_order).collect();
         for node in any.iter().take_while(|_| sides.spend(1 + sets.len() / 4 + 2 * ordered.len())) {
             let own = sides.node(side, node);

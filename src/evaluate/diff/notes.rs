@@ -102,8 +102,8 @@ pub(super) fn add_reordered_scripts(sides: &Sides<'_>, notes: &mut Vec<DiffNote>
         let nodes = all.iter().take_while(|_| sides.spend(1 + 2 * both.len()));
         let nodes: NodeSet = nodes.filter(is_reordered).collect();
         if !nodes.is_empty() {
-            let (name, nodes) =
-                (shown(&scriptlet.to_string()), describe::nodes(sides, &nodes).text);
+            let name = shown(&scriptlet.to_string());
+            let nodes = describe::nodes(sides, &nodes).text;
             let text = format!("the order of the scripts in {name} changes on {nodes}");
             notes.push(note(UNCERTAIN, text));
         }
@@ -123,8 +123,10 @@ pub(super) fn add_files(
     let unreadable: HashSet<_> = gaps.map(|gap| gap.path).collect();
     // A node does not use the directory of another one, unless its search path says so.
     let is_of_other_node = |path: &str| {
-        let (nodes, top) = (configurations[1].nodes(), path.split_once('/')?.0);
-        let (own, other) = (nodes.find(node?)?, nodes.find(top)?);
+        let nodes = configurations[1].nodes();
+        let top = path.split_once('/')?.0;
+        let own = nodes.find(node?)?;
+        let other = nodes.find(top)?;
         let is_searched = nodes[own].search_path.iter().any(|it| it.split('/').any(|it| it == top));
         Some(own != other && !is_searched)
     };

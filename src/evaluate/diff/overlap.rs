@@ -42,7 +42,8 @@ fn pieces(pattern: &str) -> Option<Vec<Piece>> {
     if !pattern.is_ascii() || pattern.replace("(?:", "(").replace("(?i)", "").contains("(?") {
         return None;
     }
-    let (mut pieces, mut depth) = (Vec::new(), 0_usize);
+    let mut pieces = Vec::new();
+    let mut depth = 0_usize;
     let mut rest = pattern.strip_prefix("(?i)").unwrap_or(pattern).chars();
     while let Some(character) = rest.next() {
         let piece = match character {

@@ -40,7 +40,8 @@ impl<'c> Sides<'c> {
             };
             profiles.extend(selected.iter().map(|it| (nodes[it].name.as_str(), nodes[it].label())));
         }
-        let (mut pairs, mut unpaired) = (Vec::new(), Vec::new());
+        let mut pairs = Vec::new();
+        let mut unpaired = Vec::new();
         for (name, label) in profiles {
             // A node whose directory has nothing to read is like one without a directory.
             match nodes.map(|nodes| nodes.find(name).or_else(|| nodes.find(""))) {

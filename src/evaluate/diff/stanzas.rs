@@ -74,12 +74,14 @@ fn only_on<'c>(sides: &Sides<'c>, side: usize) -> Vec<(MergedStanza<'c>, NodeSet
 
 /// What a new stanza sets on these nodes, at any depth.
 fn statements(sides: &Sides<'_>, stanza: MergedStanza<'_>, nodes: &NodeSet) -> Vec<String> {
-    let (mut lines, mut pending) = (Vec::new(), vec![(String::new(), stanza)]);
+    let mut lines = Vec::new();
+    let mut pending = vec![(String::new(), stanza)];
     let is_read = |readers: &NodeSet| sides.common(1, readers).intersects(nodes);
     while let Some((prefix, stanza)) = pending.pop() {
         let winners = stanza.options().flat_map(|option| option.winners());
         for (setting, _) in winners.filter(|(_, it)| is_read(it)).take(MAX_OPTIONS + 1) {
-            let (name, value) = (shown(setting.name()), describe::value(sides, setting));
+            let name = shown(setting.name());
+            let value = describe::value(sides, setting);
             lines.push(format!("{prefix}{name} = {value}"));
         }
         let children = stanza.children().filter(|it| !is_member(*it) && is_read(it.nodes()));

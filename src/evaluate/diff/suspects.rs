@@ -76,7 +76,8 @@ fn is_plainly_same(sides: &Sides<'_>, old: MergedOption<'_>, new: MergedOption<'
     let count = new.settings().len();
     let mut seen = NodeSet::default();
     let is_same = |(old, new): (Setting<'_>, Setting<'_>)| {
-        let (one, other) = (old.value(), new.value());
+        let one = old.value();
+        let other = new.value();
         let overrides = seen.intersects(new.readers());
         if count > 1 {
             seen |= new.readers();

@@ -75,7 +75,8 @@ impl Targets {
     }
 
     fn match_patterns(&mut self, sides: &Sides<'_>, suspect: &Suspect<'_>) {
-        let (mut patterns, mut names) = (Vec::new(), Vec::new());
+        let mut patterns = Vec::new();
+        let mut names = Vec::new();
         for (index, argument) in self.arguments.iter().enumerate() {
             match argument.strip_prefix('/').and_then(|it| it.strip_suffix('/')) {
                 Some(pattern) => patterns.push((index, pattern, FixedEnds::of(pattern))),

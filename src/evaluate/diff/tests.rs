@@ -81,7 +81,8 @@ fn binding_value_shows_everything_that_it_hides() {
 
 #[test]
 fn order_of_overlapping_expressions_matters() {
-    let (a, b) = ("Domain \"/^a/\" { max = 1 }", "Domain \"/b$/\" { max = 2 }");
+    let a = "Domain \"/^a/\" { max = 1 }";
+    let b = "Domain \"/b$/\" { max = 2 }";
     assert_eq!(
         lines(&format!("{a} {b}"), &format!("{b} {a}")),
         ["max: 1 -> 2 for all bindings, any domain that matches both /^a/ and /b$/"]
@@ -293,7 +294,8 @@ fn models() -> impl Strategy<Value = [Model; 2]> {
         |(before, edits, moves)| {
             let mut statements = before.0.clone();
             for (kind, one, other, new) in edits {
-                let (one, other) = (one % statements.len(), other % statements.len());
+                let one = one % statements.len();
+                let other = other % statements.len();
                 match kind {
                     0 => statements.insert(one, new),
                     1 => statements[one] = new,
@@ -329,8 +331,9 @@ fn queries() -> Vec<(QueryScope, String, Vec<String>)> {
         for (peer, networks) in
             [("10.2.0.1", 0..1), ("10.1.0.1", 0..2), ("192.0.2.1", 2..3), ("::1", 0..0)]
         {
-            let (listener, listen, peer) =
-                (Some(OptionScope::EsmtpListener), some(port), some(peer));
+            let listener = Some(OptionScope::EsmtpListener);
+            let listen = some(port);
+            let peer = some(peer);
             let targets = PEERS[networks].iter().chain(&["*"]).map(|it| (*it).to_owned()).collect();
             let name = format!("ESMTP_Listener > Listen \"{port}\"");
             all.push((

@@ -86,7 +86,8 @@ impl Family {
 
     /// The places of a unit, most specific first.
     pub(super) fn places(self, ancestry: Ancestry, root: TreeKey) -> [Option<Place>; 7] {
-        let (Ancestry { own, parent, pathway: [pathway, group] }, root) = (ancestry, Some(root));
+        let Ancestry { own, parent, pathway: [pathway, group] } = ancestry;
+        let root = Some(root);
         let plain = |stanza: Option<TreeKey>| stanza.map(|it| (it, false));
         let select = |stanza: Option<TreeKey>| stanza.map(|it| (it, true));
         let inner = [select(own), select(parent), plain(own), plain(parent)];
@@ -151,7 +152,8 @@ fn joined(sides: &Sides<'_>, [before, after]: &[Variants; 2]) -> Vec<Unit> {
         let old = before.get(name).into_iter().flat_map(|(_, old)| old);
         for (old, old_nodes) in old.take_while(|_| sides.spend(new.len())) {
             for (new, nodes) in new.iter().filter(|(_, nodes)| nodes.intersects(old_nodes)) {
-                let (name, nodes) = (name.clone(), old_nodes & nodes);
+                let name = name.clone();
+                let nodes = old_nodes & nodes;
                 units.push(Unit { name, listener: *listener, ancestry: [*old, *new], nodes });
             }
         }
@@ -163,7 +165,8 @@ fn joined(sides: &Sides<'_>, [before, after]: &[Variants; 2]) -> Vec<Unit> {
 fn members(sides: &Sides<'_>, side: usize, scope: OptionScope, group: OptionScope) -> Variants {
     let root = sides.configurations[side].root();
     let grouped = root.children_in(group).flat_map(|group| group.children_in(scope));
-    let (mut variants, mut seen) = (Variants::new(), HashMap::<_, NodeSet>::new());
+    let mut variants = Variants::new();
+    let mut seen = HashMap::<_, NodeSet>::new();
     for member in root.children_in(scope).chain(grouped) {
         let Some(name) = member.normalized_argument() else { continue };
         let seen = seen.entry(name.clone()).or_default();

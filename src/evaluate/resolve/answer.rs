@@ -68,7 +68,8 @@ impl OptionQuery {
     ) -> Result<Evaluation, QueryError> {
         let resolver = Resolver::new(configuration);
         let Located { query, nodes: found } = locate(&resolver, self, nodes)?;
-        let (scope, root) = (&query.scope, configuration.root());
+        let scope = &query.scope;
+        let root = configuration.root();
         let option = query.option.as_deref().map(str::to_ascii_lowercase);
         let mut evaluator = Evaluator {
             resolver: &resolver,
@@ -171,7 +172,8 @@ impl<'c> Evaluator<'_, 'c> {
             }
         }
         drafts.sort_by_key(|draft| (Reverse(draft.nodes.len()), draft.nodes.first()));
-        let (resolver, scope) = (self.resolver, self.scope);
+        let resolver = self.resolver;
+        let scope = self.scope;
         let mut sharing = Sharing { resolver, scope, rule, users: HashMap::new() };
         let names = resolver.root.configuration().nodes();
         let mut values = Vec::new();

@@ -58,7 +58,8 @@ impl Located {
         group: &Option<String>,
         name: &Option<String>,
     ) -> Result<Option<String>, QueryError> {
-        let (root, kind) = (resolver.root, scope.label().to_ascii_lowercase());
+        let root = resolver.root;
+        let kind = scope.label().to_ascii_lowercase();
         let group_kind = format!("{kind}_group");
         let is_implicit = |name: &str| scope == OptionScope::Binding && name == DEFAULT;
         if let Some(group) = group.as_deref().filter(|group| !is_implicit(group)) {
@@ -99,7 +100,8 @@ impl Located {
 
     /// Splits the words into stanzas and an option, according to the stanzas that exist.
     fn follow(&mut self, resolver: &Resolver<'_>, words: &[&str]) -> Result<(), QueryError> {
-        let (mut stanza, mut rest) = (resolver.root, words);
+        let mut stanza = resolver.root;
+        let mut rest = words;
         self.query = OptionQuery::default();
         while let [name, tail @ ..] = rest {
             let next = tail.first().copied();

@@ -71,7 +71,8 @@ impl Notes {
         chain: &Chain<'c>,
         nodes: &NodeSet,
     ) {
-        let (root, node) = (resolver.root, chain.node);
+        let root = resolver.root;
+        let node = chain.node;
         let at = |level| chain.steps.iter().find(|step| step.level == level).map(|it| it.stanza);
         if let Some(setting) = chain.resolve("enable").setting()
             && at(Level::Listener).is_some()
@@ -84,7 +85,8 @@ impl Notes {
             && at(Level::Listener).is_some()
             && at(Level::Pathway).is_none()
         {
-            let (name, location) = (setting.masked(), setting.location());
+            let name = setting.masked();
+            let location = setting.location();
             self.add(Kind::Scope, format!("pathway {name} at {location} is not defined"), nodes);
         }
         if let (Some(name), Some(used)) = (&scope.binding, at(Level::Binding)) {
@@ -248,8 +250,8 @@ fn alternative<'c>(
     setting: Setting<'c>,
     doubt: Doubt,
 ) -> (Kind, String) {
-    let (stanza, other) =
-        (setting.stanza(), format!("{} ({})", setting.masked(), setting.location()));
+    let stanza = setting.stanza();
+    let other = format!("{} ({})", setting.masked(), setting.location());
     let question = match doubt {
         Doubt::BindingBeforeGroupDomain => {
             let text = "the manual ranks the group's domain above the binding, but the vendor's \

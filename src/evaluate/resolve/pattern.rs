@@ -136,7 +136,8 @@ struct Translator<'t> {
 impl<'t> Translator<'t> {
     fn run(text: &'t str) -> Result<String, PatternError> {
         let mut this = Self { rest: text, output: String::new(), unsupported: None, expansion: 1 };
-        let (mut depth, mut can_repeat) = (0_usize, false);
+        let mut depth = 0_usize;
+        let mut can_repeat = false;
         while let Some(c) = this.next() {
             match c {
                 '(' => depth += usize::from(this.group()?),

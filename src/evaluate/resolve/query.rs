@@ -109,7 +109,9 @@ impl OptionQuery {
             return Err(QueryError::invalid("the query is too long"));
         }
         let mut names: [Option<String>; KEYWORDS.len()] = Default::default();
-        let (mut listener, mut option, mut rest) = (None, None, &words[..]);
+        let mut listener = None;
+        let mut option = None;
+        let mut rest = &words[..];
         while let [word, tail @ ..] = rest {
             let keyword = KEYWORDS.iter().position(|it| it.eq_ignore_ascii_case(word));
             let kind = OptionScope::named(word).filter(|&scope| is_listener(scope));
@@ -149,7 +151,8 @@ impl OptionQuery {
         let [binding_group, binding, domain, host, listen, peer, pathway_group, pathway] = names;
         let is_port = |text: &str| text.parse::<u16>().is_ok();
         let listen = listen.map(|it| if is_port(&it) { format!(":{it}") } else { it });
-        let (domain, host) = (domain.map(plain_name), host.map(plain_name));
+        let domain = domain.map(plain_name);
+        let host = host.map(plain_name);
         let scope = QueryScope {
             binding_group,
             binding,

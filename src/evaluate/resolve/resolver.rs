@@ -98,7 +98,8 @@ impl<'c> Resolver<'c> {
                 defined.retain(|it| group.is_none() || it.parent() == group);
                 defined.into_iter().filter(on_node).min_by_key(|it| it.position(node))
             });
-            let (domain, host) = (scope.domain.as_deref(), scope.host.as_deref());
+            let domain = scope.domain.as_deref();
+            let host = scope.host.as_deref();
             builder.outbound(binding.or(group), scope.binding.is_some(), domain, host);
         }
         builder.finish()
@@ -213,7 +214,8 @@ impl<'c> Resolver<'c> {
     }
 
     pub(super) fn builder(&self, node: NodeId, is_union: bool) -> ChainBuilder<'_, 'c> {
-        let (steps, levels) = (Vec::with_capacity(8), Vec::with_capacity(8));
+        let steps = Vec::with_capacity(8);
+        let levels = Vec::with_capacity(8);
         let chain = Chain { node, steps, levels, is_truncated: false };
         ChainBuilder { resolver: self, chain, is_union }
     }

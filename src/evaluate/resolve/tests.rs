@@ -141,8 +141,8 @@ fn example_7_gives_both_values_where_the_vendor_disagrees() {
     );
     assert!(found.notes[0].text.ends_with("which gives 222 (default/bindings.conf:5)"));
     let bulk = r#"Binding_Group "bulk""#;
-    let (domain, binding) =
-        (format!(r#"{bulk} > Domain "b.test""#), format!(r#"{bulk} > Binding "b1""#));
+    let domain = format!(r#"{bulk} > Domain "b.test""#);
+    let binding = format!(r#"{bulk} > Binding "b1""#);
     assert_eq!(found.chain, [&domain, &binding, bulk, "global"]);
     assert_eq!(value(&example(), "mta2", "binding b2 domain b.test message_expiration").notes, []);
 }
@@ -222,8 +222,8 @@ fn hosts_and_the_cluster_limit_have_their_own_chains() {
           Binding "b" { Max_Outbound_Connections = 7 Cluster_Max_Outbound_Connections = 7 }
         }"#,
     );
-    let (seven, cluster) =
-        ("7 ecelerity:7, hides 1 ecelerity:1", "cluster_max_outbound_connections");
+    let seven = "7 ecelerity:7, hides 1 ecelerity:1";
+    let cluster = "cluster_max_outbound_connections";
     let cases = [
         ("binding b host mx1.test max_outbound_connections", "5 ecelerity:5, hides 2 ecelerity:2"),
         ("binding b host other.test max_outbound_connections", "-1 default"),
@@ -333,8 +333,8 @@ fn a_listener_selects_a_pathway_and_replaces_the_relay_hosts() {
 fn the_chain_of_a_stanza_is_that_of_its_words() {
     let site = inbound().site();
     let configuration = &site.mail_server;
-    let (resolver, node) =
-        (Resolver::new(configuration), configuration.nodes().all().first().unwrap());
+    let resolver = Resolver::new(configuration);
+    let node = configuration.nodes().all().first().unwrap();
     for stanza in configuration.stanzas() {
         let text = stanza.to_string().replace(['"', '>'], "");
         let words: Vec<_> = text.split_whitespace().collect();

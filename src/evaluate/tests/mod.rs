@@ -249,7 +249,8 @@ fn large_site_is_complete() {
 fn stanza_that_is_read_twice_keeps_its_first_position_and_its_last_value() {
     let main = "include \"a\" second { } first { x = 2 } include \"a\"";
     let site = TestSources::new(&[(MAIN, main), ("default/a", "first { x = 1 } only { }")]).site();
-    let (root, node) = (site.mail_server.root(), node(&site.mail_server, ""));
+    let root = site.mail_server.root();
+    let node = node(&site.mail_server, "");
     let [first, only, second] = ["first", "only", "second"].map(|it| root.child(it, None).unwrap());
     assert!(only.position(node) < second.position(node));
     assert_eq!(first.get("x", node).unwrap().normalized(), "1");

@@ -78,8 +78,10 @@ struct Group {
 impl Group {
     fn new(window: &Window, tracks: &[MetricTrack], baselines: Vec<Sample>) -> Self {
         let average = baselines.iter().copied().sum::<Sample>().share();
-        let (mut nodes, mut slices) = (Vec::new(), vec![Tally::default(); window.slices]);
-        let (mut weights, mut variance) = (0.0, 0.0);
+        let mut nodes = Vec::new();
+        let mut slices = vec![Tally::default(); window.slices];
+        let mut weights = 0.0;
+        let mut variance = 0.0;
         for (track, baseline) in tracks.iter().zip(baselines) {
             let level = if baseline.messages > 0.0 { baseline.share() } else { average };
             let tally = |sample: Sample| Tally { sample, expected: sample.messages * level };
@@ -159,7 +161,9 @@ fn remove_outlier(tracks: &mut Vec<MetricTrack>) {
 ///
 /// So an earlier outage cannot hide the next failure.
 fn usual(baseline: &[Period]) -> Sample {
-    let (mut latest, mut best, mut start) = (Sample::default(), f64::INFINITY, baseline.len());
+    let mut latest = Sample::default();
+    let mut best = f64::INFINITY;
+    let mut start = baseline.len();
     for (index, period) in baseline.iter().enumerate().rev() {
         latest = latest + period.sample;
         let bound = latest.upper_bound(SIGNIFICANT);
@@ -168,7 +172,8 @@ fn usual(baseline: &[Period]) -> Sample {
         }
     }
     let reduced = |periods: &[Period]| effective(periods.iter().map(|period| period.sample));
-    let (whole, latest) = (reduced(baseline), reduced(&baseline[start..]));
+    let whole = reduced(baseline);
+    let latest = reduced(&baseline[start..]);
     if whole.is_far_above(latest) { latest } else { whole }
 }
 
@@ -270,15 +275,16 @@ impl ShareTest {
 
     /// Whether the others show an outage in this slice or next to it. Nodes do not notice one in the same second.
     fn is_disturbed(&self, slice: usize) -> bool {
-        let (count, reach) =
-            (self.updated.slices.len(), usize::from(self.slice_seconds <= SPIKE_SECONDS));
+        let count = self.updated.slices.len();
+        let reach = usize::from(self.slice_seconds <= SPIKE_SECONDS);
         let rise = sum(&self.updated.slices, 0..count).rise();
         self.is_shared(slice.saturating_sub(reach)..count.min(slice + reach + 1), rise)
     }
 
     /// The slices that no outage has affected.
     fn calm_slices(&self) -> Vec<usize> {
-        let (mut calm, mut resumes) = (Vec::new(), 0.0);
+        let mut calm = Vec::new();
+        let mut resumes = 0.0;
         for slice in 0..self.updated.slices.len() {
             if self.is_disturbed(slice) {
                 // Nodes that were fine until a severe outage get time to recover from it.

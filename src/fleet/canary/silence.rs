@@ -49,17 +49,22 @@ fn of_node(
     let silent = silent_end(&node.current);
     let Some(since) = silent.first().map(|period| period.start) else { return Silence::Normal };
     let before = [&node.baseline[..], &node.current[..node.current.len() - silent.len()]].concat();
-    let (length, usual) = (seconds(silent), Volume::of(&before));
+    let length = seconds(silent);
+    let usual = Volume::of(&before);
     if usual.surprise(length) < SUSPICIOUS {
         return Silence::Normal;
     }
 
-    let (mut seen, mut expected, mut stopped, mut nodes) = (0.0, 0.0, 0.0, 0.0);
+    let mut seen = 0.0;
+    let mut expected = 0.0;
+    let mut stopped = 0.0;
+    let mut nodes = 0.0;
     for other in others {
         let earlier = &other.current[..other.current.partition_point(|period| period.end <= since)];
         let rate = (total(&other.baseline) + total(earlier)).events
             / (seconds(&other.baseline) + seconds(earlier)).max(1.0);
-        let (mut own_seen, mut own_expected) = (0.0, 0.0);
+        let mut own_seen = 0.0;
+        let mut own_expected = 0.0;
         for period in other.current.iter().filter(|period| period.end > since) {
             let overlap = period.end - period.start.max(since);
             own_seen += period.sample.events * overlap / period.seconds();

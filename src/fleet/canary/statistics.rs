@@ -75,7 +75,8 @@ impl Sample {
             let slope = |sample: Self, share: f64| {
                 (sample.events - sample.messages * share) / (share * (1.0 - share))
             };
-            let (mut low, mut high) = (other.share(), self.share() - margin);
+            let mut low = other.share();
+            let mut high = self.share() - margin;
             for _ in 0..24 {
                 let middle = f64::midpoint(low, high);
                 if slope(self, middle + margin) + slope(other, middle) > 0.0 {
@@ -112,7 +113,8 @@ impl Sum for Sample {
 pub(super) fn effective(parts: impl Iterator<Item = Sample> + Clone) -> Sample {
     let total: Sample = parts.clone().sum();
     let share = total.share();
-    let (mut squares, mut count) = (0.0, 0.0);
+    let mut squares = 0.0;
+    let mut count = 0.0;
     for part in parts.filter(|part| part.messages > 0.0) {
         squares += part.messages * (part.share() - share).powi(2);
         count += 1.0;
@@ -125,7 +127,8 @@ pub(super) fn effective(parts: impl Iterator<Item = Sample> + Clone) -> Sample {
 ///
 /// Unlike the scatter around the mean, this hardly grows when the share changes. Each term is limited for that reason.
 pub(super) fn cluster_size(samples: &[Sample]) -> f64 {
-    let (mut sum, mut count) = (0.0, 0.0);
+    let mut sum = 0.0;
+    let mut count = 0.0;
     for pair in samples.windows(2).filter(|pair| pair[0].messages > 0.0 && pair[1].messages > 0.0) {
         let both = pair[0] + pair[1];
         let variance = (1.0 - both.share()) * both.events / (pair[0].messages * pair[1].messages);

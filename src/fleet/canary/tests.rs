@@ -18,7 +18,8 @@ const NOTHING: Mail = [0; 5];
 /// A node with these phases, each with its length in seconds. It reloaded after the first `before` of them.
 fn node(before: usize, phases: &[(u32, Mail)]) -> TrafficReport {
     let length = |phases: &[(u32, Mail)]| phases.iter().map(|(seconds, _)| seconds).sum::<u32>();
-    let (mut intervals, mut from) = (Vec::new(), length(phases));
+    let mut intervals = Vec::new();
+    let mut from = length(phases);
     for (seconds, mail) in phases {
         let [received, rejected, delivered, deferred, failed] = mail.map(Some);
         let counts = TrafficCounts { received, rejected, delivered, deferred, failed };
@@ -216,7 +217,8 @@ fn earlier_outage_does_not_hide_a_failure() {
 
 #[test]
 fn seconds_of_a_clean_baseline_are_enough() {
-    let (clean, bad) = ([10, 0, 10, 0, 0], [10, 0, 8, 3, 0]);
+    let clean = [10, 0, 10, 0, 0];
+    let bad = [10, 0, 8, 3, 0];
     let others = vec![node(0, &[(45, clean)]); 4];
     assert_eq!(verdict(&[node(1, &[(5, clean), (40, bad)])], &others), Failed);
 }
@@ -236,7 +238,8 @@ fn outage_passes_if_the_others_have_no_baseline() {
 
 #[test]
 fn outage_that_began_in_an_earlier_wave_does_not_hold_this_one() {
-    let (clean, outage) = ([10, 0, 10, 0, 0], [10, 0, 0, 10, 0]);
+    let clean = [10, 0, 10, 0, 0];
+    let outage = [10, 0, 0, 10, 0];
     for (normal, earlier, since) in
         [(40, 40, 40), (35, 45, 170), (20, 45, 40), (20, 90, 60), (10, 40, 170), (90, 40, 40)]
     {
@@ -268,7 +271,8 @@ fn node_may_recover_from_an_outage_later_than_the_others() {
 
 #[test]
 fn traffic_that_the_others_have_not_reported_yet_is_left_out() {
-    let (updated, others) = (node(1, &[(60, NORMAL), (20, NORMAL), (70, OUTAGE)]), steady());
+    let updated = node(1, &[(60, NORMAL), (20, NORMAL), (70, OUTAGE)]);
+    let others = steady();
     let others = [NodeSeries { report: &others, age: 70 }];
     let results = analyze(&series(&[updated]), &others, &GateThresholds::DEFAULT, 60);
     assert_eq!((overall_verdict(&results), results[1].updated.seconds), (Passed, 20));
@@ -318,7 +322,8 @@ fn rise_on_one_of_several_nodes_must_last_longer() {
 
 #[test]
 fn longer_bake_time_takes_longer_to_fail() {
-    let (updated, others) = ([becomes(DEFERRING)], [steady()]);
+    let updated = [becomes(DEFERRING)];
+    let others = [steady()];
     let results = analyze(&series(&updated), &series(&others), &GateThresholds::DEFAULT, 600);
     assert_eq!(overall_verdict(&results), Inconclusive);
 }

@@ -75,7 +75,8 @@ impl Tracks {
 }
 
 fn figures<'a>(nodes: impl Iterator<Item = &'a [Period]>) -> GateFigures {
-    let (mut figures, mut sum) = (GateFigures::default(), Sample::default());
+    let mut figures = GateFigures::default();
+    let mut sum = Sample::default();
     for periods in nodes.filter(|periods| !periods.is_empty()) {
         figures.nodes += 1;
         figures.seconds = figures.seconds.max(seconds(periods).round() as u32);
@@ -158,7 +159,8 @@ impl<'a> Window<'a> {
 
     /// Distributes the periods over the slices, as if the traffic within each period were even.
     pub fn slice(&self, periods: &[Period]) -> Vec<Sample> {
-        let (mut slices, length) = (vec![Sample::default(); self.slices], self.slice_seconds());
+        let mut slices = vec![Sample::default(); self.slices];
+        let length = self.slice_seconds();
         for period in periods {
             for index in self.slices_since(period.start) {
                 let start = self.start + length * index as f64;
@@ -189,7 +191,8 @@ impl<'a> Window<'a> {
             let Some(sample) = sample else { continue };
             let period =
                 Period { start: node.time(interval.from), end: node.time(interval.to), sample };
-            let (start, end) = (period.start.max(self.start), period.end.min(self.end));
+            let start = period.start.max(self.start);
+            let end = period.end.min(self.end);
             // Ages are rounded, so an interval can appear to overlap the reload.
             let is_baseline = reload.map_or(period.end <= self.start, |reload| {
                 f64::midpoint(period.start, period.end) <= reload

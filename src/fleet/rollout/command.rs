@@ -96,7 +96,8 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
             let details = NodeHold { by: by.clone(), reason: reason.clone(), expires };
             let newest = draft.input.newest(subcluster);
             let newest = newest.ok_or_else(|| CommandError::NoRevision(subcluster.clone()))?;
-            let (state, node) = (draft.state(subcluster), node.to_ascii_lowercase());
+            let state = draft.state(subcluster);
+            let node = node.to_ascii_lowercase();
             if state.held.len() >= MAX_HELD && !state.is_held(&node) {
                 return Err(CommandError::TooManyHeld(subcluster.clone()));
             }

@@ -586,7 +586,8 @@ mod tests {
 
     #[test]
     fn report_without_a_key_does_not_stand_in_for_a_registered_node() {
-        let (mut states, mut nodes) = (RolloutStates::new(), NodeTable::default());
+        let mut states = RolloutStates::new();
+        let mut nodes = NodeTable::default();
         nodes.record(NodeObservation {
             node: "forged".into(),
             subcluster: "east".into(),

@@ -56,8 +56,10 @@ impl TrafficRecorder {
         changes: &RolloutStates,
         stored: StoredSeries<'_>,
     ) -> Vec<TrafficSeries> {
-        let (mut known, mut due) = (std::mem::take(&mut self.0), Vec::new());
-        let (now, position) = (input.now.seconds(), |it: &Rollout| (it.started, it.waves.len()));
+        let mut known = std::mem::take(&mut self.0);
+        let mut due = Vec::new();
+        let now = input.now.seconds();
+        let position = |it: &Rollout| (it.started, it.waves.len());
         for (name, state) in input.states.iter().filter(|_| input.has_asked_all_members) {
             let Some(rollout) = state.rollout().filter(|_| state.traffic_interval().is_some())
             else {
@@ -80,7 +82,8 @@ impl TrafficRecorder {
                 nodes().for_each(|(bucket, node)| recording.track(state, rollout, bucket, node));
             }
             if is_due && let points @ [_, ..] = &*recording.points(now, &Vec::from_iter(nodes())) {
-                let (subcluster, release) = (name.clone(), rollout.candidate.release());
+                let subcluster = name.clone();
+                let release = rollout.candidate.release();
                 due.push(TrafficSeries { subcluster, release, started, points: points.to_vec() });
             }
             self.0.insert(name.clone(), recording);
@@ -118,7 +121,8 @@ struct Exposure {
 impl Recording {
     fn new(started: Timestamp, stored: Option<Arc<TrafficSeries>>) -> Self {
         let origin = started.seconds().saturating_sub(LEAD_IN);
-        let (mut settled, mut settled_until) = (Grid::new(origin), origin);
+        let mut settled = Grid::new(origin);
+        let mut settled_until = origin;
         let points = stored.as_ref().map_or(&[][..], |series| &series.points);
         let incomplete = points.last().map_or(0, |last| last.time.saturating_sub(INCOMPLETE));
         for point in points {
@@ -240,7 +244,8 @@ impl Grid {
         self.extend_to(end);
         // Differences of rounded running totals, so that rounding loses no message.
         let until = |count: u64, time: u64| {
-            let (elapsed, length) = (time - period.start, period.end - period.start);
+            let elapsed = time - period.start;
+            let length = period.end - period.start;
             (u128::from(count) * u128::from(elapsed) / u128::from(length)) as u64
         };
         while from < end {
@@ -421,7 +426,8 @@ mod tests {
         let mut leader = Leader::new("report");
         leader.run(0..41);
         assert_eq!((leader.totals(), leader.writes), ((2 * 40, 2 * (60 + 60 + 40)), 5));
-        let (first, last) = (leader.points()[0], *leader.points().last().unwrap());
+        let first = leader.points()[0];
+        let last = *leader.points().last().unwrap();
         assert_eq!((first.time, first.seconds, last.time), (START - 55, 5, START + 40));
         assert_eq!((first.updated.received, last.updated.deferred), (None, None), "not zero");
     }

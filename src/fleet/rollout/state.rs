@@ -476,7 +476,9 @@ impl RolloutState {
     }
 
     pub(crate) fn record_undo(&mut self, release: Release, now: Timestamp) {
-        let (started, ended, outcome) = (now.seconds(), now.seconds(), RolloutOutcome::Undo);
+        let started = now.seconds();
+        let ended = now.seconds();
+        let outcome = RolloutOutcome::Undo;
         self.add_record(RolloutRecord {
             release,
             started,

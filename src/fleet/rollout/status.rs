@@ -223,8 +223,8 @@ pub(super) fn status_of(
                     Some(format!("newer changes have restarted the first wave {times} times"));
             }
             if rollout.is_finished() {
-                let (reason, subclusters) =
-                    (WaitReason::Subclusters, awaited_subclusters(states, settings));
+                let reason = WaitReason::Subclusters;
+                let subclusters = awaited_subclusters(states, settings);
                 // A subcluster waits for itself if it has to test a newer `global` revision than its candidate's.
                 let is_awaited = subclusters.iter().any(|awaited| awaited == name);
                 (status.state, status.waiting) = match is_awaited {
@@ -384,7 +384,8 @@ fn blocked_reason(
 
 /// Sorts the nodes into the waves that have reached them or are expected to.
 fn waves(rollout: &Rollout, nodes: &[NodeProgress<'_>]) -> Vec<WaveStatus> {
-    let (mut waves, mut limits) = (Vec::new(), Vec::new());
+    let mut waves = Vec::new();
+    let mut limits = Vec::new();
     for (index, wave) in rollout.plan.waves.iter().enumerate() {
         let state = match rollout.stage {
             _ if index >= rollout.waves.len() => WaveState::Pending,

@@ -448,7 +448,8 @@ pub(super) fn advance(
                 false => start_next_wave(&mut rollout, &nodes, input.now),
             };
         }
-        let (release, waves) = (rollout.candidate.release(), rollout.plan.waves.len());
+        let release = rollout.candidate.release();
+        let waves = rollout.plan.waves.len();
         let can_wait = !timers.gate_wait(before, input.now).is_zero();
         let mut pauses = false;
         if let Some((plan, verdict)) =
@@ -603,7 +604,8 @@ fn start_next_wave(rollout: &mut Rollout, nodes: &[NodeProgress<'_>], now: Times
     rollout.stage = match rollout.plan.waves.get(rollout.waves.len()) {
         None => Stage::Passed,
         Some(wave) => {
-            let (limit, added) = (last_bucket(wave, nodes), Vec::new());
+            let limit = last_bucket(wave, nodes);
+            let added = Vec::new();
             rollout.waves.push(StartedWave {
                 started: now,
                 limit,

@@ -105,7 +105,8 @@ fn next_change(
     zone: &TimeZone,
     now: jiff::Timestamp,
 ) -> Option<jiff::Timestamp> {
-    let (was_open, mut time) = (includes(windows, minute_of_week(zone, now)), now);
+    let was_open = includes(windows, minute_of_week(zone, now));
+    let mut time = now;
     while time.duration_since(now) < HORIZON {
         let minute = minute_of_week(zone, time);
         let minutes = windows.iter().flat_map(|window| window.edges_after(minute)).min()?;
@@ -138,7 +139,8 @@ mod tests {
 
     #[test]
     fn windows_follow_the_wall_clock() {
-        let (short, long) = (r#""Sun 02:00-02:30""#, r#""Sun 02:30-04:00""#);
+        let short = r#""Sun 02:00-02:30""#;
+        let long = r#""Sun 02:30-04:00""#;
         let adjoining = r#""Sat 22:00-02:00" "Sun 02:00-05:00""#;
         for (windows, now, expected) in [
             (short, "2027-03-21T02:30:00+01", "opens Sun 2027-04-04 02:00 CEST"),

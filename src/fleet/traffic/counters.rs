@@ -203,7 +203,8 @@ impl CounterReading {
             None => Some(None),
         };
         growth(self.age, earlier.age).filter(|_| self.epoch == earlier.epoch)?;
-        let (now, before) = (self.totals, earlier.totals);
+        let now = self.totals;
+        let before = earlier.totals;
         let estimate = self.delayed.zip(earlier.delayed).filter(|_| self.estimates_deferrals());
         let estimate = estimate.map(|(now, before)| now.saturating_sub(before));
         Some(TrafficCounts {

@@ -176,7 +176,8 @@ impl TrafficHistory {
     /// same defect in the next release.
     pub fn follow_release(&mut self, now: u64, id: ReleaseId, stable: Option<ReleaseId>) {
         let is_stable = |id| stable.is_none_or(|stable| stable == id);
-        let (mut since, mut is_proven) = (self.reloaded.take(), is_stable(id));
+        let mut since = self.reloaded.take();
+        let mut is_proven = is_stable(id);
         match self.release {
             Some(same) if same.id == id => {
                 (since, is_proven) = (same.since.or(since), is_proven || same.is_proven);
@@ -266,7 +267,8 @@ impl TrafficHistory {
         };
         // Merging the pair that is shortest for its age keeps the resolution proportional to the age.
         let cost = |&index: &usize| {
-            let (start, end) = (self.spans[index].start, self.spans[index + 1].end);
+            let start = self.spans[index].start;
+            let end = self.spans[index + 1].end;
             let age = reference.saturating_sub(end).saturating_add(MINUTE);
             (u128::from(end.saturating_sub(start)) << 20) / u128::from(age)
         };

@@ -26,7 +26,8 @@ pub fn merge_adjacent(texts: [&[u8]; 3]) -> Result<Option<Vec<u8>>, git2::Error>
     if all.array_windows().any(collide) {
         return Ok(None);
     }
-    let (mut merged, mut next) = (Vec::new(), 0);
+    let mut merged = Vec::new();
+    let mut next = 0;
     for Hunk { old, new } in all {
         merged.extend_from_slice(&base[next..old.start]);
         merged.extend_from_slice(new);

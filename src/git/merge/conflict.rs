@@ -110,7 +110,9 @@ pub fn take_side(text: &[u8], side: ConflictSide) -> Option<Vec<u8>> {
 }
 
 fn take_marked(text: &[u8], side: ConflictSide, marker_size: u16) -> Option<Vec<u8>> {
-    let (mut part, mut has_markers, mut taken) = (Part::Common, false, Vec::new());
+    let mut part = Part::Common;
+    let mut has_markers = false;
+    let mut taken = Vec::new();
     for line in text.split_inclusive(|&byte| byte == b'\n') {
         if let Some(next) = part_after(line, part, marker_size.into()) {
             (part, has_markers) = (next, true);

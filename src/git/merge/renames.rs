@@ -20,7 +20,8 @@ pub fn follow_renames(
     strategy: MergeStrategy,
 ) -> Result<(), Error> {
     let find = |tree, side| find_renames(repository, all, [base, tree], side);
-    let (local, upstream) = (find(local, LOCAL)?, find(upstream, UPSTREAM)?);
+    let local = find(local, LOCAL)?;
+    let upstream = find(upstream, UPSTREAM)?;
     let old_names: BTreeSet<&Vec<u8>> = local.keys().chain(upstream.keys()).collect();
     let mut merge = RenameMerge { repository, all, strategy };
     for old in old_names {
@@ -42,7 +43,8 @@ fn find_renames(
     [base, tree]: [Oid; 2],
     side: usize,
 ) -> Result<Renames, git2::Error> {
-    let (base, tree) = (repository.find_tree(base)?, repository.find_tree(tree)?);
+    let base = repository.find_tree(base)?;
+    let tree = repository.find_tree(tree)?;
     let mut diff = repository.diff_tree_to_tree(Some(&base), Some(&tree), None)?;
     diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
     let empty = Oid::hash_object(ObjectType::Blob, b"")?;
@@ -107,9 +109,11 @@ impl RenameMerge<'_> {
         other: usize,
     ) -> Result<(), Error> {
         let old_sides = self.sides_of(old).versions;
-        let (base, kept) = (old_sides[BASE], old_sides[other]);
+        let base = old_sides[BASE];
+        let kept = old_sides[other];
         let new_sides = self.sides_of(new).versions;
-        let (renamed, occupant) = (new_sides[side], new_sides[other]);
+        let renamed = new_sides[side];
+        let occupant = new_sides[other];
         let is_other_kind = matches!((renamed, kept), (Some(renamed), Some(kept))
             if renamed.is_link() != kept.is_link());
         match is_other_kind {

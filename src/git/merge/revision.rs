@@ -308,7 +308,8 @@ mod tests {
 
     #[test]
     fn change_to_a_source_node_never_reaches_a_target_node() {
-        let (old, new) = ("1\n2\n3\n", "1\n2\n4\n");
+        let old = "1\n2\n3\n";
+        let new = "1\n2\n4\n";
         assert_eq!(pick(&[("stg/a", old)], &[("stg/a", new)], &[("mta/a", old)]), ["C stg/a"]);
         assert_eq!(pick(&[("a", old)], &[("a", new)], &[("a", "0\n2\n3\n")]), ["a=0\n2\n4\n"]);
         assert_eq!(pick(&[], &[("a", new)], &[("a/b", old)]), ["C a"]);
@@ -325,7 +326,8 @@ mod tests {
             let [before, after, onto] = [before, after, onto].map(|text| [("k.age", text)]);
             assert_eq!(pick(&before, &after, &onto), [expected]);
         }
-        let (old, renamed) = (&[("k.age", "s:1")], &[("l.age", "s:1")]);
+        let old = &[("k.age", "s:1")];
+        let renamed = &[("l.age", "s:1")];
         assert_eq!(pick(old, renamed, &[("k.age", "t:3")]), ["l.age=t:3"]);
         assert_eq!(pick(old, renamed, &[("k.age", "t:1")]), ["l.age=new:1"]);
         assert_eq!(pick(old, &[], &[("k.age", "t:3")]), ["C k.age"]);

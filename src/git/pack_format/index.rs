@@ -29,7 +29,8 @@ impl PackIndex {
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let rest = bytes.strip_prefix(b"\xfftOc\0\0\0\x02")?;
         let count = number(rest, FANOUT - 4)? as usize;
-        let (ids, offsets) = (FANOUT, FANOUT + count.checked_mul(HASH + 4)?);
+        let ids = FANOUT;
+        let offsets = FANOUT + count.checked_mul(HASH + 4)?;
         let large = offsets + count * 4;
         let objects = (0..count).map(|index| {
             let id = rest.get(ids + index * HASH..)?.get(..HASH)?;

@@ -17,7 +17,8 @@ pub fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
     // Among duplicates, prefer an undeltified copy, then the copy from the first pack. A delta base is then either
     // undeltified or from the same or an earlier pack, so there are no cycles.
     all.sort_by_key(|(_, header, _)| header.base.is_some());
-    let (mut writer, mut written) = (PackWriter::default(), HashSet::new());
+    let mut writer = PackWriter::default();
+    let mut written = HashSet::new();
     for (id, header, entry) in all.iter().filter(|(id, ..)| written.insert(*id)) {
         writer.append(*id, &[&header.relocatable, &entry[header.length..]].concat());
     }

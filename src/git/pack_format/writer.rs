@@ -62,7 +62,8 @@ pub fn verified(file: &[u8]) -> Option<&[u8]> {
 pub fn undeltified_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>> {
     // libgit2's type numbers match the pack format's.
     let mut byte = (kind.raw() as u8) << 4 | (content.len() & 15) as u8;
-    let (mut entry, mut length) = (Vec::new(), content.len() >> 4);
+    let mut entry = Vec::new();
+    let mut length = content.len() >> 4;
     while length > 0 {
         entry.push(byte | 0x80);
         (byte, length) = ((length & 0x7f) as u8, length >> 7);

@@ -99,7 +99,8 @@ mod tests {
     #[test]
     fn only_half_published_packs_are_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let (packs, incoming) = (dir.path().join("pack"), dir.path().join("incoming-1/pack"));
+        let packs = dir.path().join("pack");
+        let incoming = dir.path().join("incoming-1/pack");
         fs::create_dir_all(&packs).unwrap();
         fs::create_dir_all(&incoming).unwrap();
         let touch = |path: &Path, name: &str| fs::write(path.join(name), "").unwrap();

@@ -151,7 +151,8 @@ mod tests {
 
     #[test]
     fn fetch_advertisement_includes_head_and_peeled_tags() {
-        let (commit, tag) = (Id::from_bytes([1; 20]), Id::from_bytes([2; 20]));
+        let commit = Id::from_bytes([1; 20]);
+        let tag = Id::from_bytes([2; 20]);
         let refs = [
             Advertised { name: "refs/heads/boot", target: commit, peeled: None },
             Advertised { name: "refs/tags/v1", target: tag, peeled: Some(commit) },

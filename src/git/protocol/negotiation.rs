@@ -244,7 +244,8 @@ mod tests {
             None,
             &mut FakeLookup(vec![id(1)]),
         );
-        let (one, two) = (id(1), id(2));
+        let one = id(1);
+        let two = id(2);
         let expected =
             [format!("ACK {one} common"), format!("ACK {two} ready"), format!("ACK {one}")];
         assert_eq!(words(&round.lines), expected);

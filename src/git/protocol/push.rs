@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn parses_commands_and_capabilities_up_to_the_pack() {
-        let (old, new) = (Id::ZERO, Id::from_bytes([1; 20]));
+        let old = Id::ZERO;
+        let new = Id::from_bytes([1; 20]);
         let mut body = Vec::new();
         let first = format!("{old} {new} refs/heads/boot\0 report-status-v2 side-band-64k atomic");
         pkt::data(&mut body, first.as_bytes());

@@ -60,7 +60,8 @@ impl ConnectionSlots {
     }
 
     fn with_limits(slots: usize, max_unauthenticated: usize) -> Self {
-        let (table, released) = (Mutex::default(), Notify::new());
+        let table = Mutex::default();
+        let released = Notify::new();
         Self(Arc::new(Shared { slots, max_unauthenticated, table, released }))
     }
 

@@ -72,7 +72,8 @@ impl SlotTable {
     /// Evicts an unauthenticated connection in favor of `newcomer`, if that is fair. Returns whether one was evicted.
     pub(crate) fn evict_for(&mut self, newcomer: IpAddr, shortage: Shortage) -> bool {
         let Some(client) = self.eviction_candidate(newcomer, shortage) else { return false };
-        let (from, total) = (client.network, self.unauthenticated);
+        let from = client.network;
+        let total = self.unauthenticated;
         let count = self.networks.get(&from).map_or(0, |network| network.unauthenticated.len());
         self.remove(&client);
         client.evict();

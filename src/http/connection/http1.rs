@@ -58,7 +58,8 @@ impl<H: Handler> Connection<H> {
     ) -> hyper::Result<Option<Parked>> {
         let requests = RequestsInFlight::new(false, self.slot.client().read_ahead.clone());
         let parking = Parking::new(requests.clone(), has_unsent.clone());
-        let (service, offering) = (self.service(&requests), parking.clone());
+        let service = self.service(&requests);
+        let offering = parking.clone();
         let service = service_fn(move |request| {
             let is_allowed = Parking::allows(&request);
             offering.clone().offer(is_allowed, poll_once(service.call(request)))

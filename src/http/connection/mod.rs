@@ -168,10 +168,15 @@ impl<H: Handler> Connection<H> {
         Error = Infallible,
         Future: Send + 'static,
     > + use<H> {
-        let (handler, client, requests) = (self.handler.clone(), self.client, requests.clone());
-        let (drain, slot) = (self.drain.clone(), self.slot.clone());
+        let handler = self.handler.clone();
+        let client = self.client;
+        let requests = requests.clone();
+        let drain = self.drain.clone();
+        let slot = self.slot.clone();
         service_fn(move |request: Request<Incoming>| {
-            let (handler, drain, slot) = (handler.clone(), drain.clone(), slot.clone());
+            let handler = handler.clone();
+            let drain = drain.clone();
+            let slot = slot.clone();
             let in_flight = requests.start();
             let counted = slot.client().count_head(request);
             // Boxed to keep the futures that hold the request during a long poll small.

@@ -100,7 +100,8 @@ mod tests {
     }
 
     fn is_woken_by(free_space: fn(&ReadAhead)) -> bool {
-        let (read_ahead, woken) = (ReadAhead::default(), Arc::new(Woken::default()));
+        let read_ahead = ReadAhead::default();
+        let woken = Arc::new(Woken::default());
         let waker = Waker::from(woken.clone());
         let mut context = Context::from_waker(&waker);
         read_ahead.limit();

@@ -156,7 +156,8 @@ impl fmt::Display for Code {
 impl Diagnostic {
     /// Creates an error without help or secondary locations.
     pub fn error(span: Span, code: Code, message: impl Into<String>) -> Self {
-        let (severity, message) = (Severity::Error, message.into());
+        let severity = Severity::Error;
+        let message = message.into();
         Self { span, severity, code, message, help: None, related: Vec::new() }
     }
 

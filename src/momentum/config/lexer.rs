@@ -203,7 +203,8 @@ impl<'t> Lexer<'t> {
             cut if text[cut.len()..].starts_with(|c: char| c.is_ascii_whitespace()) => cut,
             _ => text,
         };
-        let (length, text) = (1 + text.len(), text.trim_end_matches(TYPOGRAPHIC));
+        let length = 1 + text.len();
+        let text = text.trim_end_matches(TYPOGRAPHIC);
         let message = "unterminated string";
         let help = format!(
             "add the closing quotation mark: {quote}{}{quote}",

@@ -26,7 +26,8 @@ impl TextContext {
     /// Reads on until just before `end`. It never moves backward.
     pub(super) fn advance(&mut self, text: &[u8], end: usize) {
         while self.at < end {
-            let (byte, next) = (text[self.at], text.get(self.at + 1).copied());
+            let byte = text[self.at];
+            let next = text.get(self.at + 1).copied();
             let (construct, length) = match (self.construct, byte, next) {
                 (Construct::Statement, b'"' | b'\'', _) => (Construct::Quoted(byte), 1),
                 (Construct::Statement, b'#', _) => (Construct::LineComment, 1),

@@ -17,7 +17,8 @@ const HEADERS: [&[u8]; 5] = [b"Proc-Type:", b"DEK-Info:", b"Version:", b"Comment
 
 /// The byte ranges of the encoded lines of all private keys, in ascending order.
 pub fn private_key_ranges(content: &[u8]) -> Vec<Range<usize>> {
-    let (mut ranges, mut context) = (Vec::new(), TextContext::default());
+    let mut ranges = Vec::new();
+    let mut context = TextContext::default();
     let labels = positions(content, LABEL);
     for (index, &label) in labels.iter().enumerate() {
         let Some(start) = body_start(content, label) else { continue };
@@ -38,7 +39,8 @@ pub fn private_key_ranges(content: &[u8]) -> Vec<Range<usize>> {
 }
 
 fn positions(content: &[u8], wanted: &str) -> Vec<usize> {
-    let (mut found, mut offset) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut offset = 0;
     for chunk in content.utf8_chunks() {
         if chunk.valid().len() >= wanted.len() && chunk.valid().contains(wanted) {
             found.extend(chunk.valid().match_indices(wanted).map(|(at, _)| offset + at));
@@ -63,7 +65,8 @@ fn body_start(content: &[u8], label: usize) -> Option<usize> {
 fn add_body(text: &[u8], mut at: usize, mut context: TextContext, ranges: &mut Vec<Range<usize>>) {
     let is_comment = context.construct == Construct::LineComment;
     // Whether only separators and headers have come since the marker or the previous line of the key.
-    let (mut is_adjacent, first) = (true, ranges.len());
+    let mut is_adjacent = true;
+    let first = ranges.len();
     loop {
         at += separator_length(&text[at..]);
         let rest = &text[at..];

@@ -88,7 +88,9 @@ pub fn mask_patch(patch: &str) -> String {
         lines.map(|line| line.split_at(usize::from(line.starts_with(['+', '-', ' ']))))
     };
     let text: String = lines().map(|(_, line)| line).collect();
-    let (text, mut masked, mut follows_key) = (mask(&text), String::new(), false);
+    let text = mask(&text);
+    let mut masked = String::new();
+    let mut follows_key = false;
     let mut rest = text.split_inclusive('\n');
     for (sign, _) in lines() {
         let line = rest.next().unwrap_or_default();
@@ -109,7 +111,8 @@ pub fn mask_patch(patch: &str) -> String {
 
 /// Masks the text without moving any byte or column, so that the spans of diagnostics stay valid.
 pub fn mask_in_place(text: &str) -> String {
-    let (mut masked, mut done) = (String::with_capacity(text.len()), 0);
+    let mut masked = String::with_capacity(text.len());
+    let mut done = 0;
     let same_size = |c: char| ['*', '\u{b7}', '\u{2022}', '\u{1f784}'][c.len_utf8() - 1];
     for range in masked_ranges(text.as_bytes()) {
         masked.push_str(&text[done..range.start]);
@@ -127,7 +130,8 @@ fn replace<'a>(
     if ranges.is_empty() {
         return Cow::Borrowed(content);
     }
-    let (mut masked, mut done) = (Vec::with_capacity(content.len()), 0);
+    let mut masked = Vec::with_capacity(content.len());
+    let mut done = 0;
     for range in ranges {
         masked.extend_from_slice(&content[done..range.start]);
         masked.extend_from_slice(label(&content[range.clone()]).as_bytes());

@@ -30,8 +30,10 @@ const KEYWORDS: [&str; 10] =
 
 /// The byte ranges of the passwords, in ascending order.
 pub(super) fn ranges(text: &[u8]) -> Vec<Range<usize>> {
-    let (mut ranges, mut context) = (Vec::new(), TextContext::default());
-    let (mut at, mut is_in_webhook) = (0, false);
+    let mut ranges = Vec::new();
+    let mut context = TextContext::default();
+    let mut at = 0;
+    let mut is_in_webhook = false;
     // Rescanning a value that must stay visible would take quadratic time.
     let mut scanned = 0;
     while at < text.len() {
@@ -163,7 +165,8 @@ fn assigned_value(text: &[u8], name: Range<usize>, mut context: TextContext) -> 
 
 /// The rest of the string that starts at `opening`, up to the end of the line.
 fn quoted_value(text: &[u8], opening: usize, context: TextContext) -> Option<Candidate> {
-    let (quote, start) = (text[opening], opening + 1);
+    let quote = text[opening];
+    let start = opening + 1;
     let open_in_file = match context.construct {
         Construct::Quoted(open) => Some(open),
         _ => None,
@@ -208,7 +211,8 @@ fn end_after_escapes(text: &[u8], mut end: usize, quote: u8) -> Option<usize> {
 
 /// The value of a parameter inside a string, such as `"odbc:UID=mail;PWD=value"`. `quote` ends that string.
 fn parameter_value(text: &[u8], start: usize, quote: Option<u8>) -> Candidate {
-    let (mut end, mut is_in_braces) = (start, text[start..].starts_with(b"{"));
+    let mut end = start;
+    let mut is_in_braces = text[start..].starts_with(b"{");
     while let Some(&byte) = text.get(end) {
         let starts_parameter = || {
             let rest = &text[end + 1..];

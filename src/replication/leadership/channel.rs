@@ -75,7 +75,8 @@ impl LeaderChannel {
     pub fn term(&self) -> Option<LeaderTerm> {
         let metrics = self.0.raft.server_metrics();
         let metrics = metrics.borrow_watched();
-        let (leader, term) = (metrics.current_leader?, metrics.vote.leader_id.term);
+        let leader = metrics.current_leader?;
+        let term = metrics.vote.leader_id.term;
         Some(LeaderTerm { leader, term, is_local: leader == self.0.id })
     }
 

@@ -58,8 +58,8 @@ mod tests {
     /// The runtime never polls its timers in this test, so the timeout cannot fire.
     #[tokio::test]
     async fn new_entry_is_delayed_only_during_a_backlog() {
-        let (entries, context) =
-            (CommittedEntries::default(), &mut Context::from_waker(Waker::noop()));
+        let entries = CommittedEntries::default();
+        let context = &mut Context::from_waker(Waker::noop());
         entries.cache.lock().committed = BACKLOG + 2;
         assert!(pin!(entries.wait_for_backlog(2)).poll(context).is_ready());
         let mut held = pin!(entries.wait_for_backlog(0));

@@ -291,7 +291,8 @@ mod tests {
     #[test]
     fn damaged_page_causes_no_silent_loss() {
         let (_dir, path) = log();
-        let (saved, pages) = (SavedFiles::of(&path), used_pages(&path));
+        let saved = SavedFiles::of(&path);
+        let pages = used_pages(&path);
         assert!(pages.len() > 4, "{pages:?}");
         let mut fixed = Vec::new();
         for at in pages {

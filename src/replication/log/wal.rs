@@ -64,7 +64,8 @@ impl WalContent {
     }
 
     fn scan_file(&mut self, file: usize, identity: &FileIdentity, content: &[u8]) {
-        let (mut first, mut at) = (None, 0);
+        let mut first = None;
+        let mut at = 0;
         while at < content.len() {
             let Some((record, length)) = Record::read(&content[at..]) else {
                 at += SECTOR;

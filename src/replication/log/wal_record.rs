@@ -63,7 +63,8 @@ impl Record {
             value.len()
         };
         let entries = appended.iter().map(|(index, entry)| (*index, add(entry))).collect();
-        let (mut metadata, mut rows) = (Vec::new(), Vec::new());
+        let mut metadata = Vec::new();
+        let mut rows = Vec::new();
         let (metadata_rows, others): (Vec<&Row>, Vec<&Row>) =
             written.iter().partition(|row| row.table == METADATA && row.value.is_some());
         for row in metadata_rows {
@@ -90,14 +91,16 @@ impl Record {
         let entries = self.entries.iter().map(|(index, length)| (*index, take(length))).collect();
         let mut rows = Vec::new();
         for (name, length) in &self.metadata {
-            let (table, key) = (METADATA.to_owned(), name.clone());
+            let table = METADATA.to_owned();
+            let key = name.clone();
             rows.push(Row { table, key, value: Some(take(length)) });
         }
         let member_metadata =
             self.member_metadata.iter().map(|(name, length)| (name.clone(), take(length)));
         let member_metadata = member_metadata.collect();
         for (table, key, length) in &self.rows {
-            let (table, key) = (table.clone(), key.clone());
+            let table = table.clone();
+            let key = key.clone();
             rows.push(Row { table, key, value: length.as_ref().map(&mut take) });
         }
         (RecordedChange { removed: self.removed, entries }, rows, member_metadata)
@@ -126,7 +129,9 @@ impl Record {
     pub(super) fn read(bytes: &[u8]) -> Option<(Self, usize)> {
         let rest = bytes.strip_prefix(MAGIC)?;
         let number = |at: usize| Some(u32::from_le_bytes(*rest.get(at..)?.first_chunk()?));
-        let (sum, head, length) = (number(0)?, number(4)? as usize, number(8)? as usize);
+        let sum = number(0)?;
+        let head = number(4)? as usize;
+        let length = number(8)? as usize;
         let all = bytes.get(12..length)?;
         let content = PREFIX.checked_add(head)?;
         if crc32(all) != sum || content > length {

@@ -37,7 +37,8 @@ pub async fn write_introduction_loop(local: Arc<Member>) {
         // A server that is still joining needs its original introduction after a restart.
         if members.contains_key(&local.id) {
             let members = members.into_values().map(|(member, _)| member).collect();
-            let (this, name) = (local.clone(), local.name.clone());
+            let this = local.clone();
+            let name = local.name.clone();
             let update =
                 move || this.membership.introduction.update(Introduction { name, members });
             if let Ok(Err(error)) = spawn_blocking(update).await {
@@ -132,7 +133,8 @@ async fn query_removal(local: &Arc<Member>) -> Option<bool> {
 /// Queries the known members for the current membership whenever an unknown key is rejected. While this server was
 /// down, the others may have elected a leader that it does not know, and it must accept that leader to catch up.
 pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
-    let (access, state) = (&local.membership.access, &local.machine.state);
+    let access = &local.membership.access;
+    let state = &local.machine.state;
     loop {
         access.unknown_peer_seen().await;
         let (newest, known) = access.with_newest(|newest| {
@@ -240,7 +242,8 @@ mod tests {
 
     #[test]
     fn leader_stops_reporting_itself_as_removed() {
-        let (root, runtime) = (tempfile::tempdir().unwrap(), Runtime::new().unwrap());
+        let root = tempfile::tempdir().unwrap();
+        let runtime = Runtime::new().unwrap();
         let layout = Layout::new(root.path());
         std::fs::create_dir_all(layout.repositories()).unwrap();
         let names = Names::for_machine("m0").unwrap();

@@ -46,7 +46,9 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
     let own = BTreeMap::from([(local.id, own_info(local).await)]);
     let renamed = local.raft.change_membership(ChangeMembers::SetNodes(own), true).await;
     renamed.map_err(io::Error::other)?;
-    let (name, key, id) = (local.name.clone(), local.key.clone(), local.id);
+    let name = local.name.clone();
+    let key = local.key.clone();
+    let id = local.id;
     for change in
         [Command::AdmitMember { name, key: key.clone() }, Command::AnnounceMember { key, id }]
     {
@@ -73,7 +75,8 @@ async fn purge_bootstrap_entries(local: &Member) -> io::Result<()> {
 }
 
 async fn own_address(local: &Member) -> String {
-    let (store, name) = (local.machine.store.clone(), local.name.clone());
+    let store = local.machine.store.clone();
+    let name = local.name.clone();
     let own = move || address_of(&listed_peers(&store).unwrap_or_default(), &name);
     let found = task::spawn_blocking(own).await.ok().flatten();
     found.unwrap_or_else(|| format!("{}:{DEFAULT_PORT}", local.name))

@@ -91,7 +91,8 @@ impl<'a> ClusterMembers<'a> {
 
     /// The information that a server needs to join, or `None` unless it is admitted with exactly this name and key.
     pub fn introduction(self, name: &str, key: KeyId) -> Option<Introduction> {
-        let (cluster, name) = (self.0.cluster()?, name.to_ascii_lowercase());
+        let cluster = self.0.cluster()?;
+        let name = name.to_ascii_lowercase();
         let state = cluster.machine.state.current();
         let (admitted_as, _) = state.admissions.by_key(&key.to_string())?;
         (*admitted_as == name).then(|| admit::introduction(&cluster, name))

@@ -43,7 +43,8 @@ pub fn listed_addresses(admissions: &Admissions, peers: &[Peer]) -> BTreeMap<Str
 /// The desired membership, by log ID: the servers that are admitted, listed and announced.
 pub fn wanted_members(admissions: &Admissions, peers: &[Peer]) -> BTreeMap<u64, MemberInfo> {
     let member = |(name, admission): (&String, &Admission)| {
-        let (address, id) = (address_of(peers, name)?, admission.id?);
+        let address = address_of(peers, name)?;
+        let id = admission.id?;
         Some((id, MemberInfo { name: name.clone(), address, key: admission.key.clone() }))
     };
     admissions.admitted().filter_map(member).collect()

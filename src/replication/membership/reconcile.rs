@@ -87,7 +87,8 @@ async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), St
     let mut requests = JoinSet::new();
     let members = local.members();
     for (member, _) in voters.iter().filter_map(|id| members.get(id)).cloned() {
-        let (peers, is_own) = (local.machine.peers.clone(), member.key == local.key);
+        let peers = local.machine.peers.clone();
+        let is_own = member.key == local.key;
         requests.spawn(async move {
             let link = peers.link(&member, LinkPurpose::Control);
             is_own || link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.is_ok()

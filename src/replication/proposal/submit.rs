@@ -291,7 +291,8 @@ pub(crate) async fn call_leader(
 ) -> Option<Bytes> {
     let mut metrics = local.raft.metrics();
     let is_other = |current: Option<u64>| current.is_some_and(|current| current != *id);
-    let (link, path) = (local.machine.peers.link(leader, LinkPurpose::Control), path.to_owned());
+    let link = local.machine.peers.link(leader, LinkPurpose::Control);
+    let path = path.to_owned();
     // The response is read even if the caller has given up, because repeatedly canceling requests would close the
     // connection (`max_local_error_reset_streams` in h2).
     let response = tokio::spawn(async move { link.call(&path, request, limit).await });
@@ -320,8 +321,10 @@ async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
     let voters = members.values().filter(|(_, is_voter)| *is_voter).count();
     let mut storing = JoinSet::new();
     for (member, is_voter) in members.into_values() {
-        let (peers, inbox) = (local.machine.peers.clone(), local.machine.inbox.clone());
-        let (pack, is_own) = (pack.to_owned(), member.key == local.key);
+        let peers = local.machine.peers.clone();
+        let inbox = local.machine.inbox.clone();
+        let pack = pack.to_owned();
+        let is_own = member.key == local.key;
         storing.spawn(async move {
             let stored = match is_own {
                 true => peers.sync_own_inbox(inbox).await,

@@ -109,7 +109,8 @@ impl Repairer {
             Err(Error::Corrupt(text.into()))
         };
         timeout(COMPARE_TIMEOUT, self.check_and_repair(name)).await.unwrap_or_else(timed_out)?;
-        let (store, name) = (self.machine.store.clone(), name.to_owned());
+        let store = self.machine.store.clone();
+        let name = name.to_owned();
         let checked = task::spawn_blocking(move || repair::check(&*store.get(&name)?)).await;
         checked.map_err(io::Error::other)?
     }
@@ -121,7 +122,8 @@ impl Repairer {
 
     async fn repair_diverged(&self) {
         for name in self.names() {
-            let (machine, owned_name) = (self.machine.clone(), name.clone());
+            let machine = self.machine.clone();
+            let owned_name = name.clone();
             let has_diverged =
                 task::spawn_blocking(move || machine.has_diverged(&owned_name)).await;
             if has_diverged.unwrap_or(true) {
@@ -141,14 +143,16 @@ impl Repairer {
     }
 
     async fn check_and_repair(&self, name: &str) -> Result<(), Error> {
-        let (machine, owned_name) = (self.machine.clone(), name.to_owned());
+        let machine = self.machine.clone();
+        let owned_name = name.to_owned();
         // Entries can still be applied during this first check.
         let is_consistent = task::spawn_blocking(move || machine.is_consistent(&owned_name)).await;
         if is_consistent.unwrap_or(false) {
             return Ok(());
         }
         let _lock = self.machine.apply_lock.lock().await;
-        let (machine, owned_name) = (self.machine.clone(), name.to_owned());
+        let machine = self.machine.clone();
+        let owned_name = name.to_owned();
         let is_ahead =
             move || machine.differs_from_log(&owned_name) && !machine.has_diverged(&owned_name);
         // This happens after a restart, until a leader is elected. A repair would undo what readers have seen.
@@ -184,7 +188,8 @@ impl Repairer {
 impl StateMachine {
     /// Whether a repository is intact and its references and overrides match the log. Blocks.
     fn is_consistent(&self, name: &str) -> bool {
-        let (refs, overrides) = (self.refs_of(name), self.state.current().overrides_of(name));
+        let refs = self.refs_of(name);
+        let overrides = self.state.current().overrides_of(name);
         !self.differs_from_log(name)
             && repair::is_intact(&self.store, name, &refs, &stored_overrides(&overrides)).unwrap_or(false)
             // git may have repacked the repository.

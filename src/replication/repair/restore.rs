@@ -30,7 +30,8 @@ impl StateMachine {
         if !state.has_subcluster(name) {
             return Ok(());
         }
-        let (refs, overrides) = (self.refs_of(name), state.overrides_of(name));
+        let refs = self.refs_of(name);
+        let overrides = state.overrides_of(name);
         let Some(mut repaired) = self.repair_files(name, &refs, &overrides).await? else {
             return Ok(());
         };
@@ -111,7 +112,8 @@ impl StateMachine {
     }
 
     async fn is_intact(&self, name: &str, refs: &[Ref], overrides: &Overrides) -> bool {
-        let (refs, overrides) = (refs.to_vec(), overrides.clone());
+        let refs = refs.to_vec();
+        let overrides = overrides.clone();
         let check = move |store: &Store, name: &str| {
             repair::is_intact(store, name, &refs, &stored_overrides(&overrides))
         };
@@ -129,7 +131,8 @@ impl StateMachine {
         name: &str,
         work: impl FnOnce(&Store, &str) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let (store, name) = (self.store.clone(), name.to_owned());
+        let store = self.store.clone();
+        let name = name.to_owned();
         let done = task::spawn_blocking(move || work(&store, &name)).await;
         done.map_err(io::Error::other)?
     }

@@ -42,7 +42,8 @@ impl Repairer {
 
     /// Checks a repository without repairing it: it has no other copy, and manual changes to it are allowed.
     async fn check_only(&self, name: &str) -> bool {
-        let (store, owned_name) = (self.machine.store.clone(), name.to_owned());
+        let store = self.machine.store.clone();
+        let owned_name = name.to_owned();
         let checked = task::spawn_blocking(move || check_repository(&store, &owned_name)).await;
         let checked = checked.map_err(io::Error::other).map_err(Into::into).flatten();
         self.log_failure(name, checked)

@@ -76,7 +76,8 @@ impl StateMachine {
         });
         let changed: Vec<&str> = changed.collect();
         let _hold = (changed.len() > 1).then(|| SnapshotHold::new(&self.store, changed));
-        let (mut applied, mut abandoned) = (Vec::new(), None);
+        let mut applied = Vec::new();
+        let mut abandoned = None;
         for effect in effects {
             if let Effect::RemoveRepository(_) = effect {
                 self.store.set_deleted(&next);
@@ -117,7 +118,8 @@ impl StateMachine {
     ) -> Result<Option<Applied>, CommandResult> {
         match effect {
             Effect::ChangeRepository(change) => {
-                let (own, inline) = (change.clone(), proposal.inline_pack(&change).cloned());
+                let own = change.clone();
+                let inline = proposal.inline_pack(&change).cloned();
                 let work =
                     move |this: &Self| this.change_repository(&own, inline.as_ref(), attempt);
                 let name = Some(change.subcluster.as_str());
@@ -161,7 +163,8 @@ impl StateMachine {
             if let Some((proposal, change)) = needs_pack {
                 self.fetch_pack(proposal, change).await;
             }
-            let (this, work) = (self.clone(), work.clone());
+            let this = self.clone();
+            let work = work.clone();
             let done = task::spawn_blocking(move || work(&this)).await;
             // A repair cannot fix a full disk. It would also undo what readers have seen, because after a restart
             // the references may be ahead of the state.

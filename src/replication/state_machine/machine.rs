@@ -202,7 +202,8 @@ impl StateMachine {
             self.store.remove(name).map_err(io::Error::other)?;
         }
         self.store.sync().map_err(io::Error::other)?;
-        let (applied, membership) = (meta.last_log_id, meta.last_membership);
+        let applied = meta.last_log_id;
+        let membership = meta.last_membership;
         self.state.put(AppliedState { applied, membership, state })
     }
 }
@@ -240,7 +241,8 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: SnapshotManifest,
     ) -> io::Result<()> {
-        let (this, meta) = (self.clone(), meta.clone());
+        let this = self.clone();
+        let meta = meta.clone();
         let started = std::time::Instant::now();
         let installed = task::spawn_blocking(move || this.install(meta, snapshot.state)).await;
         installed.map_err(io::Error::other).flatten()?;

@@ -107,8 +107,8 @@ impl StateStore {
         let before = self.current();
         let rows = state.take_changed(&before)?;
         let changes = |table| rows.iter().any(|row| row.table == table);
-        let (changes_accounts, changes_node_keys) =
-            (changes(State::ACCOUNTS), changes(State::NODE_KEYS) || changes(State::API_TOKENS));
+        let changes_accounts = changes(State::ACCOUNTS);
+        let changes_node_keys = changes(State::NODE_KEYS) || changes(State::API_TOKENS);
         let changes_members = changes(State::ADMISSIONS) || state.membership != before.membership;
         let changes_secret_keys = changes(State::SECRET_KEYS);
         // The changes of an undeleted subcluster wait again.
@@ -395,7 +395,8 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = Arc::new(StateStore::open(database.clone(), 1, Vec::new()).unwrap());
         commands().iter().for_each(|command| advance(&store, command));
-        let (other, (sender, installed)) = (store.clone(), std::sync::mpsc::channel());
+        let other = store.clone();
+        let (sender, installed) = std::sync::mpsc::channel();
         let install = move || {
             other.put(AppliedState::default()).unwrap();
             let _ = sender.send(());

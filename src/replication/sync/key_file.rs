@@ -35,7 +35,8 @@ impl StoredKeys {
             io::Error::new(error.kind(), format!("cannot read {}: {error}", path.display()))
         })?;
         let Some(content) = content else { return Ok((Self::default(), true)) };
-        let (mut keys, mut is_intact) = (Self::default(), !content.trim_ascii().is_empty());
+        let mut keys = Self::default();
+        let mut is_intact = !content.trim_ascii().is_empty();
         for copy in serde_json::Deserializer::from_slice(&content).into_iter::<Self>() {
             // The parser's message could quote a key.
             let Ok(copy) = copy else {

@@ -153,7 +153,8 @@ impl<'a> Keyring<'a> {
         author: Author,
         submission: Submission,
     ) -> Result<(), Error> {
-        let (subcluster, recipient) = (subcluster.to_owned(), recipient.to_owned());
+        let subcluster = subcluster.to_owned();
+        let recipient = recipient.to_owned();
         let change = SecretKeyChange { subcluster, recipient, operation, author };
         self.0.machine.state.reserve_space()?;
         self.run(submit(self.0, submission, Command::ChangeSecretKeys(change)))?;
@@ -195,7 +196,8 @@ pub(crate) async fn export(local: &Arc<Member>, recipients: Vec<String>) -> Vec<
 /// Publishes the keys that were restored into a standalone server's file, but that its log does not know. Must run
 /// before [`sync_loop`], which replaces the file's table.
 pub(crate) async fn adopt_restored(local: &Member) {
-    let (state, restored) = (&local.machine.state, local.key_file.public());
+    let state = &local.machine.state;
+    let restored = local.key_file.public();
     let unknown = state.current().secret_keys.unknown_in(&restored);
     for (name, recipient, record) in unknown {
         if local.key_file.get(recipient).is_none() {
@@ -232,8 +234,8 @@ fn call_others(
         !is_local(local, *id, member) && !state.admissions.has_other_key(&member.name, &member.key)
     });
     let call = |(_, (member, is_voter)): (u64, (MemberInfo, bool))| {
-        let (link, request) =
-            (local.machine.peers.link(&member, LinkPurpose::Control), request.to_vec());
+        let link = local.machine.peers.link(&member, LinkPurpose::Control);
+        let request = request.to_vec();
         async move { (member, is_voter, link.call(path, request, REQUEST_TIMEOUT).await) }
     };
     others.map(call).collect()
@@ -306,7 +308,8 @@ async fn missing(local: &Arc<Member>) -> Vec<String> {
 /// Keeps this member's file in step with the state: erases destroyed keys and fetches missing ones.
 pub(crate) async fn sync_loop(local: Arc<Member>) {
     let mut changed = local.machine.state.watch_secret_keys();
-    let (path, mut failures) = (local.key_file.path().display().to_string(), 0);
+    let path = local.key_file.path().display().to_string();
+    let mut failures = 0;
     loop {
         let written = complete(&local).await;
         let lacking = missing(&local).await;

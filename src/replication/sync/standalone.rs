@@ -83,7 +83,8 @@ async fn adopt_differences(local: &Member) {
     let last = local.raft.with_raft_state(|state| state.log_ids.last().copied());
     let Ok(last) = last.await else { return };
     wait_applied_to(local, last.map_or(0, |id| id.index)).await;
-    let (store, state) = (local.machine.store.clone(), local.machine.state.current());
+    let store = local.machine.store.clone();
+    let state = local.machine.state.current();
     let found = task::spawn_blocking(move || differences(&store, &state));
     for change in found.await.unwrap_or_default() {
         log_adopted(&change);
@@ -112,7 +113,8 @@ async fn check_adopted(local: &Member, change: &Command) {
     if old == new || new.is_zero() {
         return;
     }
-    let (store, name) = (local.machine.store.clone(), subcluster.clone());
+    let store = local.machine.store.clone();
+    let name = subcluster.clone();
     let checked =
         task::spawn_blocking(move || ecconfigd_changes::check_applied(&store, &name, old, new))
             .await;
@@ -131,7 +133,8 @@ async fn check_adopted(local: &Member, change: &Command) {
 pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
     let mut commands = Vec::new();
     for (name, snapshot) in store.snapshots() {
-        let (subcluster, overrides) = (name.to_string(), snapshot.overrides().clone());
+        let subcluster = name.to_string();
+        let overrides = snapshot.overrides().clone();
         let refs: Refs = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
         let is_same = state.refs_of(&subcluster).as_ref() == Some(&refs);
         if !is_same || state.overrides_of(&subcluster) != overrides {

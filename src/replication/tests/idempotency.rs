@@ -199,13 +199,15 @@ fn ignoring_unchanged(outcomes: &[CommandResult]) -> Vec<CommandResult> {
 #[tokio::test]
 async fn replay_gives_the_same_results_despite_later_overrides() {
     use ecconfigd_state::Operation::{BeginConflict, EndConflict, Pin, Resume};
-    let (pin, resume) = (Pin { node: "m1".into() }, Resume { node: "m1".into() });
+    let pin = Pin { node: "m1".into() };
+    let resume = Resume { node: "m1".into() };
     for (start, end) in [(pin, resume), (BeginConflict, EndConflict)] {
         let (_dir, _log, mut machine) = Builder.build().await.unwrap();
         let none = RefTransaction::default();
         outcomes(&mut machine, &[ecconfigd_state::Operation::Create(none)]).await;
         let [first, second, third, fourth] = commits(&machine.store);
-        let (accepted, rejected) = (moves(first, second), moves(second, third));
+        let accepted = moves(first, second);
+        let rejected = moves(second, third);
         let log = [moves(Id::ZERO, first), accepted, start.clone(), rejected];
         let [before, after] = apply_and_replay(&mut machine, &log, 3).await;
         assert!(matches!(before.0[..], [CommandResult::Applied(_), _, CommandResult::Rejected(_)]));

@@ -79,7 +79,8 @@ impl PeerLink {
         request: Vec<u8>,
         limit: Duration,
     ) -> Result<Bytes, PeerError> {
-        let (name, bytes) = (&self.0.member.name, request.len());
+        let name = &self.0.member.name;
+        let bytes = request.len();
         let exchange = async {
             let response = self.send(Method::POST, path, body::bytes(request)).await?;
             let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;

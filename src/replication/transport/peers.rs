@@ -58,7 +58,8 @@ impl Peers {
         spool_dir: PathBuf,
         port: Arc<AtomicU16>,
     ) -> Self {
-        let (addresses, links) = (Arc::new(Addresses::new(port)), Mutex::default());
+        let addresses = Arc::new(Addresses::new(port));
+        let links = Mutex::default();
         Self { tls, own_key, spool_dir, addresses, links }
     }
 
@@ -169,7 +170,8 @@ impl Peers {
         store: &Arc<ConfigStore>,
         wanted: &SubclusterState,
     ) -> io::Result<()> {
-        let (worker, state) = (store.clone(), wanted.clone());
+        let worker = store.clone();
+        let state = wanted.clone();
         let difference = move || repair::haves_and_missing(&worker, &state.name, &state.refs);
         let difference = task::spawn_blocking(difference).await?;
         let (haves, wants) = difference.map_err(io::Error::other)?;
@@ -177,7 +179,8 @@ impl Peers {
             return Ok(());
         }
         let missing = MissingObjects { subcluster: wanted.name.clone(), wants, haves };
-        let (store, name) = (store.clone(), wanted.name.clone());
+        let store = store.clone();
+        let name = wanted.name.clone();
         self.get_objects(member, OBJECTS, &missing, move |input| {
             repair::import_pack(&store, &name, input)
         })
@@ -195,7 +198,8 @@ impl Peers {
         let wants: BTreeSet<Id> = refs.iter().map(|(_, id)| *id).collect();
         let wants = wants.into_iter().collect();
         let missing = MissingObjects { subcluster: name.to_owned(), wants, haves: Vec::new() };
-        let (store, name) = (store.clone(), name.to_owned());
+        let store = store.clone();
+        let name = name.to_owned();
         self.get_objects(member, OBJECTS, &missing, move |input| {
             repair::import_pack_offline(&store, &name, input)
         })

@@ -94,7 +94,8 @@ async fn send_fetch(
 ) -> Result<Response<MemberBody>, ErrorResponse> {
     let request = Arc::new(request);
     loop {
-        let (subcluster, request) = (subcluster.clone(), request.clone());
+        let subcluster = subcluster.clone();
+        let request = request.clone();
         let dir: PathBuf = spool_dir.to_owned();
         let work = move || subcluster.fetch(&request, None, &dir, &|| true);
         match task::spawn_blocking(work).await.map_err(unavailable)? {

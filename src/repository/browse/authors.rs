@@ -42,7 +42,8 @@ pub fn logged_pushers(subcluster: &Subcluster, count: usize) -> Result<Vec<(Id, 
     subcluster.read(|repository| {
         for line in repository.reflog(BOOT)?.iter() {
             let who = line.committer();
-            let (account, address) = (who.name().unwrap_or(""), who.email().unwrap_or(""));
+            let account = who.name().unwrap_or("");
+            let address = who.email().unwrap_or("");
             // Manual updates and repairs also write to the reflog.
             let is_push = address.strip_prefix(account).is_some_and(|rest| rest.starts_with('@'))
                 && line.message().ok().flatten() == Some(PUSH)

@@ -23,7 +23,8 @@ pub fn history(
 ) -> Result<(Vec<u64>, u64), Error> {
     let started = Instant::now();
     subcluster.read(|repository| {
-        let (mut found, mut revision) = (Vec::new(), newest);
+        let mut found = Vec::new();
+        let mut revision = newest;
         let mut object = object_at(subcluster, repository, revision, path)?;
         while revision > 0 && found.len() < count && started.elapsed() < TIME_LIMIT {
             let before = object_at(subcluster, repository, revision - 1, path)?;
@@ -40,7 +41,8 @@ pub fn history(
 /// # Errors
 /// [`Error::NotFound`] if the revision does not exist.
 pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Option<u64>>, Error> {
-    let (started, mut next) = (Instant::now(), newest);
+    let started = Instant::now();
+    let mut next = newest;
     let mut file = content(subcluster, newest, path)?;
     let mut blamed = vec![None; file.text().lines().count()];
     // Maps each line of the current version to its line in the newest version.

@@ -93,7 +93,8 @@ pub fn signature(subcluster: &Subcluster, commit: Id) -> Result<CommitSignature,
 /// # Errors
 /// Same as [`revision_info`].
 pub fn changed_files(subcluster: &Subcluster, from: u64, to: u64) -> Result<Vec<String>, Error> {
-    let (from, to) = (commit_or_zero(subcluster, from)?, commit_of(subcluster, to)?);
+    let from = commit_or_zero(subcluster, from)?;
+    let to = commit_of(subcluster, to)?;
     subcluster.read(|repository| changed_between(repository, from, to))
 }
 

@@ -154,7 +154,8 @@ impl Selection<'_> {
         snapshot: &Snapshot,
         add: &mut Add<'_>,
     ) -> Result<Vec<Oid>, Error> {
-        let (wants, common) = (&self.wants.commits, self.common);
+        let wants = &self.wants.commits;
+        let common = self.common;
         let commits = match self.boundary {
             None => Commits::with_full_history(repository, wants, common)?,
             Some(boundary) => Commits::with_shallow_history(

@@ -84,7 +84,8 @@ impl<'a> Deltas<'a> {
         options: &'a ReceiveOptions<'a>,
         large: &'a mut LargeObjectGuard,
     ) -> Self {
-        let (mut offset_deltas, mut ref_deltas) = (HashMap::new(), HashMap::new());
+        let mut offset_deltas = HashMap::new();
+        let mut ref_deltas = HashMap::new();
         for (number, entry) in entries.iter().enumerate() {
             let dependents: &mut Vec<usize> = match entry.encoding {
                 Encoding::Full(_) => continue,
@@ -110,7 +111,8 @@ impl<'a> Deltas<'a> {
     fn full(&mut self, number: usize, kind: ObjectType) -> Result<(), Error> {
         let entry = &self.entries[number];
         let mut hash = Sha1::new_with_prefix(format!("{} {}\0", kind.str(), entry.length));
-        let (mut reader, mut chunk) = (self.reader(entry), vec![0; READ_BUFFER]);
+        let mut reader = self.reader(entry);
+        let mut chunk = vec![0; READ_BUFFER];
         loop {
             match reader.read(&mut chunk)? {
                 0 => break,

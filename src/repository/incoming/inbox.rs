@@ -204,7 +204,9 @@ fn stem(PushedPack { pack, objects, length }: &PushedPack) -> String {
 
 fn parse_stem(stem: &str) -> Option<PushedPack> {
     let mut parts = stem.split('-');
-    let (pack, objects, length) = (parts.next()?, parts.next()?, parts.next()?);
+    let pack = parts.next()?;
+    let objects = parts.next()?;
+    let length = parts.next()?;
     Some(PushedPack {
         pack: pack.to_owned(),
         objects: objects.parse().ok()?,

@@ -149,8 +149,8 @@ mod tests {
     fn corrupt_or_misnamed_pack_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let quarantine = received(dir.path(), b"content");
-        let (name, inline_pack) =
-            (quarantine.pack().unwrap(), InlinePack::of(&quarantine).unwrap());
+        let name = quarantine.pack().unwrap();
+        let inline_pack = InlinePack::of(&quarantine).unwrap();
         let inline_pack = inline_pack.unwrap();
         assert!(inline_pack.check(&"0".repeat(40)).is_err());
         for at in [0, 20, inline_pack.pack.len() - 1] {

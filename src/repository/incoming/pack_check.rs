@@ -217,11 +217,13 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
                 return Err(Error::Cancelled);
             }
             let packed = self.input.fill_buf().map_err(read_error)?;
-            let (before_in, before_out) = (zlib.total_in(), zlib.total_out());
+            let before_in = zlib.total_in();
+            let before_out = zlib.total_out();
             let ended = packed.is_empty();
             let status = zlib.decompress(packed, &mut unpacked, FlushDecompress::None);
             let status = status.map_err(|_| corrupt("cannot inflate object"))?;
-            let (consumed, produced) = (zlib.total_in() - before_in, zlib.total_out() - before_out);
+            let consumed = zlib.total_in() - before_in;
+            let produced = zlib.total_out() - before_out;
             output.write_all(&packed[..consumed as usize]).map_err(write_error)?;
             self.input.consume(consumed as usize);
             self.offset += consumed;

@@ -98,7 +98,8 @@ impl Comparison<'_> {
             return Ok(());
         }
         let read = |id: Option<Oid>| id.map(|id| self.repository.find_tree(id)).transpose();
-        let (old, new) = (read(old)?, read(new)?);
+        let old = read(old)?;
+        let new = read(new)?;
         for entry in new.iter().flat_map(|new| differing_entries(new, old.as_ref())) {
             let before = old.as_ref().and_then(|old| old.get_name_bytes(entry.name_bytes()));
             self.entries(before.as_ref(), Some(&entry), dir)?;
@@ -168,7 +169,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let repository = Repository::init_bare(dir.path()).unwrap();
         let blob = |content: &str| repository.blob(content.as_bytes()).unwrap();
-        let (one, two) = (blob("one"), blob("two"));
+        let one = blob("one");
+        let two = blob("two");
         let tree = |files: &[(&str, Oid, FileMode)]| {
             let empty =
                 repository.find_tree(repository.treebuilder(None).unwrap().write().unwrap());
@@ -178,7 +180,8 @@ mod tests {
             }
             update.create_updated(&repository, &empty.unwrap()).unwrap()
         };
-        let (file, program) = (FileMode::Blob, FileMode::BlobExecutable);
+        let file = FileMode::Blob;
+        let program = FileMode::BlobExecutable;
         let trees = [
             tree(&[]),
             tree(&[("a", one, file), ("d/b", one, file), ("same/x", one, file)]),

@@ -41,7 +41,8 @@ impl StoredEntries {
         let mut packs = pack_list::list(objects)?;
         // The largest packs have the best deltas.
         packs.sort_by_key(|pack| Reverse(pack.objects));
-        let (mut found, mut left) = (Self::default(), wanted.clone());
+        let mut found = Self::default();
+        let mut left = wanted.clone();
         packs.iter().take(MAX_PACKS).try_for_each(|pack| found.add(pack, &mut left))?;
         found
             .entries
@@ -58,7 +59,8 @@ impl StoredEntries {
         objects.sort_unstable_by_key(|(_, offset)| *offset);
         let last_end = file.metadata()?.len().saturating_sub(HASH as u64);
         let ends = objects.iter().skip(1).map(|(_, offset)| *offset).chain([last_end]);
-        let (mut reader, mut position) = (BufReader::new(&file), 0);
+        let mut reader = BufReader::new(&file);
+        let mut position = 0;
         for (&(id, start), end) in objects.iter().zip(ends).filter(|((id, _), _)| left.remove(id)) {
             let head = &mut [0; MAX_HEADER][..MAX_HEADER.min(end.saturating_sub(start) as usize)];
             reader.seek_relative(start.wrapping_sub(position).cast_signed())?;
@@ -82,7 +84,8 @@ impl StoredEntries {
 
     /// Writes each entry after its delta base, as some clients require. On failure, the output is unusable.
     pub(crate) fn copy(&self, mut write: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let (mut written, mut buffer) = (HashSet::new(), vec![0; CHUNK]);
+        let mut written = HashSet::new();
+        let mut buffer = vec![0; CHUNK];
         for &id in &self.order {
             let mut unwritten = |id: Oid| self.entries.get(&id).filter(|_| written.insert(id));
             let chain = std::iter::successors(unwritten(id), |entry| unwritten(entry.header.base?));
@@ -102,7 +105,8 @@ impl StoredEntry {
         mut write: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         write(&self.header.relocatable)?;
-        let (mut checksum, mut skipped) = (Crc::new(), self.header.length);
+        let mut checksum = Crc::new();
+        let mut skipped = self.header.length;
         for start in self.bytes.clone().step_by(CHUNK) {
             let chunk = &mut buffer[..CHUNK.min((self.bytes.end - start) as usize)];
             pack.read_exact_at(chunk, start)?;

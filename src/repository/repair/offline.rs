@@ -118,7 +118,8 @@ pub fn bring_online(
     overrides: &StoredOverrides,
 ) -> Result<RepairedRefs, Error> {
     let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
-    let (path, known) = (store.path(&name), store.last_opened(name.as_str()));
+    let path = store.path(&name);
+    let known = store.last_opened(name.as_str());
     let mut repaired = {
         let _writer = known.as_ref().map(|known| known.writer());
         overrides::write(&path, overrides)?;

@@ -334,7 +334,8 @@ mod tests {
     #[test]
     fn adopted_repository_follows_nothing_from_the_backup() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, name) = (dir.path(), SubclusterName::new("west").unwrap());
+        let path = dir.path();
+        let name = SubclusterName::new("west").unwrap();
         create_files(path, "west").unwrap();
         let contents =
             || ["config", "HEAD"].map(|file| fs::read_to_string(path.join(file)).unwrap());

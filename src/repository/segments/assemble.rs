@@ -24,7 +24,8 @@ impl Segments {
         query: &SegmentQuery<'_, N>,
         plan: &SegmentPlan,
     ) -> Result<Spool, Error> {
-        let (mut parts, mut sent) = (Vec::new(), HashSet::new());
+        let mut parts = Vec::new();
+        let mut sent = HashSet::new();
         let mut rest = Vec::new();
         let client_has = external_bases(query.repository, plan)?;
         for segment in &plan.segments {
@@ -75,7 +76,8 @@ impl Segments {
 /// one again, as after a revert. It must not be sent: the client appends the base to the pack, and libgit2 loops
 /// forever on the duplicate.
 fn external_bases(repository: &Repository, plan: &SegmentPlan) -> Result<HashSet<Oid>, Error> {
-    let (mut found, mut trees) = (HashSet::new(), Vec::new());
+    let mut found = HashSet::new();
+    let mut trees = Vec::new();
     if plan.segments.len() < 2 || plan.segments[0].is_base() {
         return Ok(found);
     }

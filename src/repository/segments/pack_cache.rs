@@ -153,7 +153,9 @@ mod tests {
 
     #[test]
     fn concurrent_requests_build_the_pack_once() {
-        let (cache, built, start) = (PackCache::default(), AtomicUsize::new(0), Barrier::new(8));
+        let cache = PackCache::default();
+        let built = AtomicUsize::new(0);
+        let start = Barrier::new(8);
         thread::scope(|scope| {
             for _ in 0..8 {
                 scope.spawn(|| {

@@ -31,7 +31,8 @@ impl SegmentPlan {
         for segment in &self.segments {
             ids.extend(segment.ids()?);
         }
-        let (ids, tips) = (sorted(ids), sorted(tips.to_vec()));
+        let ids = sorted(ids);
+        let tips = sorted(tips.to_vec());
         Ok(Table { tips, ids, joined: self.joined(), ..Table::default() })
     }
 }
@@ -111,7 +112,8 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
         let client_has = |id: Oid| {
             haves.contains(&id) || (self.number)(id).is_some_and(|number| number <= newest)
         };
-        let (mut segments, mut reached) = (Vec::new(), HashSet::new());
+        let mut segments = Vec::new();
+        let mut reached = HashSet::new();
         let mut stack: Vec<Step> = tips.iter().map(|&tip| Step::Visit(tip)).collect();
         while let Some(step) = stack.pop() {
             match step {

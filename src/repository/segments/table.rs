@@ -65,8 +65,10 @@ impl Table {
             .chunks_exact(HASH)
             .map(|id| Oid::from_bytes(id).expect("the slice has the length of an id"));
         let mut list = |count: usize| ids.by_ref().take(count).collect::<Vec<_>>();
-        let (all, bases, tips, inner) =
-            (list(footer.ids), list(footer.bases), list(footer.tips), list(footer.inner));
+        let all = list(footer.ids);
+        let bases = list(footer.bases);
+        let tips = list(footer.tips);
+        let inner = list(footer.inner);
         Ok(Self { bases, tips, inner, ids: all, joined: footer.joined })
     }
 }

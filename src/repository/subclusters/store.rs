@@ -217,8 +217,8 @@ impl Store {
         name: &SubclusterName,
         path: PathBuf,
     ) -> Result<Subcluster, Error> {
-        let (maintenance, suspected_corruption) =
-            (self.maintenance.clone(), self.suspected_corruption.clone());
+        let maintenance = self.maintenance.clone();
+        let suspected_corruption = self.suspected_corruption.clone();
         Subcluster::open(
             name.clone(),
             path,

@@ -314,7 +314,8 @@ impl SubclusterWriter<'_> {
     }
 
     fn warn_conflict(&self, author: &Author) {
-        let (name, account) = (&self.name, author.who.as_str());
+        let name = &self.name;
+        let account = author.who.as_str();
         tracing::warn!(
             message_id = events::CONFLICT,
             subcluster = %name,

@@ -67,7 +67,8 @@ fn complete(
     updates: &[RefUpdate],
     author: &Author,
 ) -> Result<(), Error> {
-    let (name, account) = (subcluster.name(), author.who.as_str());
+    let name = subcluster.name();
+    let account = author.who.as_str();
     match lock_and_compare(repository, updates) {
         Ok(_) if !are_targets_present(repository, updates)? => tracing::warn!(
             subcluster = %name,

@@ -39,7 +39,8 @@ pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
 /// [`Error::BadRequest`].
 pub(crate) fn require_one_host<B>(request: &Request<B>) -> Result<(), Error> {
     let mut named = request.headers().get_all(HOST).iter();
-    let (first, second) = (named.next(), named.next());
+    let first = named.next();
+    let second = named.next();
     if second.is_some() {
         return Err(bad("the request has more than one Host header"));
     }

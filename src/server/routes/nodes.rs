@@ -60,7 +60,8 @@ pub(crate) async fn get(
         false => app.nodes.collect().await,
     };
     let silent = HeaderValue::from_str(&all.silent.join(", ")).ok();
-    let (worker, reader) = (app.clone(), caller.clone());
+    let worker = app.clone();
+    let reader = caller.clone();
     // Revision numbers may have to be read from disk.
     let list = move || write_list(&worker, &reader, &all.reports, query.subcluster.as_deref());
     let list = app.pools.reads.run_for(caller, list).await?;

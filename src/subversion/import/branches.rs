@@ -60,7 +60,8 @@ impl SvnBranches {
         trees: &mut Trees,
         settings: &ImportSettings<'_>,
     ) -> Result<(), Error> {
-        let (who, message) = (settings.authors.signature(revision), authors::message(revision));
+        let who = settings.authors.signature(revision);
+        let message = authors::message(revision);
         for (path, directory) in self.changed(files)? {
             let tree = trees.branch_tree(&files.texts, directory)?;
             let copied = || {

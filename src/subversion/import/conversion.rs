@@ -66,9 +66,11 @@ impl Conversion {
     ) -> Result<Self, Error> {
         let destination = Destination::read(settings)?;
         let last_imported = destination.last_imported();
-        let (mut dump, mut files) = (DumpReader::new(dump)?, FileSystem::new(settings.temporary)?);
+        let mut dump = DumpReader::new(dump)?;
+        let mut files = FileSystem::new(settings.temporary)?;
         let mut trees = Trees::new(DeltaPackWriter::new(settings.temporary)?, settings.subcluster);
-        let (mut branches, mut last) = (SvnBranches::new(settings.live.clone()), None);
+        let mut branches = SvnBranches::new(settings.live.clone());
+        let mut last = None;
         while let Some(revision) =
             files.read_revision(&mut dump).map_err(|error| dump.locate(error))?
         {
@@ -79,7 +81,8 @@ impl Conversion {
         }
         let last = last.ok_or_else(|| Error::Rejected("the source has no revisions".into()))?;
         let survey = ImportSurvey::of(&files, &branches, &trees)?;
-        let (mut report, newest) = (survey.lines(), last.number);
+        let mut report = survey.lines();
+        let newest = last.number;
         let commit = branches.boot_at(newest).expect("every revision has a boot commit");
         let tag = ImportTag {
             revision: newest,

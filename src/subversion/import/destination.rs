@@ -67,7 +67,8 @@ impl Destination {
         for branch in branches.by_path.values() {
             let [before, after] = [last_imported, newest]
                 .map(|revision| branch.at(revision).map_or(Id::ZERO, Id::from));
-            let (name, here) = (&branch.reference, self.value(&branch.reference));
+            let name = &branch.reference;
+            let here = self.value(&branch.reference);
             if before == after || here == after {
                 continue;
             }

@@ -73,7 +73,9 @@ impl SvnNode {
 
 fn decode_entry(input: &mut &[u8]) -> Option<(String, SvnNode)> {
     let mut number = || Some(u64::from_ne_bytes(input.split_off(..8)?.try_into().ok()?));
-    let (text, properties, length) = (TextId(number()?), TextId(number()?), number()? as usize);
+    let text = TextId(number()?);
+    let properties = TextId(number()?);
+    let length = number()? as usize;
     let name = str::from_utf8(input.split_off(..length)?).ok()?.to_owned();
     let is_file = *input.split_off_first()? == 1;
     let md5 = is_file.then_some(input.split_off(..16)?.try_into().ok()?);

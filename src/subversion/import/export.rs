@@ -130,7 +130,8 @@ impl SvnExport {
 
 /// The commits after `last`, oldest first.
 fn commits_since(repository: &Repository, last: Option<Oid>) -> Result<Vec<Oid>, Error> {
-    let (mut commits, mut next) = (Vec::new(), Some(repository.refname_to_id(BOOT)?));
+    let mut commits = Vec::new();
+    let mut next = Some(repository.refname_to_id(BOOT)?);
     while next != last {
         let id = next.ok_or_else(|| {
             Error::Rejected(
@@ -189,7 +190,8 @@ impl Writer<'_> {
         if !stays {
             self.node(path, "Node-kind: dir\nNode-action: add\n\n")?;
         }
-        let (old, new) = (self.entries(old.filter(|_| stays))?, self.entries(new)?);
+        let old = self.entries(old.filter(|_| stays))?;
+        let new = self.entries(new)?;
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
         names.into_iter().try_for_each(|name| {
             self.change(&join(path, name), old.get(name).copied(), new.get(name).copied())
@@ -213,11 +215,9 @@ impl Writer<'_> {
     fn file(&mut self, path: &str, (mode, id): Entry, old: Option<Entry>) -> Result<(), Error> {
         let prefix = if mode == i32::from(FileMode::Link) { LINK_PREFIX } else { b"" };
         let text = [prefix, self.repository.find_blob(id)?.content()].concat();
-        let (action, length, md5) = (
-            if old.is_some() { "change" } else { "add" },
-            text.len(),
-            HEXLOWER.encode(&Md5::digest(&text)),
-        );
+        let action = if old.is_some() { "change" } else { "add" };
+        let length = text.len();
+        let md5 = HEXLOWER.encode(&Md5::digest(&text));
         self.node(path, &format!("Node-kind: file\nNode-action: {action}\nText-content-length: {length}\nText-content-md5: {md5}\n"))?;
         if let Some((_, old)) = old {
             if satisfies_same_styles(self.repository.find_blob(old)?.content(), &text) {

@@ -167,7 +167,8 @@ impl FileSystem {
             NodeText::TooLarge => None,
         };
         let Some(text) = text else { return Ok(SvnNode { text: TextId::TOO_LARGE, ..node }) };
-        let (md5, text) = (Some(Md5::digest(&text).into()), self.texts.put(&text, node.text)?);
+        let md5 = Some(Md5::digest(&text).into());
+        let text = self.texts.put(&text, node.text)?;
         checked(SvnNode { text, md5, ..node }, record.headers.get("Text-content-md5"))
     }
 }

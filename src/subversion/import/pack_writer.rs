@@ -66,7 +66,8 @@ impl DeltaPackWriter {
         content: &[u8],
         path: Option<&str>,
     ) -> Result<Oid, Error> {
-        let (id, kind) = (Oid::hash_object(kind, content)?, kind.raw() as u8);
+        let id = Oid::hash_object(kind, content)?;
+        let kind = kind.raw() as u8;
         if self.seen.insert(id) && !self.is_skipping {
             match path.filter(|_| content.len() <= MAX_WITH_DELTA) {
                 Some(path) => self.write_version(kind, content, path)?,
@@ -77,7 +78,8 @@ impl DeltaPackWriter {
     }
 
     fn write_version(&mut self, kind: u8, content: &[u8], path: &str) -> io::Result<()> {
-        let (key, offset) = ((kind, path.to_owned()), self.offset);
+        let key = (kind, path.to_owned());
+        let offset = self.offset;
         let base = self.bases.remove(&key).filter(|base| base.depth < MAX_DEPTH);
         let before = base.map_or(TextId::EMPTY, |base| base.text);
         let depth = match base.zip(delta(&self.texts.get(before)?, content)) {
@@ -108,7 +110,8 @@ impl DeltaPackWriter {
         let mut file = self.file.into_inner()?;
         file.as_file().write_all_at(&self.count.to_be_bytes(), 8)?;
         file.rewind()?;
-        let (mut hash, mut reader) = (Sha1::new(), BufReader::new(&file));
+        let mut hash = Sha1::new();
+        let mut reader = BufReader::new(&file);
         while let length @ 1.. = reader.fill_buf()?.len() {
             hash.update(reader.buffer());
             reader.consume(length);

@@ -114,7 +114,8 @@ impl Trees {
 
 /// A file's mode and content as git stores them.
 fn git_file(texts: &TextStore, file: SvnNode) -> Result<(FileMode, Vec<u8>), Error> {
-    let (properties, mut text) = (file.properties(texts)?, texts.get(file.text)?);
+    let properties = file.properties(texts)?;
+    let mut text = texts.get(file.text)?;
     if let Some(ending) = file.line_ending(texts)? {
         text = ending.apply(&text);
     }

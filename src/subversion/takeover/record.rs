@@ -80,7 +80,8 @@ impl TakeoverRecord {
         let heads = staging.act_as_owner().and_then(|_owner| heads(&staging.layout))?;
         Self { is_complete: false, names: Some(names(&state)?), heads }.write(layout)?;
         let exchange = || -> io::Result<()> {
-            let (from, to) = (File::open(staging.layout.state())?, File::open(&state)?);
+            let from = File::open(staging.layout.state())?;
+            let to = File::open(&state)?;
             if from.metadata()?.uid() != staging.metadata.uid() {
                 return Err(ErrorKind::PermissionDenied.into());
             }
@@ -126,7 +127,8 @@ impl TakeoverRecord {
         let is_aside =
             |name: &str| SHARED.contains(&name) && now.contains(&format!("{name}{ORIGINAL}"));
         let exchange = || -> io::Result<()> {
-            let (from, to) = (File::open(&state)?, create_private(&undone)?);
+            let from = File::open(&state)?;
+            let to = create_private(&undone)?;
             for name in now.iter().filter(|name| {
                 is_aside(name) || !before.contains(*name) && !name.ends_with(ORIGINAL)
             }) {

@@ -255,7 +255,8 @@ fn writers(
             "" => String::new(),
             name => format!("subcluster = {name:?} "),
         };
-        let (pattern, accounts) = (access_path.pattern(), accounts.join(" "));
+        let pattern = access_path.pattern();
+        let accounts = accounts.join(" ");
         format!("writers {pattern:?} {{ {subcluster}accounts = ( {accounts} ) }}")
     };
     // The first rule covers subclusters that are created later.

@@ -68,7 +68,8 @@ impl Staging {
     /// # Errors
     /// If they cannot be written.
     pub fn write_pair(&self, original: Option<&[String; 2]>) -> Result<&'static str, Error> {
-        let (directory, now) = (self.layout.certificates(), SystemTime::now());
+        let directory = self.layout.certificates();
+        let now = SystemTime::now();
         let [key, certificate] = ["server.key", "server.crt"].map(|name| directory.join(name));
         let complete = || tls::ensure(&directory, &Names::for_this_machine()?, now);
         if let Some([key_text, certificate_text]) = original {
@@ -117,10 +118,8 @@ impl Staging {
         );
         let text = [rules.as_bytes(), before.as_ref().map_or(b"", |blob| blob.content())].concat();
         tree.insert(FILE, repository.blob(&text)?, FileMode::Blob.into())?;
-        let (who, tree) = (
-            Signature::now("ecconfigd", "ecconfigd@localhost")?,
-            repository.find_tree(tree.write()?)?,
-        );
+        let who = Signature::now("ecconfigd", "ecconfigd@localhost")?;
+        let tree = repository.find_tree(tree.write()?)?;
         repository.commit(
             Some(BOOT),
             &who,

@@ -39,7 +39,8 @@ impl<'t> SeenOptions<'t> {
             }
             Entry::Occupied(first) => *first.get(),
         };
-        let (name, span) = (option.name.text, option.name.span);
+        let name = option.name.text;
+        let span = option.name.span;
         if first_stanza == stanza {
             let message = format!("{name} is set more than once, and only one value takes effect");
             let warning = Diagnostic::warning(span, Code::RepeatedOption, message)

@@ -72,7 +72,8 @@ impl<'t> Reader<'t> {
     }
 
     fn option(&mut self, option: &'t OptionAssignment<'t>, parent: Parent, stanza: usize) {
-        let (name, known) = (option.name, specs(option.name.text));
+        let name = option.name;
+        let known = specs(option.name.text);
         self.name(name, Some(&option.value), known, parent.context);
         if parent.context.is_core() {
             self.problem(name, address::option(option, known, parent.context));
@@ -83,7 +84,8 @@ impl<'t> Reader<'t> {
     }
 
     fn stanza(&mut self, stanza: &'t Stanza<'t>, parent: Parent) {
-        let (name, known) = (stanza.name, specs(stanza.name.text));
+        let name = stanza.name;
+        let known = specs(stanza.name.text);
         self.name(name, None, known, parent.context);
         let context = parent.context.of_stanza(OptionScope::named(name.text), known);
         if let (StatementScope::Stanza(scope), Some(argument)) = (context, stanza.argument) {

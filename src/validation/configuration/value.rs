@@ -121,7 +121,8 @@ fn is_octal(text: &str) -> bool {
 
 fn is_rate(text: &str) -> bool {
     let (count, seconds) = text.split_once('/').unwrap_or((text, "1"));
-    let (count, seconds) = (count.trim(), seconds.trim());
+    let count = count.trim();
+    let seconds = seconds.trim();
     is_integer(count) && seconds.parse::<u64>().is_ok_and(|it| it > 0 || count == "0")
 }
 
@@ -129,7 +130,8 @@ fn is_rate(text: &str) -> bool {
 /// in that case only likely typos are rejected.
 fn is_word(word: &Word<'_>, words: &[&'static str]) -> bool {
     let is_listed = |others: &[&str]| words.iter().any(|known| others.contains(known));
-    let (yes, no) = (["true", "yes", "on"], ["false", "no", "off", "none"]);
+    let yes = ["true", "yes", "on"];
+    let no = ["false", "no", "off", "none"];
     let means_true = is_one_of(word, &["true", "on", "enabled", "1", "yes"]);
     let means_false = is_one_of(word, &["false", "off", "disabled", "0", "no", "none"]);
     is_one_of(word, words)

@@ -71,7 +71,8 @@ fn replacement(rest: &str) -> Option<(&'static str, &'static str)> {
 fn standard_lua(text: &str) -> String {
     // Lua skips a first line that starts with `#`.
     let skipped = if text.starts_with('#') { text.find('\n').unwrap_or(text.len()) } else { 0 };
-    let (mut standard, mut rest) = (" ".repeat(skipped), &text[skipped..]);
+    let mut standard = " ".repeat(skipped);
+    let mut rest = &text[skipped..];
     while let Some(first) = rest.chars().next() {
         let length = match first {
             '"' | '\'' => string_length(rest, first),
@@ -146,7 +147,9 @@ fn parse(text: &str) -> Option<Error> {
 fn depth(text: &str) -> Result<usize, TokenizerError> {
     let mut lexer = Lexer::new_lazy(text, LuaVersion::lua51());
     // Track the number of operators in each open expression or block, and the total across all of them.
-    let (mut open, mut operators, mut deepest) = (vec![0], 0, 0);
+    let mut open = vec![0];
+    let mut operators = 0;
+    let mut deepest = 0;
     while let Some(result) = lexer.process_next() {
         let token = match result {
             LexerResult::Ok(token) => token,

@@ -40,7 +40,8 @@ fn offset(text: &str, line: usize, column: usize) -> usize {
 /// The first syntax error in a JSON file.
 pub(crate) fn json(text: &str) -> Option<Diagnostic> {
     let error = serde_json::from_str::<IgnoredAny>(text).err()?;
-    let (line, column) = (error.line(), error.column());
+    let line = error.line();
+    let column = error.column();
     let message = error.to_string().replace(&format!(" at line {line} column {column}"), "");
     let message = format!("invalid JSON: {message}");
     Some(invalid(text, offset(text, line, column), Code::InvalidJson, message))

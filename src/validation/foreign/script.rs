@@ -150,7 +150,8 @@ fn sieve_argument(before: &[Token<'_>], after: &[Token<'_>]) -> Option<Mentioned
 /// The tokens of a Lua or Sieve script, without its comments.
 fn tokens(text: &str, is_lua: bool) -> Vec<Token<'_>> {
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_' || !byte.is_ascii();
-    let (mut tokens, mut start) = (Vec::new(), 0);
+    let mut tokens = Vec::new();
+    let mut start = 0;
     while let Some(&first) = text.as_bytes().get(start) {
         let rest = &text[start..];
         let through = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
@@ -182,7 +183,8 @@ fn tokens(text: &str, is_lua: bool) -> Vec<Token<'_>> {
 
 /// The length of the quoted string at the start of `text`, and its content if it is closed.
 fn quoted(text: &str) -> (usize, Option<&str>) {
-    let (bytes, mut at) = (text.as_bytes(), 1);
+    let bytes = text.as_bytes();
+    let mut at = 1;
     while let Some(&byte) = bytes.get(at) {
         if byte == bytes[0] {
             return (at + 1, Some(&text[1..at]));

@@ -10,7 +10,8 @@ pub fn github(report: &Report, content: &Content<'_>) -> String {
     let mut sources = SourceCache::new(content);
     let mut commands = String::new();
     for found in report.most_severe(MAX_LISTED) {
-        let (file, diagnostic) = (&found.file, &found.diagnostic);
+        let file = &found.file;
+        let diagnostic = &found.diagnostic;
         let (start, end) = sources.positions(file, diagnostic.span);
         let command = match diagnostic.severity {
             Severity::Error => "error",
@@ -26,7 +27,9 @@ pub fn github(report: &Report, content: &Content<'_>) -> String {
             Some(help) => format!("{}\n{help}", diagnostic.message),
             None => diagnostic.message.clone(),
         };
-        let (file, title, message) = (property(file), diagnostic.code, data(&message));
+        let file = property(file);
+        let title = diagnostic.code;
+        let message = data(&message);
         commands
             .push_str(&format!("::{command} file={file},{location},title={title}::{message}\n"));
     }

@@ -38,7 +38,8 @@ impl Snippet {
             wanted.entry(pair[0] + 1).or_default();
         }
         let marks = spans.iter().map(|span| (0..0, Position::of(span.start, file))).collect();
-        let (name, text) = (name.chars().map(printable_char).collect(), String::new());
+        let name = name.chars().map(printable_char).collect();
+        let text = String::new();
         let mut snippet = Self { name, text, lines: BTreeMap::new(), marks };
         for (line, marks) in wanted {
             let end = starts.get(line + 1).copied().unwrap_or(file.len());

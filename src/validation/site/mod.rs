@@ -180,7 +180,8 @@ impl Site {
             }
             files.analysis(path, format).inspect(|analysis| size += analysis.size())
         };
-        let (mut analyses, mut failure) = (BTreeMap::new(), None);
+        let mut analyses = BTreeMap::new();
+        let mut failure = None;
         let mut load = |path: &str| {
             let own = Format::of(path);
             let format =

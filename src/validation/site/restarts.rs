@@ -29,7 +29,8 @@ pub struct RestartNeeded {
 
 impl RestartNeeded {
     fn at(option: &str, location: Location<'_>, is_new: bool) -> Self {
-        let (file, span) = (location.file.to_owned(), is_new.then_some(location.span));
+        let file = location.file.to_owned();
+        let span = is_new.then_some(location.span);
         Self { file, line: location.line, option: option.to_owned(), span }
     }
 }
@@ -372,7 +373,8 @@ fn values_by_binding<'c>(
             let rank = if is_binding_or_group(stanza) { depth } else { 2 };
             let found = stanza.option(option).filter(|_| !rest.is_empty());
             for (setting, nodes) in found.into_iter().flat_map(MergedOption::winners) {
-                let (value, nodes) = (setting.normalized(), &nodes & &rest);
+                let value = setting.normalized();
+                let nodes = &nodes & &rest;
                 rest = &rest - &nodes;
                 values.push(BindingValue { value, setting: Some(setting), rank, nodes });
             }

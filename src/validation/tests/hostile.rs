@@ -114,13 +114,15 @@ fn limits_cannot_switch_off_refused_risks() {
     let wide = wide.with(&[("default/0.conf", ""), ("z/0.conf", relay)]);
     let dense = with(vec![("default/0.conf".into(), "a{}".repeat(340_000) + relay)]);
     for after in [deep, large, wide, dense] {
-        let (before, after) = (before.site(), after.site());
+        let before = before.site();
+        let after = after.site();
         let worst = |before, policy| {
             let found = validate_change(before, &after, policy).diagnostics.into_iter();
             let found = found.map(|it| it.diagnostic).filter(|it| it.code == Code::TooLarge);
             found.map(|it| it.severity).max()
         };
-        let (strict, lenient) = (settings.validation.of("west"), Default::default());
+        let strict = settings.validation.of("west");
+        let lenient = Default::default();
         assert_eq!(worst(&before, strict), Some(Severity::Error));
         assert_eq!(worst(&after, strict), Some(Severity::Warning));
         assert!(worst(&before, &lenient).is_some_and(|it| it < Severity::Error));

@@ -56,6 +56,7 @@ proptest! {
 /// A matcher that backtracks over every star would never finish this test.
 #[test]
 fn many_stars_do_not_take_exponential_time() {
-    let (pattern, path) = ("*a?".repeat(100), "a".repeat(2000));
+    let pattern = "*a?".repeat(100);
+    let path = "a".repeat(2000);
     assert!(glob::covers(&pattern, &path) && !glob::covers(&format!("{pattern}b"), &path));
 }

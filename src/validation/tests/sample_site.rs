@@ -39,7 +39,8 @@ type Mutations = &'static [&'static [Edit]];
 
 static SAMPLE: LazyLock<TestFiles> = LazyLock::new(|| {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/sample-site");
-    let (mut files, mut rest) = (TestFiles::default(), vec![root.clone()]);
+    let mut files = TestFiles::default();
+    let mut rest = vec![root.clone()];
     while let Some(path) = rest.pop() {
         if path.is_dir() {
             rest.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
@@ -399,7 +400,8 @@ fn global_by_itself_gets_no_warning_about_what_a_subcluster_may_have() {
     };
     let text = r#"include "node.conf" Binding "news" { } ESMTP_Listener { Listen ":25" { Pathway = "agency" } }
         scriptlet "scriptlet" { script "routing" { source = "lua.routing" } }"#;
-    let (before, after) = (global("#"), global(text));
+    let before = global("#");
+    let after = global(text);
     let is_quiet = |before: &TestFiles, after: &TestFiles| {
         let lines = after.diagnostics_since(before);
         assert!(lines.iter().all(|line| line.starts_with("note")), "{lines:?}");

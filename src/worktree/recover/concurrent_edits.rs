@@ -35,11 +35,15 @@ pub fn carry_over(
     untracked: &BTreeMap<Vec<u8>, FileStat>,
     plaintexts: &BTreeSet<Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>, Error> {
-    let (old, new) = (checkout.root_in(&paths.other_tree), checkout.root_in(&paths.tree));
+    let old = checkout.root_in(&paths.other_tree);
+    let new = checkout.root_in(&paths.tree);
     if !old.is_dir() {
         return Ok(Vec::new());
     }
-    let (overlapping, set_aside, old, new) = (Vec::new(), Vec::new(), &old, &new);
+    let overlapping = Vec::new();
+    let set_aside = Vec::new();
+    let old = &old;
+    let new = &new;
     let carry = &mut CarryOver {
         paths,
         checkout,
@@ -165,7 +169,8 @@ impl CarryOver<'_> {
         path: &[u8],
         [scanned, edited, current]: [FileVersion; 3],
     ) -> Result<(), Error> {
-        let (old, new) = (disk::join(self.old, path), disk::join(self.new, path));
+        let old = disk::join(self.old, path);
+        let new = disk::join(self.new, path);
         let repository = &self.checkout.repository;
         let upstream = disk::store_blob(repository, &new, current.mode)?;
         let versions = [scanned, disk::store_blob(repository, &old, edited.mode)?, upstream];
@@ -192,7 +197,8 @@ impl CarryOver<'_> {
     /// Replaces a file in the new tree with the staged file, provided that it still has the `expected` version. A file
     /// that has been edited since then is left in place.
     fn replace(&mut self, path: &[u8], expected: FileVersion) -> Result<(), Error> {
-        let (staged, new) = (&self.paths.staged_file, disk::join(self.new, path));
+        let staged = &self.paths.staged_file;
+        let new = disk::join(self.new, path);
         match exchange_files(staged, &new) {
             Ok(()) => {}
             Err(error) if disk::is_absent(&error) => return self.add(path),

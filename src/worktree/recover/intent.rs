@@ -217,7 +217,8 @@ impl IntentRecord {
     fn into_intent(self) -> Result<UpdateIntent, git2::Error> {
         let generation = if self.generation == 'a' { Generation::A } else { Generation::B };
         if let Some(file) = self.file {
-            let (change, is_restore) = (file.into_change()?, self.is_restore);
+            let change = file.into_change()?;
+            let is_restore = self.is_restore;
             return Ok(match self.spare_inode {
                 Some(spare_inode) => {
                     UpdateIntent::SingleTrial { generation, change, spare_inode, is_restore }

@@ -30,8 +30,8 @@ impl Updater<'_> {
     /// [`Error::File`] or [`Error::Git`] if the working copy cannot be read or written.
     pub fn recover(&mut self) -> Result<RecoveredUpdate, Error> {
         let has_reverted = self.undo_trial()?;
-        let (current, checkouts) =
-            (self.working_copy.generation, self.working_copy.checkouts.len());
+        let current = self.working_copy.generation;
+        let checkouts = self.working_copy.checkouts.len();
         let set_aside = match UpdateIntent::read(&self.working_copy.paths)? {
             Some(
                 UpdateIntent::Trees { generation, seen }

@@ -99,7 +99,8 @@ fn backup_name(tree: &Path, path: &[u8], number: u32) -> Result<Vec<u8>, Error> 
 
 /// Links a file from the tree `old` into the tree `new`. Does nothing if the file has been deleted in the meantime.
 pub fn link_file(old: &Path, new: &Path, path: &[u8], new_path: &[u8]) -> io::Result<()> {
-    let (old, new) = (disk::join(old, path), disk::join(new, new_path));
+    let old = disk::join(old, path);
+    let new = disk::join(new, new_path);
     fs::create_dir_all(new.parent().expect("every file in a tree has a parent"))?;
     match duplicate(&old, &new) {
         Err(error) if disk::is_absent(&error) => Ok(()),

@@ -75,7 +75,9 @@ impl WorkingCopy {
             let plaintexts = scanned.plaintexts.iter().filter(|path| !base.contains_key(*path));
             let paths = self.untracked_files(checkout, &base, &scanned, true)?.into_iter();
             let paths = paths.chain(plaintexts.cloned());
-            let (status, checkout, before) = (FileStatus::Ignored, number, None);
+            let status = FileStatus::Ignored;
+            let checkout = number;
+            let before = None;
             all.extend(paths.map(|path| LocalChange { status, checkout, path, before }));
         }
         Ok(all)
@@ -148,7 +150,8 @@ impl WorkingCopy {
         let paths: BTreeSet<&Vec<u8>> =
             base.keys().chain(current.keys()).chain(&unknown).chain(&conflicting).collect();
         let change = |path: &Vec<u8>| {
-            let (before, after) = (base.get(path).copied(), current.get(path).copied());
+            let before = base.get(path).copied();
+            let after = current.get(path).copied();
             let status = match (before, after) {
                 _ if conflicting.contains(path) => FileStatus::Conflict,
                 (before, after) if before == after && before.is_some() => return None,
@@ -211,7 +214,8 @@ impl WorkingCopy {
     /// Each file must match its index entry, and the entries must hash to the ID of the checked-out tree.
     fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
         let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
-        let (entries, root) = (Vec::from_iter(index.iter()), checkout.root_in(&self.paths.tree));
+        let entries = Vec::from_iter(index.iter());
+        let root = checkout.root_in(&self.paths.tree);
         let found = tree_id(&root, &open_directory(AT_FDCWD, &root)?, &entries, 0)?;
         Some(found == checkout.tree(checkout.head(self.generation).ok()??).ok()?)
     }
@@ -278,7 +282,8 @@ impl fmt::Display for FileStatus {
 fn tree_id(root: &Path, directory: &OwnedFd, entries: &[IndexEntry], prefix: usize) -> Option<Oid> {
     let mut tree = Vec::new();
     for same in entries.chunk_by(|one, next| first_name(one, prefix) == first_name(next, prefix)) {
-        let (entry, name) = (&same[0], first_name(&same[0], prefix));
+        let entry = &same[0];
+        let name = first_name(&same[0], prefix);
         let (mode, name, id) = match name.strip_suffix(b"/") {
             Some(name) => {
                 let below = open_directory(directory, name)?;

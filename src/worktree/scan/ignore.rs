@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn many_wildcards_do_not_take_exponential_time() {
-        let (pattern, text) = ("*a".repeat(40) + "b", "a".repeat(200));
+        let pattern = "*a".repeat(40) + "b";
+        let text = "a".repeat(200);
         assert_eq!(last_match(&parse(pattern.as_bytes()), text.as_bytes(), false), None);
     }
 }

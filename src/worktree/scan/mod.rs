@@ -60,7 +60,8 @@ pub fn scan(
     let now = now();
     let mut scanned = ScannedTree { directories: found.directories, ..ScannedTree::default() };
     for (path, metadata) in found.files {
-        let (stat, entry) = (FileStat::of(&metadata), index.get(&path));
+        let stat = FileStat::of(&metadata);
+        let entry = index.get(&path);
         if entry.is_none() && plaintexts.contains(&path) {
             scanned.plaintexts.insert(path);
             continue;

@@ -25,7 +25,8 @@ impl TreeEditor<'_> {
         plaintext: Option<&[u8]>,
     ) -> Result<(), Error> {
         let (number, path) = self.working_copy.locate_index(tree_path);
-        let (checkout, name) = (&self.working_copy.checkouts[number], secret_path::encrypted(path));
+        let checkout = &self.working_copy.checkouts[number];
+        let name = secret_path::encrypted(path);
         if plaintext_path(checkout, &name).is_none() {
             return Err(Error::InvalidSecretPath(tree_path.to_vec()));
         }
@@ -73,7 +74,8 @@ impl TreeEditor<'_> {
         releases: &[Vec<Oid>],
         retire: impl FnOnce(&[Vec<u8>]) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (secrets, mut needed) = (self.working_copy.secrets(), BTreeSet::new());
+        let secrets = self.working_copy.secrets();
+        let mut needed = BTreeSet::new();
         for (number, checkout) in self.working_copy.checkouts.iter().enumerate() {
             needed.extend(secrets.wanted(checkout)?.into_values().flatten());
             let mut commits = BTreeSet::from([self.working_copy.head(checkout)?]);
@@ -94,7 +96,8 @@ impl TreeEditor<'_> {
     /// # Errors
     /// The same as for [`Self::sync_secrets`].
     pub fn discard_committed_secrets(&self) -> Result<(), Error> {
-        let (secrets, mut needed) = (self.working_copy.secrets(), BTreeSet::new());
+        let secrets = self.working_copy.secrets();
+        let mut needed = BTreeSet::new();
         for checkout in &self.working_copy.checkouts {
             let base = checkout.files(Some(self.working_copy.head(checkout)?))?;
             let mut wanted = secrets.wanted(checkout)?;
@@ -124,11 +127,14 @@ impl TreeEditor<'_> {
 
     /// A path is recorded before its plaintext is written, and until that is removed, in case eccfg is killed.
     fn place(&self, checkout: &Checkout, wanted: &Plaintexts) -> Result<Vec<Vec<u8>>, Error> {
-        let (secrets, paths) = (self.working_copy.secrets(), &self.working_copy.paths);
+        let secrets = self.working_copy.secrets();
+        let paths = &self.working_copy.paths;
         let generation =
             self.working_copy.generation.expect("an opened working copy has a generation");
-        let (root, cache) = (checkout.root_in(&paths.tree), secrets.cache());
-        let (before, after) = (secrets.placed(checkout)?, wanted.keys().cloned().collect());
+        let root = checkout.root_in(&paths.tree);
+        let cache = secrets.cache();
+        let before = secrets.placed(checkout)?;
+        let after = wanted.keys().cloned().collect();
         placed::write(checkout, generation, &(&before | &after))?;
         secrets.exclude(checkout, BTreeSet::new())?;
         let mut changed = Vec::new();
@@ -136,7 +142,8 @@ impl TreeEditor<'_> {
             if !secrets.is_placed(checkout, path)? || disk::file_at(&root, path)?.is_none() {
                 continue;
             }
-            let (file, tree_path) = (disk::join(&root, path), checkout.tree_path(path));
+            let file = disk::join(&root, path);
+            let tree_path = checkout.tree_path(path);
             let base = checkout.files(checkout.head(Some(generation))?)?;
             // The cache does not keep a secret that was never committed, and there may be no other copy.
             match base.contains_key(&secret_path::encrypted(path)) {
@@ -148,7 +155,8 @@ impl TreeEditor<'_> {
         }
         for (path, content) in secrets.outdated(checkout, wanted)? {
             self.ensure_free(checkout, &path)?;
-            let (file, tree_path) = (disk::join(&root, &path), checkout.tree_path(&path));
+            let file = disk::join(&root, &path);
+            let tree_path = checkout.tree_path(&path);
             cache.save_if_edited(&file, &tree_path)?;
             paths.clear_staged_file()?;
             let write = || {

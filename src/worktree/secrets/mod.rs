@@ -84,7 +84,8 @@ impl TreeSecrets<'_> {
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
     pub fn list(&self) -> Result<Vec<LocalSecret>, Error> {
-        let (working_copy, mut all) = (self.working_copy, Vec::new());
+        let working_copy = self.working_copy;
+        let mut all = Vec::new();
         let changes = working_copy.tracked_changes()?;
         for (number, checkout) in working_copy.checkouts.iter().enumerate() {
             let base = checkout.files(checkout.head(working_copy.generation)?)?;
@@ -94,7 +95,8 @@ impl TreeSecrets<'_> {
             let root = checkout.root_in(&working_copy.paths.tree);
             for name in names {
                 let Some(path) = plaintext_path(checkout, name) else { continue };
-                let (committed, current) = (blob_of(base.get(name)), blob_on_disk(&root, name)?);
+                let committed = blob_of(base.get(name));
+                let current = blob_on_disk(&root, name)?;
                 let cached = current.or(committed).map(|blob| self.cached(blob)).transpose()?;
                 let plaintext = match cached.flatten() {
                     None => PlaintextState::Unavailable,
@@ -102,7 +104,8 @@ impl TreeSecrets<'_> {
                     Some(_) if disk::file_at(&root, path)?.is_some() => PlaintextState::Edited,
                     Some(_) => PlaintextState::Missing,
                 };
-                let (path, status) = (checkout.tree_path(path), statuses.get(name).copied());
+                let path = checkout.tree_path(path);
+                let status = statuses.get(name).copied();
                 let checkout = number;
                 all.push(LocalSecret { path, checkout, committed, current, status, plaintext });
             }
@@ -137,7 +140,8 @@ impl TreeSecrets<'_> {
         };
         let cache = self.cache();
         let uncached = files.iter().filter_map(|(name, version)| {
-            let (path, blob) = (plaintext_path(checkout, name)?, blob_of(Some(version))?);
+            let path = plaintext_path(checkout, name)?;
+            let blob = blob_of(Some(version))?;
             let is_known = cache.has(blob) || cache.is_ordinary(&checkout.subcluster, blob);
             (!is_known).then(|| UncachedSecret { path: path.to_vec(), blob })
         });
@@ -242,8 +246,8 @@ impl TreeSecrets<'_> {
 
     /// The untracked paths that have a plaintext, or a tracked `.age` file.
     fn candidates(&self, checkout: &Checkout) -> Result<PlacedPaths, Error> {
-        let (mut paths, index) =
-            (self.placed(checkout)?, checkout.index(self.working_copy.generation)?);
+        let mut paths = self.placed(checkout)?;
+        let index = checkout.index(self.working_copy.generation)?;
         paths.extend(
             index.iter().filter_map(|it| plaintext_path(checkout, &it.path).map(Vec::from)),
         );
@@ -253,14 +257,16 @@ impl TreeSecrets<'_> {
 
     /// The plaintexts that belong in the current tree.
     fn wanted(&self, checkout: &Checkout) -> Result<Plaintexts, Error> {
-        let (generation, mut wanted) = (self.working_copy.generation, Plaintexts::new());
+        let generation = self.working_copy.generation;
+        let mut wanted = Plaintexts::new();
         let candidates = self.candidates(checkout)?;
         if candidates.is_empty() {
             return Ok(wanted);
         }
-        let (base, placed) = (checkout.files(checkout.head(generation)?)?, self.placed(checkout)?);
-        let (root, index) =
-            (checkout.root_in(&self.working_copy.paths.tree), checkout.index(generation)?);
+        let base = checkout.files(checkout.head(generation)?)?;
+        let placed = self.placed(checkout)?;
+        let root = checkout.root_in(&self.working_copy.paths.tree);
+        let index = checkout.index(generation)?;
         for path in candidates {
             let name = secret_path::encrypted(&path);
             let committed = blob_of(base.get(&name)).filter(|_| is_in_index(&index, &name));
@@ -277,8 +283,8 @@ impl TreeSecrets<'_> {
         checkout: &Checkout,
         wanted: &Plaintexts,
     ) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, Error> {
-        let (root, mut outdated) =
-            (checkout.root_in(&self.working_copy.paths.tree), BTreeMap::new());
+        let root = checkout.root_in(&self.working_copy.paths.tree);
+        let mut outdated = BTreeMap::new();
         for (path, blob) in wanted {
             if let Some(content) = blob.map(|blob| self.cached(blob)).transpose()?.flatten()
                 && !is_intact(&root, path, &content)?

@@ -26,7 +26,8 @@ impl TreeSecrets<'_> {
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if a repository cannot be read.
     pub fn restrict_private_keys(&self) -> Result<(), Error> {
-        let (tree, mut keys) = (&self.working_copy.paths.tree, self.working_copy.tracked_files()?);
+        let tree = &self.working_copy.paths.tree;
+        let mut keys = self.working_copy.tracked_files()?;
         keys.retain(|path| restrict_if_private_key(tree, path, OWNER_AND_GROUP));
         if !keys.is_empty() {
             tracing::warn!(

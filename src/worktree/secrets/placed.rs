@@ -70,7 +70,8 @@ pub(crate) fn exclude(checkout: &Checkout, paths: &PlacedPaths) -> Result<(), Er
 
 /// The section comes last, because the last matching pattern wins.
 fn with_section(text: &[u8], paths: &PlacedPaths) -> Vec<u8> {
-    let (mut result, mut is_inside) = (Vec::new(), false);
+    let mut result = Vec::new();
+    let mut is_inside = false;
     for line in text.split_inclusive(|&byte| byte == b'\n') {
         match line {
             BEGIN => is_inside = true,

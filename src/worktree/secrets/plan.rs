@@ -43,7 +43,9 @@ impl TreeSecrets<'_> {
         checkout: &Checkout,
         plan: &CheckoutPlan,
     ) -> Result<Plaintexts, Error> {
-        let (merged, scanned, mut planned) = (&plan.merged.files, &plan.scanned, Plaintexts::new());
+        let merged = &plan.merged.files;
+        let scanned = &plan.scanned;
+        let mut planned = Plaintexts::new();
         let names = merged.keys().chain(plan.upstream.keys());
         let paths = names.filter_map(|name| plaintext_path(checkout, name));
         let paths: BTreeSet<&[u8]> =
@@ -51,8 +53,10 @@ impl TreeSecrets<'_> {
         if paths.is_empty() {
             return Ok(planned);
         }
-        let (tree, placed) = (&self.working_copy.paths.tree, self.placed(checkout)?);
-        let (root, index) = (checkout.root_in(tree), checkout.index(self.working_copy.generation)?);
+        let tree = &self.working_copy.paths.tree;
+        let placed = self.placed(checkout)?;
+        let root = checkout.root_in(tree);
+        let index = checkout.index(self.working_copy.generation)?;
         for path in paths.into_iter().filter(|path| !merged.contains_key(*path)) {
             let name = secret_path::encrypted(path);
             let on_disk = match merged.get(&name) {
@@ -72,7 +76,8 @@ impl TreeSecrets<'_> {
             if blocking_file(merged, path).is_some()
                 || untracked.is_some_and(|(other, _)| other.starts_with(&inside))
             {
-                let (tree, path) = (tree.clone(), checkout.tree_path(path));
+                let tree = tree.clone();
+                let path = checkout.tree_path(path);
                 return Err(Error::FileOrDirectory { tree, path });
             }
             let content = blob.map(|blob| self.cached(blob)).transpose()?.flatten();

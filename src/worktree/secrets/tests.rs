@@ -57,8 +57,8 @@ impl Tree {
             (path.into(), FileVersion { id, mode: FILE })
         };
         let tree = write_tree(repository, &files.iter().map(store).collect()).unwrap();
-        let (tree, author) =
-            (repository.find_tree(tree).unwrap(), Signature::now("a", "a@b").unwrap());
+        let tree = repository.find_tree(tree).unwrap();
+        let author = Signature::now("a", "a@b").unwrap();
         repository.commit(None, &author, &author, "Change", &tree, &[]).unwrap()
     }
 
@@ -138,14 +138,16 @@ fn plaintext_follows_its_secret() {
 
 #[test]
 fn file_in_the_way_is_saved_outside_the_tree_only_if_the_update_is_accepted() {
-    let (secret, plain) = ([("d/a.age", "<two>")], [("d/a", "plaintext two")]);
+    let secret = [("d/a.age", "<two>")];
+    let plain = [("d/a", "plaintext two")];
     let old_secret = ("d/a.age", "<one>");
     for (before, after) in
         [(("d/x", ""), secret), (("d/a", "old"), secret), (old_secret, secret), (old_secret, plain)]
     {
         let mut tree = Tree::with(&[before]);
         fs::write(tree.path("d/a"), "edit").unwrap();
-        let (changes, file) = (tree.changes(), tree.file("d/a"));
+        let changes = tree.changes();
+        let file = tree.file("d/a");
         for is_crash in [false, true] {
             let validators = Validators { staged: None, live: &[&Reject { is_crash }] };
             let outcome = catch_unwind(AssertUnwindSafe(|| tree.try_update(&after, validators)));

@@ -144,7 +144,8 @@ impl<'a> TreeBuilder<'a> {
         {
             return Ok(());
         }
-        let (old, new) = (disk::join(self.old, path), disk::join(self.new, path));
+        let old = disk::join(self.old, path);
+        let new = disk::join(self.new, path);
         match duplicate(&old, &new) {
             // The file was deleted since it was scanned.
             Err(error) if disk::is_absent(&error) => Ok(()),
@@ -211,7 +212,8 @@ impl<'a> TreeBuilder<'a> {
     /// because files cannot be added to a read-only directory.
     fn copy_directory_metadata(&self) -> Result<(), Error> {
         for path in self.directories.iter().rev() {
-            let (old, new) = (disk::join(self.old, path), &disk::join(self.new, path));
+            let old = disk::join(self.old, path);
+            let new = &disk::join(self.new, path);
             if let Some(before) = disk::metadata(&old)?.filter(fs::Metadata::is_dir) {
                 copy_metadata(new, &old, &before, before.mode()).map_err(Error::file(new))?;
             }

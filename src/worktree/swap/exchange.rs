@@ -21,7 +21,8 @@ pub fn exchange_files(one: &Path, other: &Path) -> io::Result<()> {
 /// Syncs the new tree and swaps it with the old one, or moves it into place if there is no old tree. On failure,
 /// nothing has been swapped.
 pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let (new, tree) = (&paths.other_tree, &paths.tree);
+    let new = &paths.other_tree;
+    let tree = &paths.tree;
     sync_file_system(new)?;
     match renameat_with(CWD, new, CWD, tree, RenameFlags::EXCHANGE) {
         Ok(()) => Ok(()),

@@ -143,7 +143,8 @@ impl ParallelWriter {
         let (jobs, queue) = mpsc::sync_channel(MAX_QUEUED_FILES);
         let queue = Arc::new(Mutex::new(queue));
         let start = |_: &usize| {
-            let (queue, result_sender) = (queue.clone(), result_sender.clone());
+            let queue = queue.clone();
+            let result_sender = result_sender.clone();
             Builder::new().spawn_scoped(scope, move || write_queued(&queue, &result_sender)).is_ok()
         };
         // If no thread can be spawned, the calling thread writes the files.

@@ -166,7 +166,8 @@ impl CheckoutPlan {
     /// The status and tree path of each file that the update changes.
     pub fn file_statuses(&self, checkout: &Checkout) -> Vec<(FileStatus, Vec<u8>)> {
         let mut statuses = BTreeMap::new();
-        let (local, merged) = (&self.local_files, &self.merged.files);
+        let local = &self.local_files;
+        let merged = &self.merged.files;
         let conflicting: BTreeSet<&[u8]> = self.merged.conflicting_paths();
         let all: BTreeSet<&Vec<u8>> = local.keys().chain(merged.keys()).collect();
         for path in all {

@@ -41,7 +41,8 @@ pub struct FileSwap<'a> {
 
 impl<'a> FileSwap<'a> {
     pub fn new(working_copy: &'a WorkingCopy, change: SingleFileChange) -> Self {
-        let (paths, checkout) = (&working_copy.paths, &working_copy.checkouts[change.checkout]);
+        let paths = &working_copy.paths;
+        let checkout = &working_copy.checkouts[change.checkout];
         Self { working_copy, paths, checkout, change }
     }
 
@@ -135,7 +136,8 @@ impl<'a> FileSwap<'a> {
     }
 
     fn is_in_index(&self) -> Result<bool, Error> {
-        let (generation, path) = (self.working_copy.generation, &self.change.path);
+        let generation = self.working_copy.generation;
+        let path = &self.change.path;
         if let Some(index) = self.checkout.plain_index(generation) {
             return Ok(index.contains(path));
         }
@@ -193,7 +195,8 @@ impl<'a> FileSwap<'a> {
     pub fn carry_over_edit(&self) -> Result<Vec<Vec<u8>>, Error> {
         let SingleFileChange { path, before, .. } = &self.change;
         let tracked = TreeFiles::from([(path.clone(), *before)]);
-        let (untracked, plaintexts) = (BTreeMap::new(), BTreeSet::new());
+        let untracked = BTreeMap::new();
+        let plaintexts = BTreeSet::new();
         concurrent_edits::carry_over(self.paths, self.checkout, &tracked, &untracked, &plaintexts)
     }
 
@@ -243,7 +246,8 @@ impl<'a> FileSwap<'a> {
     }
 
     fn link_other_files(&self) -> Result<(), Error> {
-        let (tree, copy) = (&self.paths.tree, &self.paths.other_tree);
+        let tree = &self.paths.tree;
+        let copy = &self.paths.other_tree;
         let found = walk(tree, None)?;
         for path in &found.directories {
             let directory = disk::join(copy, path);
@@ -282,7 +286,8 @@ impl<'a> FileSwap<'a> {
             return self.restore_old_file().map(|()| true);
         }
         let target = self.working_copy.head(self.checkout)?;
-        let (before, after) = (self.change.after, self.change.before);
+        let before = self.change.after;
+        let after = self.change.before;
         let inverse = SingleFileChange { before, after, target, ..self.change.clone() };
         let inverse = Self::new(self.working_copy, inverse);
         inverse.write_trial(true)?;

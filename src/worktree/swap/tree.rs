@@ -71,7 +71,8 @@ impl Updater<'_> {
         if validators.live.is_empty() {
             self.build_and_exchange(plans, generation, validators.staged, &intent)?;
         } else {
-            let (seen, new) = (seen.clone(), self.new_files(plans)?);
+            let seen = seen.clone();
+            let new = self.new_files(plans)?;
             let trial = UpdateIntent::Trial { generation, seen, new };
             self.build_and_exchange(plans, generation, validators.staged, &trial)?;
             validators.validate_live(&self.working_copy.paths.tree)?;
@@ -144,12 +145,12 @@ impl Updater<'_> {
         plans: &[CheckoutPlan],
         generation: Generation,
     ) -> Result<(), Error> {
-        let (new_tree, cache) =
-            (&self.working_copy.paths.other_tree, self.working_copy.secrets().cache());
+        let new_tree = &self.working_copy.paths.other_tree;
+        let cache = self.working_copy.secrets().cache();
         discard_other_tree(&self.working_copy.paths)?;
         for (checkout, plan) in self.working_copy.checkouts.iter().zip(plans) {
-            let (old, new) =
-                (checkout.root_in(&self.working_copy.paths.tree), checkout.root_in(new_tree));
+            let old = checkout.root_in(&self.working_copy.paths.tree);
+            let new = checkout.root_in(new_tree);
             let builder = TreeBuilder::new(&checkout.repository, &old, &new, &plan.scanned);
             timed(format_args!("build the new tree of {}", checkout.subcluster), || {
                 let placed = builder.build(&plan.merged.files, (&plan.plaintexts, &cache))?;
@@ -168,8 +169,8 @@ impl Updater<'_> {
         placed: &BTreeMap<Vec<u8>, ScannedFile>,
     ) -> Result<(), Error> {
         let old_index = checkout.index(self.working_copy.generation)?;
-        let (repository, tree) =
-            (checkout.repository.path(), checkout.root_in(&self.working_copy.paths.tree));
+        let repository = checkout.repository.path();
+        let tree = checkout.root_in(&self.working_copy.paths.tree);
         let link = checkout.root_in(&self.working_copy.paths.other_tree).join(".git");
         let mut index =
             generation.create(repository, plan.target, &tree, &link, &checkout.subcluster)?;
@@ -240,7 +241,8 @@ impl Updater<'_> {
 /// Waits if too many files are too recent for the index to record their timestamps, and returns the current time. The
 /// files are not live yet, so they cannot be edited in the meantime.
 fn wait_for_reliable_stats(placed: &BTreeMap<Vec<u8>, ScannedFile>) -> Duration {
-    let (stats, start) = (placed.values().filter_map(|file| file.stat), now());
+    let stats = placed.values().filter_map(|file| file.stat);
+    let start = now();
     if stats.filter(|stat| !stat.is_reliable(start)).count() > MAX_WITHOUT_STAT {
         std::thread::sleep(RELIABLE_AFTER);
     }

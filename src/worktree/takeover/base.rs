@@ -44,15 +44,13 @@ impl SvnCheckout {
             files.extend(all.filter(|(path, _)| path.starts_with(directory.as_bytes())));
         }
         let numbers = self.files.values().map(|file| file.revision).chain([self.revision]);
-        let (oldest, newest) =
-            (commit(numbers.clone().min().unwrap_or(0))?, commit(numbers.max().unwrap_or(0))?);
+        let oldest = commit(numbers.clone().min().unwrap_or(0))?;
+        let newest = commit(numbers.max().unwrap_or(0))?;
         if checkout.files(Some(newest))? == files {
             return Ok(newest);
         }
-        let (author, tree) = (
-            Signature::now("eccfg", "eccfg@localhost")?,
-            repository.find_tree(write_tree(repository, &files)?)?,
-        );
+        let author = Signature::now("eccfg", "eccfg@localhost")?;
+        let tree = repository.find_tree(write_tree(repository, &files)?)?;
         Ok(repository.commit(
             None,
             &author,

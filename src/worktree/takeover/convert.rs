@@ -75,7 +75,8 @@ fn normalize(
     svn: &SvnCheckout,
     modes: &mut ModeDifferences,
 ) -> Result<(), Error> {
-    let (repository, root) = (&checkout.repository, checkout.root_in(&working_copy.paths.tree));
+    let repository = &checkout.repository;
+    let root = checkout.root_in(&working_copy.paths.tree);
     for (path, properties) in &svn.properties {
         let path = path.as_bytes();
         let Some(current) =
@@ -113,8 +114,8 @@ fn record(
     base: Oid,
     svn: &SvnCheckout,
 ) -> Result<(), Error> {
-    let (root, link) =
-        (checkout.root_in(&working_copy.paths.tree), &working_copy.paths.staged_file);
+    let root = checkout.root_in(&working_copy.paths.tree);
+    let link = &working_copy.paths.staged_file;
     working_copy.paths.clear_staged_file()?;
     let mut index = Generation::A.create(
         checkout.repository.path(),

@@ -73,7 +73,8 @@ fn read_directory(
     }
     for entry in &entries {
         let name = entry.field(NAME).replace("\\x5c", "\\");
-        let (path, schedule) = (format!("{prefix}{name}"), entry.field(SCHEDULE));
+        let path = format!("{prefix}{name}");
+        let schedule = entry.field(SCHEDULE);
         checkout.conflicts.extend(entry.has(&CONFLICTS).then(|| path.clone()));
         let is_added = schedule == "add" || entry.has(&[COPIED]) && schedule != "replace";
         match entry.field(KIND) {

@@ -52,7 +52,8 @@ impl TakeoverError {
                 &format!("run `svn cleanup {}`, then try again", shell_quote(root))
             }
             Self::Switched { root, url, paths } => {
-                let (root, path) = (root.display(), printable(paths.first()?.as_bytes()));
+                let root = root.display();
+                let path = printable(paths.first()?.as_bytes());
                 &format!(
                     "to switch the first one back, run `svn switch '{url}/{path}' '{root}/{path}'`"
                 )

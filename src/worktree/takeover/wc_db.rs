@@ -45,7 +45,8 @@ fn checkout(database: &Connection, metadata: &Path) -> rusqlite::Result<SvnCheck
     let paths = |query| -> rusqlite::Result<Vec<String>> {
         database.prepare(query)?.query_map([], |row| row.get(0))?.collect()
     };
-    let (conflicts, switched) = (paths(CONFLICTS)?, paths(SWITCHED)?);
+    let conflicts = paths(CONFLICTS)?;
+    let switched = paths(SWITCHED)?;
     let mut checkout = SvnCheckout {
         url,
         revision: revision as usize,

@@ -67,7 +67,8 @@ impl Connection {
                 Raw::trusting(&endpoint.certificate, socket, b"http/1.1")?
             }
         };
-        let (authorization, length) = (&endpoint.authorization, body.len());
+        let authorization = &endpoint.authorization;
+        let length = body.len();
         let head = format!(
             "{line} HTTP/1.1\r\nhost: localhost\r\nauthorization: {authorization}\r\n\
              content-type: application/x-git-receive-pack-request\r\ncontent-length: {length}\r\n\r\n"

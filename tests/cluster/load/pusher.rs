@@ -112,8 +112,8 @@ fn commit(repository: &Repository, content: &str) -> Result<Push, git2::Error> {
     let mut tree = repository.treebuilder(Some(&parent.tree()?))?;
     tree.insert(FILE, blob, 0o100_644)?;
     let tree = tree.write()?;
-    let (who, content) =
-        (Signature::now("Editor", "editor@example.com")?, repository.find_tree(tree)?);
+    let who = Signature::now("Editor", "editor@example.com")?;
+    let content = repository.find_tree(tree)?;
     let new = repository.commit(Some(BOOT), &who, &who, "Add a line", &content, &[&parent])?;
     let mut pack = repository.packbuilder()?;
     for object in [new, tree, blob] {

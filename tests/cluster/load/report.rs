@@ -70,7 +70,9 @@ impl LoadReport {
 
 impl fmt::Display for LoadReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (commits, reads, failures) = (self.commits.len(), self.reads, self.failures.len());
+        let commits = self.commits.len();
+        let reads = self.reads;
+        let failures = self.failures.len();
         write!(f, "{commits} commits, {failures} failed attempts, {reads} reads")
     }
 }

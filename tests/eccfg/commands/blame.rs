@@ -35,7 +35,8 @@ fn blame_follows_renames_and_marks_local_changes() {
 #[test]
 fn commit_behind_the_server_has_the_revision_number_from_the_server() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("one.conf", "one\n");
     two.commit_file("two.conf", "two\n");
     assert!(two.ok("blame two.conf").starts_with("3  admin "));

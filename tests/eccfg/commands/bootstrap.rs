@@ -218,7 +218,8 @@ fn listed_server_that_was_never_started_gets_instructions_to_join() {
 
 #[test]
 fn server_remains_standalone_if_the_account_may_not_admit_it() {
-    let (server, local_server) = (Server::start(), Server::start());
+    let server = Server::start();
+    let local_server = Server::start();
     let machine = Machine::new(&server);
     let layout = ecconfigd_base::layout::Layout::new(&machine.root);
     fs::create_dir_all(layout.certificates()).unwrap();

@@ -293,7 +293,8 @@ fn subcluster_and_global_get_separate_revisions() {
 #[test]
 fn concurrent_changes_to_other_files_do_not_block_a_commit() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("default/one.conf", "one\n");
     two.write("default/two.conf", "two\n");
     let stdout = two.ok("commit --add-all -m Two");
@@ -321,7 +322,8 @@ fn concurrent_changes_to_other_files_do_not_block_a_commit() {
 #[test]
 fn concurrent_changes_to_the_same_files_abort_the_commit() {
     let server = Server::start_without_validation();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.write("default/common.conf", "one\n");
     one.write("default/ecelerity.conf", "one\n");
     one.ok("commit -m One");
@@ -342,7 +344,8 @@ fn concurrent_changes_to_the_same_files_abort_the_commit() {
 #[test]
 fn identical_concurrent_change_is_not_a_conflict() {
     let server = Server::start_without_validation();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("default/common.conf", "same\n");
     two.write("default/common.conf", "same\n");
     let stdout = two.ok("commit -m Two");
@@ -356,7 +359,8 @@ fn identical_concurrent_change_is_not_a_conflict() {
 #[test]
 fn contents_are_preserved_byte_for_byte() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.write("bytes/crlf.conf", "a\r\nb\r\n");
     one.write("bytes/empty.conf", "");
     one.write("bytes/binary", [0, 159, 146, 150, 13, 10, 0]);
@@ -382,7 +386,8 @@ fn contents_are_preserved_byte_for_byte() {
 #[test]
 fn executable_bit_is_versioned() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("run.sh", "#!/bin/sh\n");
     two.ok("pull");
     two.chmod("run.sh", 0o600);
@@ -398,7 +403,8 @@ fn executable_bit_is_versioned() {
 #[test]
 fn path_can_change_between_file_directory_and_symlink() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("thing", "file\n");
     two.ok("pull");
     one.remove("thing");
@@ -491,7 +497,8 @@ fn changes_staged_with_git_are_committed() {
 #[test]
 fn commit_made_with_git_remains_a_local_change() {
     let server = Server::start_without_validation();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     two.write("default/common.conf", "changed\n");
     two.git(".", &["commit", "--quiet", "--all", "-m", "Manual commit"]);
     two.git(".", &["switch", "--quiet", "-c", "topic"]);
@@ -509,7 +516,8 @@ fn commit_made_with_git_remains_a_local_change() {
 #[test]
 fn conflict_in_global_also_aborts_the_subcluster_commit() {
     let server = Server::start_without_validation();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("global/all.conf", "one\n");
     two.write("default/common.conf", "two\n");
     two.write("global/all.conf", "two\n");

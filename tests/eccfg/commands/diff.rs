@@ -84,7 +84,8 @@ fn diff_accepts_git_and_svn_revision_syntax() {
 #[test]
 fn diff_server_shows_unpulled_changes_without_applying_them() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("default/new.conf", "new\n");
     one.commit_file("global/all.conf", "all\n");
     two.write("default/common.conf", "local\n");

@@ -56,7 +56,8 @@ fn commands_of_the_guide_print_what_it_shows() {
 #[test]
 fn reported_search_path_is_used_by_other_nodes_and_by_the_server() {
     let mut server = Server::start_without_validation();
-    let (desk, edge) = (node_with_files_of_the_guide(&server), Machine::named(&server, "edge1"));
+    let desk = node_with_files_of_the_guide(&server);
+    let edge = Machine::named(&server, "edge1");
     desk.commit_file("peer/edge.conf", "Message_Expiration = 7\n");
     let conf = "/opt/msys/ecelerity/etc/conf";
     let environment =

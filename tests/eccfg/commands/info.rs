@@ -12,7 +12,8 @@ fn info_prints_the_lines_of_svn_info() {
     let first = machine.git(".", &["rev-list", "--max-parents=0", "HEAD"]);
     let date = machine.git(".", &["log", "-1", "--format=%cd", "--date=iso"]);
     let head = machine.git(".", &["rev-parse", "HEAD"]);
-    let (path, root) = (machine.conf.display(), server.url("/config/default"));
+    let path = machine.conf.display();
+    let root = server.url("/config/default");
     assert_eq!(
         info,
         format!(

@@ -121,7 +121,8 @@ fn log_follows_renames_and_deletions() {
 #[test]
 fn log_notes_newer_revisions_on_the_server() {
     let mut server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("new.conf", "1\n");
     one.commit_file("new.conf", "2\n");
     let printed = two.warns("log");

@@ -8,7 +8,8 @@ const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", 
 #[test]
 fn up_to_date_nodes_get_one_row_each_and_exit_status_0() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.fails(1, "nodes");
     assert_eq!(one.node_states("nodes"), ["pending"; 2], "the bootstrap sends a report");
     one.ok("pull");
@@ -53,7 +54,8 @@ fn failed_and_behind_options_filter_the_list() {
 #[test]
 fn exit_status_is_1_until_a_lagging_node_has_pulled() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.ok("pull");
     two.ok("pull");
     one.commit_file("new.conf", "new\n");
@@ -71,7 +73,8 @@ fn exit_status_is_1_until_a_lagging_node_has_pulled() {
 #[test]
 fn single_node_can_be_shown_and_totals_count_nodes_not_rows() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.ok("pull");
     two.ok("pull");
     one.commit_file("new.conf", "new\n");
@@ -91,7 +94,8 @@ fn single_node_can_be_shown_and_totals_count_nodes_not_rows() {
 #[test]
 fn resolved_conflict_is_cleared_immediately() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.commit_file("both.conf", "one\n");
     two.write("both.conf", "two\n");
     two.fails(1, "pull --manual");
@@ -114,7 +118,8 @@ fn resolved_conflict_is_cleared_immediately() {
 #[test]
 fn list_shows_why_a_node_is_behind() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.write("both.conf", "one\n");
     two.write("both.conf", "two\n");
     one.ok("commit --add-all -m One");
@@ -132,7 +137,8 @@ fn list_shows_why_a_node_is_behind() {
 #[test]
 fn failed_reload_is_shown_until_it_succeeds() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.commit_file("new.conf", "new\n");
     assert_eq!(two.pull_while_down("echo no memory; false").status.code(), Some(7));
     let printed = one.fails(1, "nodes default");
@@ -154,7 +160,8 @@ fn failed_reload_is_shown_until_it_succeeds() {
 #[test]
 fn machines_with_the_same_name_are_a_conflict_in_one_row() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta"), Machine::named(&server, "mta"));
+    let one = Machine::named(&server, "mta");
+    let two = Machine::named(&server, "mta");
     // A clone of a machine has its key.
     std::fs::copy(one.etc(".eccfg/key"), two.etc(".eccfg/key")).unwrap();
     two.ok("pull");
@@ -170,7 +177,8 @@ fn machines_with_the_same_name_are_a_conflict_in_one_row() {
 #[test]
 fn node_can_be_removed_under_both_command_names() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.ok("pull");
     two.ok("pull");
     let printed = one.fails(1, "nodes remove MTA2");

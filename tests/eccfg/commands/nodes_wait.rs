@@ -8,7 +8,8 @@ use crate::machine::Machine;
 #[test]
 fn returns_when_the_last_node_runs_the_revision() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.ok("pull");
     two.ok("pull");
     assert_eq!(one.ok("nodes wait 1"), "All 2 nodes of default are running revision 1.\n");
@@ -31,7 +32,8 @@ fn returns_when_the_last_node_runs_the_revision() {
 #[test]
 fn fails_immediately_when_a_node_rejects_the_revision() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.ok("pull");
     let clone = server.git().clone_of("default");
     clone.push_file("new.conf", "new\n");
@@ -53,7 +55,8 @@ fn fails_immediately_when_a_node_rejects_the_revision() {
 #[test]
 fn fails_immediately_when_a_node_has_reverted() {
     let server = Server::start();
-    let (one, two) = (Machine::named(&server, "mta1"), Machine::named(&server, "mta2"));
+    let one = Machine::named(&server, "mta1");
+    let two = Machine::named(&server, "mta2");
     one.ok("pull");
     two.ok("pull");
     one.commit_file("new.conf", "new\n");

@@ -27,7 +27,8 @@ fn up_to_date_pull_prints_ok_and_records_only_the_time_of_its_health_check() {
 #[test]
 fn lists_changed_files_and_reloads_once() {
     let server = Server::start_without_validation();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.write("default/ecelerity.conf", "changed\n");
     one.write("default/new.conf", "new\n");
     one.remove("default/common.conf");
@@ -75,7 +76,8 @@ fn debug_logs_each_step_with_its_duration() {
 #[test]
 fn local_changes_are_merged() {
     let server = Server::start();
-    let (one, two) = (Machine::new(&server), Machine::new(&server));
+    let one = Machine::new(&server);
+    let two = Machine::new(&server);
     server.git().clone_of("default").push_file("x.conf", "1\n2\n3\n4\n5\n6\n7\n8\n9\n");
     one.bootstrap("");
     two.bootstrap("");
@@ -150,7 +152,8 @@ fn theirs_keeps_the_upstream_side() {
 #[test]
 fn manual_leaves_conflict_markers_and_blocks_commits() {
     let pair = ConflictingPair::new();
-    let (one, two) = (&pair.one, &pair.two);
+    let one = &pair.one;
+    let two = &pair.two;
     let printed = two.fails(1, "pull --manual");
     for path in ["both.conf", "gone.conf", "left.conf", "new.conf"] {
         assert_eq!(printed.matches(&format!("C    {path}")).count(), 1, "{path}: {printed}");
@@ -209,7 +212,8 @@ fn warns_when_the_current_directory_is_in_the_old_tree() {
 #[test]
 fn warns_about_the_current_directory_even_if_no_file_changed() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.commit_file("new.conf", "new\n");
     two.write("new.conf", "new\n");
     let output = two.eccfg(&["pull"]).current_dir(&two.conf).output().unwrap();
@@ -490,7 +494,8 @@ impl ConflictingPair {
             clone.write(name, "old\n");
         }
         clone.push_file("left.conf", "old\n");
-        let (one, two) = (Machine::of(&server), Machine::of(&server));
+        let one = Machine::of(&server);
+        let two = Machine::of(&server);
         one.write("both.conf", "theirs\n");
         one.write("left.conf", "theirs\n");
         one.write("new.conf", "theirs\n");
@@ -526,7 +531,8 @@ fn works_from_a_deleted_current_directory() {
 fn manual_keeps_the_local_side_of_binary_files_and_symlinks_and_marks_them() {
     use std::os::unix::fs::symlink;
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     one.write("binary", [0, 1]);
     symlink("old", one.conf.join("link")).unwrap();
     one.ok("commit --add-all -m Both");
@@ -642,7 +648,8 @@ fn file_and_directory_with_the_same_name_conflict() {
 #[test]
 fn dry_run_shows_what_would_change_and_changes_nothing() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     assert_eq!(two.ok("pull --dry-run"), "Already up to date.\n");
     one.commit_file("default/new.conf", "new\n");
     let printed = two.ok("pull --dry-run");

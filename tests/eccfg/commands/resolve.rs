@@ -87,7 +87,8 @@ fn one_side_can_be_chosen_for_one_file_or_all() {
 #[test]
 fn choosing_a_side_keeps_the_cleanly_merged_hunks() {
     let server = Server::start();
-    let (one, two) = (Machine::of(&server), Machine::of(&server));
+    let one = Machine::of(&server);
+    let two = Machine::of(&server);
     let lines = |first: &str, last: &str| format!("{first}\n2\n3\n4\n5\n6\n{last}\n");
     one.commit_file("x.conf", lines("1", "7"));
     two.ok("pull");

@@ -10,8 +10,9 @@ const HISTORY: &str = "cd boot/default; mkdir empty; ln -s a.conf link
 
 /// A server, and a node that was checked out with this Subversion client.
 fn site(client: &str) -> (Server, Svn, Machine) {
-    let (server, svn, global) =
-        (Server::start(), Svn::new("west", HISTORY), Svn::new("global", ""));
+    let server = Server::start();
+    let svn = Svn::new("west", HISTORY);
+    let global = Svn::new("global", "");
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=west\nrepo=local\n");
     svn.run(&format!("{client} checkout $URL/boot {:?}", machine.conf));
@@ -101,7 +102,8 @@ fn subversion_1_6_working_copy_is_converted() {
 #[ignore = "needs Subversion"]
 fn diverged_outdated_or_conflicted_working_copy_is_rejected() {
     let (server, svn, machine) = site("svn");
-    let (other, before) = (Svn::new("west", ""), machine.files());
+    let other = Svn::new("west", "");
+    let before = machine.files();
     for (script, reason) in [
         ("", "but the server's latest is 1"),
         (&HISTORY.replace("# $n", "# other"), "does not match this working copy"),

@@ -140,7 +140,8 @@ fn switched_path_and_different_history_have_distinct_errors() {
 
 #[test]
 fn modified_files_match_svn_status() {
-    let (executable, id) = (("svn:executable", "*"), ("svn:keywords", "Id"));
+    let executable = ("svn:executable", "*");
+    let id = ("svn:keywords", "Id");
     let native = ("svn:eol-style", "native");
     // The name, the properties, the text in the repository and the text on disk.
     let files: [(&str, &[_], &str, &str); 10] = [

@@ -7,7 +7,8 @@ use crate::machine::Machine;
 
 #[test]
 fn unknown_key_is_rejected_until_it_is_trusted() {
-    let (first, second) = (Server::start(), Server::start());
+    let first = Server::start();
+    let second = Server::start();
     let machine = Machine::of(&first);
     let moved = Machine::new(&second);
     machine.write_etc("cluster.boot", &format!("cluster_name=default\nrepo={}\n", moved.server));

@@ -6,7 +6,8 @@ use crate::machine::Machine;
 #[test]
 fn two_nodes_share_a_configuration() {
     let server = Server::start_without_validation();
-    let (boot, two) = (Machine::new(&server), Machine::new(&server));
+    let boot = Machine::new(&server);
+    let two = Machine::new(&server);
     for (node, name) in [(&boot, "boot"), (&two, "two")] {
         node.write_etc("cluster.boot", &format!("cluster_name=default\nnode_name={name}\n"));
         assert!(node.bootstrap("-u admin").contains("/conf/default/ecelerity.conf\n"));

@@ -121,7 +121,8 @@ fn finishes_a_running_update_before_exiting() {
     let machine = machine(&server);
     machine.ok("pull");
     let mut command = machine.eccfg(&["watch"]);
-    let (began, ended) = (machine.root.join("began"), machine.root.join("ended"));
+    let began = machine.root.join("began");
+    let ended = machine.root.join("ended");
     let reload = format!(
         "touch '{}'; until [ -e '{}/go' ]; do sleep 0.05; done; touch '{}'",
         began.display(),

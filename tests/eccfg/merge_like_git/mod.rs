@@ -106,7 +106,8 @@ impl Case {
         self.base.iter().any(|(path, file)| {
             let base = lines(file);
             sides.iter().any(|(one, other)| {
-                let (one, other) = (versions(one, path, &base), versions(other, path, &base));
+                let one = versions(one, path, &base);
+                let other = versions(other, path, &base);
                 base.iter().enumerate().any(|(number, line)| {
                     let changes_next = |lines: &Vec<&[u8]>| {
                         let found = lines.iter().position(|other| other == line);
@@ -130,7 +131,9 @@ impl Case {
 
     /// The differences between the sides, for the report of a failed comparison.
     fn describe(&self) -> String {
-        let (base, local, upstream) = (&self.base, &self.local, self.newest());
+        let base = &self.base;
+        let local = &self.local;
+        let upstream = self.newest();
         let mut description = format!("new files are staged: {}\n", self.is_added);
         let mut paths: Vec<_> = base.keys().chain(local.keys()).chain(upstream.keys()).collect();
         paths.sort();
@@ -273,7 +276,8 @@ impl Comparison {
         let mut mismatches = String::new();
         let paths: BTreeSet<&String> = found.keys().chain(expected.keys()).collect();
         for path in paths {
-            let (found, expected) = (found.get(path), expected.get(path));
+            let found = found.get(path);
+            let expected = expected.get(path);
             if found.map(without_labels) != expected.map(without_labels) {
                 mismatches += &format!("{path}\n  found    {found:?}\n  expected {expected:?}\n");
             }
@@ -282,14 +286,16 @@ impl Comparison {
     }
 
     fn save(&self) {
-        let (etc, saved) = (self.machine.etc(""), self.machine.root.join("saved"));
+        let etc = self.machine.etc("");
+        let saved = self.machine.root.join("saved");
         let _ = fs::remove_dir_all(&saved);
         // eccfg never writes into an existing file, so hard links are enough.
         succeeds(Command::new("cp").arg("-al").args([etc, saved]).output().unwrap());
     }
 
     fn restore(&self) {
-        let (etc, saved) = (self.machine.etc(""), self.machine.root.join("saved"));
+        let etc = self.machine.etc("");
+        let saved = self.machine.root.join("saved");
         fs::remove_dir_all(&etc).unwrap();
         succeeds(Command::new("cp").arg("-al").args([saved, etc]).output().unwrap());
     }

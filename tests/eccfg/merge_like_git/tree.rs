@@ -56,7 +56,8 @@ pub fn of_git(repository: &Repository, id: &str) -> Tree {
     tree.walk(TreeWalkMode::PreOrder, |directory, entry| {
         if let Ok(blob) = repository.find_blob(entry.id()) {
             let path = format!("{directory}{}", entry.name().unwrap());
-            let (mode, content) = (entry.filemode() as u32, blob.content().to_owned());
+            let mode = entry.filemode() as u32;
+            let content = blob.content().to_owned();
             files.insert(path, File { mode, content });
         }
         TreeWalkResult::Ok

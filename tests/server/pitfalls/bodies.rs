@@ -9,7 +9,8 @@ use crate::fixture::{Clone, Raw, Server, authorization, pack, run_with_input, su
 fn pitfall_3_git_gzips_long_fetches() {
     let server = Server::start();
     for git in server.gits(&["0", "2"]) {
-        let (one, other) = (git.clone_of("default"), git.clone_of("default"));
+        let one = git.clone_of("default");
+        let other = git.clone_of("default");
         create_commits(&other);
         let head = one.push_file("default/a.conf", one.rev("HEAD"));
         let trace = traced(&other, &["fetch"]).to_lowercase();

@@ -109,7 +109,8 @@ fn pitfall_4_exactly_one_nak_is_sent() {
 fn pitfall_5_merges_are_fetched_with_all_their_parents() {
     let server = Server::start();
     for git in server.gits(&["0", "2"]) {
-        let (old, clone) = (git.clone_of("default"), git.clone_of("default"));
+        let old = git.clone_of("default");
+        let clone = git.clone_of("default");
         merge(&clone);
         succeeds(clone.git(&["push", "--quiet"]));
         for fetched in [old, git.clone_of("default")] {

@@ -132,7 +132,8 @@ fn pitfall_10_body_sizes_are_limited() {
 #[ignore = "sends 2 GiB"]
 fn pitfall_10_oversized_push_is_rejected_in_its_report() {
     let server = Server::start();
-    let (zero, new) = ("0".repeat(40), "1".repeat(40));
+    let zero = "0".repeat(40);
+    let new = "1".repeat(40);
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(&push_body(zero, new, "refs/heads/large", b"PACK")).unwrap();
     file.as_file().set_len((2 << 30) + 1).unwrap();

@@ -139,7 +139,8 @@ fn pitfall_8_exactly_one_concurrent_push_from_the_same_commit_wins() {
         .collect();
     let replies: Vec<String> = thread::scope(|scope| {
         let start = |(_, body): &'_ (String, Vec<u8>)| {
-            let (server, body) = (&server, body.clone());
+            let server = &server;
+            let body = body.clone();
             scope.spawn(move || receive_pack(server, &body).text())
         };
         let running: Vec<_> = pushes.iter().map(start).collect();
@@ -159,7 +160,8 @@ fn pitfall_8_wrong_old_value_changes_nothing() {
     let first = clone.rev("HEAD");
     let second = clone.push_file("default/a.conf", "a\n");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
-    let (zero, none) = ("0".repeat(40), "1".repeat(40));
+    let zero = "0".repeat(40);
+    let none = "1".repeat(40);
     // All of these have a wrong old value. The first is also not a fast-forward.
     for (name, old, new) in [
         ("refs/heads/topic", &first, &first),

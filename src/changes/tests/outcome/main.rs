@@ -36,7 +36,8 @@ fn one_administrator_cannot_get_unapproved_files_to_a_node() {
     let accepted = RefCell::new(BTreeSet::new());
     let result = TestRunner::new_with_rng(config, random).run(&scenario, |scenario| {
         let (unrestricted, rules, has_waves, restricted) = scenario;
-        let (mut site, mut oracle) = (TestSite::new(), ApprovalOracle::new(rules));
+        let mut site = TestSite::new();
+        let mut oracle = ApprovalOracle::new(rules);
         for request in &unrestricted {
             oracle.accept_everything(&site);
             site.perform(request);

@@ -104,7 +104,8 @@ impl ApprovalOracle {
         }
         let mut current = BTreeMap::new();
         for name in site.names().into_iter().filter(|name| !self.is_exempt(name)) {
-            let (before, revisions) = (&self.revisions[name], site.revisions(name));
+            let before = &self.revisions[name];
+            let revisions = site.revisions(name);
             assert!(revisions.starts_with(before), "the revisions of {name} were renumbered");
             revisions[before.len()..].iter().for_each(|id| check(name, *id, "a revision"));
             let live = revisions.last().map(|id| self.files(site, name, *id)).unwrap_or_default();

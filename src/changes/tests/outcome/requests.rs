@@ -120,7 +120,9 @@ pub fn rules() -> impl Strategy<Value = Rules> {
 pub fn request() -> impl Strategy<Value = Request> {
     use RolloutAction::{Abort, Pause, Promote, Resume, Retry};
     let from = |first: usize| select(&SUBCLUSTERS[first..]);
-    let (name, not_global, deletable) = (|| from(0), || from(1), || from(2));
+    let name = || from(0);
+    let not_global = || from(1);
+    let deletable = || from(2);
     let file = || select(&[RELAY, RELAY, "default/note.txt", SETTINGS][..]);
     let edit = prop_oneof![
         4 => file().prop_map(FileEdit::Write),

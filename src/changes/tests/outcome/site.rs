@@ -149,7 +149,8 @@ impl TestSite {
 
     /// Returns `None` if the request is rejected.
     pub fn perform(&mut self, request: &Request) -> Option<Shown> {
-        let (spool, attacker) = (&self.dir.path().to_owned(), &author(ATTACKER));
+        let spool = &self.dir.path().to_owned();
+        let attacker = &author(ATTACKER);
         let mut shown = Shown::new();
         match *request {
             Request::Push { to, branch, base, ref edits, merge, now } => {
@@ -171,7 +172,8 @@ impl TestSite {
             Request::Read(name) => _ = self.read.insert(name, self.read_proposal(name)?),
             Request::Approve(name) => shown = self.approve(name)?,
             Request::Rollback { of, revision } => {
-                let (subcluster, newest) = (self.store.get(of).ok()?, self.head(of)?.revision);
+                let subcluster = self.store.get(of).ok()?;
+                let newest = self.head(of)?.revision;
                 let history = prepare::ChangeHistory { store: &self.store, record: &|_, _| None };
                 let selection = history.after(of, 1 + revision as u64 % newest).ok()?;
                 let files = NewFiles::Undone(selection.changes.parts.first()?);
@@ -181,7 +183,8 @@ impl TestSite {
                 self.push(of, ATTACKER, ChangeSource::Push, &[boot], Some(&pack))?;
             }
             Request::Overlay { from, to } => {
-                let (source, target) = (self.store.get(from).ok()?, self.store.get(to).ok()?);
+                let source = self.store.get(from).ok()?;
+                let target = self.store.get(to).ok()?;
                 let commit = source.head().ok()?.commit;
                 let copied =
                     prepare::OverlaidFiles { source: &source, commit, secrets: Default::default() };
@@ -256,8 +259,8 @@ impl TestSite {
     fn read_proposal(&self, name: &str) -> Option<ReadProposal> {
         let review = self.review(name)?;
         let commit = review.halves[0].proposal.commit;
-        let (files, patch) =
-            (self.files(name, commit), review.patch(false, |_| Default::default()).unwrap().text());
+        let files = self.files(name, commit);
+        let patch = review.patch(false, |_| Default::default()).unwrap().text();
         let paths =
             patch.lines().filter_map(|line| line.strip_prefix("diff --git a/")?.split(' ').next());
         let paths = paths.map(|path| path.strip_prefix("global/").unwrap_or(path));
@@ -449,7 +452,9 @@ impl TestSite {
     fn control(&mut self, name: &str, action: RolloutAction) -> Option<()> {
         let settings = &active_settings(&self.store).unwrap().settings;
         let status = replicated_status(&self.states, |name| self.newest(name), settings, name);
-        let (subcluster, release, by) = (name.into(), status.target(action)?, ATTACKER.into());
+        let subcluster = name.into();
+        let release = status.target(action)?;
+        let by = ATTACKER.into();
         self.plan(
             Some(PlannerCommand::Control { subcluster, action, release, stop_time: None, by }),
             false,
@@ -515,7 +520,8 @@ impl TestSite {
 
     pub fn files(&self, name: &str, commit: Id) -> SiteTree {
         let read = || {
-            let (repository, mut files) = (self.repository(name), SiteTree::new());
+            let repository = self.repository(name);
+            let mut files = SiteTree::new();
             let tree = repository.find_commit(commit.into()).unwrap().tree().unwrap();
             let walked = tree.walk(TreeWalkMode::PreOrder, |dir, entry| {
                 if entry.kind() == Some(ObjectType::Blob) {

@@ -39,7 +39,8 @@ fn heading(visit: &Visit) -> Page {
 }
 
 fn add_tokens(visit: &Visit, page: &mut Page) -> Result<(), Error> {
-    let (app, caller) = (&visit.app, &visit.visitor.caller);
+    let app = &visit.app;
+    let caller = &visit.visitor.caller;
     let mut own = list(visit)?;
     own.retain(|token| token.account == caller.account.name);
     // Not paginated: after a failed POST, the links would contain the form's password.
@@ -96,7 +97,8 @@ pub(crate) fn create_token(visit: &Visit) -> Result<Response<Body>, Error> {
 }
 
 fn create(visit: &Visit) -> Result<CreatedToken, Error> {
-    let (value, caller) = (|name| visit.parameters.get(name), &visit.visitor.caller);
+    let value = |name| visit.parameters.get(name);
+    let caller = &visit.visitor.caller;
     if !visit.is_password_confirmed {
         return Err(Error::Forbidden("incorrect password\nnote: no token was created".into()));
     }

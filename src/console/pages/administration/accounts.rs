@@ -11,7 +11,8 @@ use crate::pages::phrases::ago;
 use crate::visit::Visit;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
-    let (app, caller) = (&visit.app, &visit.visitor.caller);
+    let app = &visit.app;
+    let caller = &visit.visitor.caller;
     let accounts = credentials::accounts::list(app);
     let (shown, links) = visit.paged(accounts.len(), ROWS_PER_PAGE);
     let accounts = &accounts[shown];

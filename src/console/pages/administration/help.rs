@@ -6,7 +6,8 @@ use crate::html::{Card, Page, Paragraph, Preformatted};
 use crate::visit::Visit;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
-    let (host, account) = (&visit.host, &visit.visitor.caller.account.name);
+    let host = &visit.host;
+    let account = &visit.visitor.caller.account.name;
     let fingerprint = visit.app.tls.fingerprint();
     let pin = visit.app.tls.key();
     let mut page = Page::new("Help");

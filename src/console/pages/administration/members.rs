@@ -33,7 +33,8 @@ fn table(visit: &Visit) -> HtmlTable {
     };
     let log = &visit.app.log;
     if visit.members.is_empty() {
-        let (name, problem) = (log.members().own_name(), log.impairment().map(|it| it.to_string()));
+        let name = log.members().own_name();
+        let problem = log.impairment().map(|it| it.to_string());
         let row = [Phrase::strong(name), "standalone".into(), state(problem)];
         return HtmlTable::new(["Server", "Role", "State"], [row]);
     }

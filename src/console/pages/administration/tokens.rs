@@ -122,7 +122,8 @@ pub(crate) fn revoke(visit: &Visit) -> Result<Response<Body>, Error> {
         api_tokens::revoke(planner, &id, revokes_nodes)
     });
     let revocation = Handle::current().block_on(revocation)?;
-    let (token, missed) = (&revocation.status, revocation.missed.join(", "));
+    let token = &revocation.status;
+    let missed = revocation.missed.join(", ");
     let mut page = Page::new(format!("Revoked token {}/{}", token.account, token.name));
     let warning = format!(
         "These servers did not respond, and accept the token for reading until they reconnect: {missed}."

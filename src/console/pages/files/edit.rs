@@ -87,14 +87,15 @@ impl<'a> EditSession<'a> {
             let text = "only small UTF-8 files can be edited here\nhint: use git or eccfg instead";
             return Err(Error::BadRequest(text.into()));
         }
-        let (page, path) =
-            (page_at(&at, format!("Edit {}", at.path), Some("Edit")), at.path.into());
+        let page = page_at(&at, format!("Edit {}", at.path), Some("Edit"));
+        let path = at.path.into();
         Ok(Self { visit, at, path, original, page, marks: BTreeMap::new(), confirmation: None })
     }
 
     fn new_file(visit: &'a Visit, at: BrowsedLocation<'a>, path: &str) -> Self {
         let page = page_at(&at, format!("New file in {}", at.name), Some("New file"));
-        let (path, original) = (path.trim().trim_start_matches('/').into(), BrowsedPath::Missing);
+        let path = path.trim().trim_start_matches('/').into();
+        let original = BrowsedPath::Missing;
         Self { visit, at, path, original, page, marks: BTreeMap::new(), confirmation: None }
     }
 
@@ -230,7 +231,8 @@ impl<'a> EditSession<'a> {
 
     /// Adds the form. The Enter key activates the first button, so that button must not commit.
     fn into_page(mut self, text: &str) -> Page {
-        let (visit, mut card) = (self.visit, Card::new(""));
+        let visit = self.visit;
+        let mut card = Card::new("");
         if self.original.text() != placeholders::insert(self.original.text()) {
             card = card.with(Paragraph::muted(
                 "Keys and passwords are shown as placeholders. Leave one to keep its value, or replace it with a new value.",

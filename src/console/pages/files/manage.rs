@@ -87,7 +87,8 @@ fn rename(at: &BrowsedLocation<'_>, to: &str) -> Result<FileOperation, Error> {
 }
 
 fn preview_rename(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
-    let (at, to) = (file(visit)?, new_path(visit));
+    let at = file(visit)?;
+    let to = new_path(visit);
     let mut page = start_page(&at, "Rename", failure);
     let (shown, style) =
         if to.is_empty() { (at.path, ButtonStyle::Primary) } else { (to, ButtonStyle::Plain) };

@@ -210,7 +210,8 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
         page.add(secret_placeholder());
         return Ok(page);
     }
-    let (blamed, mut above) = (browse::blame(&at.subcluster, at.revision, at.path)?, None);
+    let blamed = browse::blame(&at.subcluster, at.revision, at.path)?;
+    let mut above = None;
     add_lines(visit, &at, &text, &mut page, |index| {
         let revision = *blamed.get(index)?;
         if above.replace(revision) == Some(revision) {

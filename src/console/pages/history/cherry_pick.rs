@@ -45,7 +45,8 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
 }
 
 fn preview(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
-    let (at, to) = (visit.location()?, visit.parameters.get("to"));
+    let at = visit.location()?;
+    let to = visit.parameters.get("to");
     let info = browse::revision_info(&at.subcluster, at.revision)?;
     let title = format!("Cherry-pick revision {} of {}", at.revision, at.name);
     let mut page = action_page(&at, title, "Cherry-pick", failure);
@@ -77,7 +78,8 @@ fn add_preview(
     page: &mut Page,
 ) -> Result<(), Error> {
     let to = visit.parameters.get("to");
-    let (target, merged) = (visit.app.store.get(to)?, merge(visit, at, PickPurpose::Preview)?);
+    let target = visit.app.store.get(to)?;
+    let merged = merge(visit, at, PickPurpose::Preview)?;
     if !merged.conflicts.is_empty() {
         let explanation = format!(
             "The lines or files that this revision changes are different in {to}. Cherry-pick the earlier revisions first, or make the change in the editor."
@@ -131,7 +133,8 @@ pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
 }
 
 fn commit(visit: &Visit) -> Result<Response<Body>, Error> {
-    let (at, target) = (visit.location()?, visit.app.store.get(visit.parameters.get("to"))?);
+    let at = visit.location()?;
+    let target = visit.app.store.get(visit.parameters.get("to"))?;
     // Checked before the merge, which reads secrets and may create a key.
     previewed(visit, target.head()?.revision)?;
     let typed = visit.parameters.get("message").trim();

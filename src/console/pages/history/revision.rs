@@ -73,8 +73,8 @@ fn commit_facts(
         forced.map(|reason| Phrase::badge(Tone::Warning, "Forced despite errors") + " " + reason);
     let origin = origin_of(&info.message).and_then(|origin| {
         let (name, number) = origin.split_once(':')?;
-        let (number, head) =
-            (number.parse().ok()?, visit.app.store.get(name).ok()?.snapshot().head?);
+        let number = number.parse().ok()?;
+        let head = visit.app.store.get(name).ok()?.snapshot().head?;
         (1..=head.revision).contains(&number).then(|| revision_link(name, number))
     });
     Ok(FactList::new([

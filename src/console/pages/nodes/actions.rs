@@ -21,7 +21,8 @@ use crate::visit::Visit;
 
 /// Adds the buttons that the visitor may use.
 pub(super) fn add_buttons(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
-    let (name, subcluster) = (row.node(), row.subcluster());
+    let name = row.node();
+    let subcluster = row.subcluster();
     let may = |action| visit.visitor.caller.may(&visit.app, action);
     if may(Action::DirectRollout(subcluster)) {
         let form = HtmlForm::post("node", &visit.visitor.token).hidden("name", name);
@@ -58,8 +59,11 @@ fn outdated(what: &str) -> Error {
 
 /// Holds or unholds a node.
 pub(crate) fn change_hold(visit: &Visit) -> Result<Response<Body>, Error> {
-    let (subcluster, name) = (visit.location()?.name, visit.parameters.get("name"));
-    let (app, caller, runtime) = (&visit.app, &visit.visitor.caller, Handle::current());
+    let subcluster = visit.location()?.name;
+    let name = visit.parameters.get("name");
+    let app = &visit.app;
+    let caller = &visit.visitor.caller;
+    let runtime = Handle::current();
     let command = match visit.parameters.get("do") {
         "hold" => RolloutAction::Hold,
         "unhold" => RolloutAction::Unhold,
@@ -105,7 +109,8 @@ pub(crate) fn confirm_removal(visit: &Visit) -> Result<Page, Error> {
 }
 
 pub(crate) fn remove(visit: &Visit) -> Result<Response<Body>, Error> {
-    let (app, runtime) = (&visit.app, Handle::current());
+    let app = &visit.app;
+    let runtime = Handle::current();
     let name = visit.parameters.get("name").to_ascii_lowercase();
     if !is_node_name(&name) {
         return Err(Error::BadRequest("invalid node name".into()));

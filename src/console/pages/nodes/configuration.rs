@@ -68,7 +68,8 @@ fn revisions_of(
 
 /// The files that the node's mail server reads in the installed release, in reading order. Blocks.
 pub(super) fn files(visit: &Visit, row: &FleetRow<'_>) -> Card {
-    let (name, subcluster) = (row.node(), row.subcluster());
+    let name = row.node();
+    let subcluster = row.subcluster();
     let explore = url("explore", &[("s", &subcluster), ("node", &name)]);
     let card = Card::new("Files that it reads").action(Phrase::button(
         ButtonStyle::Plain,
@@ -116,7 +117,9 @@ fn inspect(
     subcluster: &str,
     request: InspectionRequest,
 ) -> Result<FileList, String> {
-    let (app, reports, name) = (visit.app.clone(), visit.reports.clone(), subcluster.to_owned());
+    let app = visit.app.clone();
+    let reports = visit.reports.clone();
+    let name = subcluster.to_owned();
     let work = move || {
         let nodes = known_nodes(reports.iter().flat_map(|all| all.most_trusted_first()), &name);
         request.run(&app.store, &name, &nodes).map_err(Error::from)

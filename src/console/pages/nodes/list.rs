@@ -58,7 +58,8 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
 
 /// Applies all filters except the state.
 fn filter(visit: &Visit, rows: &mut Vec<FleetRow<'_>>) -> Result<(), Error> {
-    let (subcluster, revision) = (visit.parameters.get("s"), visit.parameters.number("r")?);
+    let subcluster = visit.parameters.get("s");
+    let revision = visit.parameters.number("r")?;
     let name = visit.parameters.get("q").trim().to_lowercase();
     rows.retain(|row| {
         (subcluster.is_empty() || row.received.report.pulls(subcluster))
@@ -72,7 +73,8 @@ fn map<'a>(visit: &Visit, rows: &[FleetRow<'a>]) -> NodeMap<'a> {
     let value = |name| visit.parameters.get(name);
     NodeMap::new(NodeState::ALL.map(|state| {
         let names = rows.iter().filter(|row| row.state() == state).map(FleetRow::node);
-        let (names, label) = (Vec::from_iter(names), state.word());
+        let names = Vec::from_iter(names);
+        let label = state.word();
         let href = url(
             "nodes",
             &[("s", &value("s")), ("state", &label), ("q", &value("q")), ("r", &value("r"))],
@@ -101,7 +103,8 @@ fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
 }
 
 fn form(visit: &Visit) -> HtmlForm {
-    let (value, subclusters) = (|name| visit.parameters.get(name), visit.app.store.names());
+    let value = |name| visit.parameters.get(name);
+    let subclusters = visit.app.store.names();
     let subclusters = subclusters.iter().map(|name| (name.as_str(), name.as_str()));
     let states = NodeState::ALL.map(|state| (state.word(), state.word()));
     HtmlForm::get("nodes")

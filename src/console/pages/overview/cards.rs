@@ -58,7 +58,8 @@ pub(super) fn of_rollouts<'a>(
     // The subcluster in which a stop originates comes first, because only its status has the stopped revisions.
     statuses
         .sort_by_key(|it| it.stop.as_ref().is_some_and(|stop| stop.subcluster != it.subcluster));
-    let (mut stops, mut holds) = (BTreeSet::new(), BTreeSet::new());
+    let mut stops = BTreeSet::new();
+    let mut holds = BTreeSet::new();
     let incident = |status: &'a RolloutStatus| {
         let kind = match (status.state, &status.stop) {
             (RolloutPhase::Stopped, Some(stop)) => {
@@ -133,7 +134,8 @@ fn add_failures<'a>(
 ) -> Card {
     let nodes = Vec::from_iter(nodes);
     for same in nodes.chunk_by(|one, next| (one.1, one.2) == (next.1, next.2)) {
-        let (names, (_, reason, failure)) = (same.iter().map(|it| node_link(it.0)), same[0]);
+        let names = same.iter().map(|it| node_link(it.0));
+        let (_, reason, failure) = same[0];
         let (summary, mut lines) = match failure {
             Some(failure) => (format!(": {}", failure.summary()), failure.details()),
             None => (" failed".to_owned(), vec![reason.to_owned()]),

@@ -53,7 +53,8 @@ impl<'a> NodeCensus<'a> {
         rows: &'a [FleetRow<'a>],
         is_explained: impl Fn(&FleetRow<'_>, Option<Id>) -> bool,
     ) -> Self {
-        let (mut census, mut links) = (Self::default(), 0);
+        let mut census = Self::default();
+        let mut links = 0;
         for row in rows {
             let is_healthy = row.state() >= NodeState::Held && row.verdict.is_running;
             let is_linked = links < MAX_LINKS && (rows.len() <= MAX_LINKS || !is_healthy);

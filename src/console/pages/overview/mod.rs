@@ -38,7 +38,8 @@ const LEADER_TIME_LIMIT: Duration = Duration::from_millis(500);
 type RolloutStatuses = BTreeMap<String, RolloutStatus>;
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
-    let (statuses, rows) = (statuses(visit), visit.fleet());
+    let statuses = statuses(visit);
+    let rows = visit.fleet();
     let census =
         NodeCensus::new(&rows, |row, cause| cards::is_explained_by_rollout(&statuses, row, cause));
     let mut incidents = cards::of_rollouts(visit, &statuses);
@@ -57,7 +58,8 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 }
 
 fn statuses(visit: &Visit) -> RolloutStatuses {
-    let (mut statuses, started) = (local_statuses(&visit.app), Instant::now());
+    let mut statuses = local_statuses(&visit.app);
+    let started = Instant::now();
     // Only the leader knows what a running rollout waits for, and whether it is blocked.
     let running = statuses.iter_mut().filter(|(_, it)| it.state == RolloutPhase::Running);
     for (name, local) in running.take_while(|_| started.elapsed() < LEADER_TIME_LIMIT) {

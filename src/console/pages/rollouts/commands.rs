@@ -73,7 +73,8 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
         ));
         return Ok(page);
     };
-    let (status, revision) = (&shown.status, shown.release.own.revision);
+    let status = &shown.status;
+    let revision = shown.release.own.revision;
     let mut page = Page::new(format!("Promote {name} r{revision} to all nodes?"));
     page.breadcrumbs = breadcrumbs(name, revision);
     (page.badge, page.subtitle) = (rollout_badge(status), subtitle(&shown));
@@ -97,7 +98,8 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
 }
 
 pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
-    let (name, parameters) = (visit.location()?.name, &visit.parameters);
+    let name = visit.location()?.name;
+    let parameters = &visit.parameters;
     let mut actions = COMMANDS.into_iter().map(|(action, ..)| action);
     let command = actions.find(|action| <&str>::from(action) == parameters.get("do"));
     let command = command.ok_or_else(|| Error::BadRequest("unknown rollout command".into()))?;

@@ -89,7 +89,8 @@ fn label(metric: GateMetric) -> &'static str {
 /// Adds a chart for each share that the updated nodes have supplied counts for.
 pub(super) fn add_charts(visit: &Visit, shown: &ShownRollout, page: &mut Page) {
     let Some(started) = shown.status.started else { return };
-    let (name, revision) = (&shown.status.subcluster, shown.release.own.revision);
+    let name = &shown.status.subcluster;
+    let revision = shown.release.own.revision;
     let series = rollouts::traffic(&visit.app, name, Some(revision), Some(started));
     let metrics = [GateMetric::Deferred, GateMetric::Failed, GateMetric::Rejected];
     page.add(CardGrid::new(
@@ -113,8 +114,9 @@ fn chart(metric: GateMetric, series: &[TrafficPoint], wave_starts: &[u64]) -> Op
         |share: Option<f64>| share.map_or_else(|| "no mail".to_owned(), |it| format!("{it:.1} %"));
     let peak =
         |of: fn(&ChartPoint) -> Option<f64>| shown(points.iter().filter_map(of).reduce(f64::max));
-    let (title, updated, others) =
-        (format!("{} mail", label(metric)), shown(overall.updated), shown(overall.others));
+    let title = format!("{} mail", label(metric));
+    let updated = shown(overall.updated);
+    let others = shown(overall.others);
     let description = format!(
         "{title} over time. Updated nodes: {updated} overall, {} at the peak. Other nodes: {others} overall, {} at the peak.",
         peak(|point| point.updated),

@@ -23,7 +23,8 @@ const ROWS: usize = 30;
 const MAX_REASON: usize = 160;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
-    let (chosen, all) = (visit.parameters.get("s"), visit.app.store.names());
+    let chosen = visit.parameters.get("s");
+    let all = visit.app.store.names();
     let mut page = Page::live("Rollouts");
     if !chosen.is_empty() {
         visit.app.store.get(chosen)?;
@@ -87,7 +88,8 @@ fn current(visit: &Visit, statuses: &[RolloutStatus]) -> HtmlTable {
         Reverse([Paused, Blocked, Stopped].iter().position(|phase| *phase == status.state))
     });
     let row = |status: &RolloutStatus| {
-        let (name, release) = (&*status.subcluster, status.release?);
+        let name = &*status.subcluster;
+        let release = status.release?;
         let progress = match (&status.waiting, &status.reason) {
             (None, Some(reason)) => shorten(reason, MAX_REASON).into(),
             _ => next_step(status),
@@ -107,8 +109,8 @@ fn past_row(
     record: &RolloutRecord,
     earlier: &[RolloutRecord],
 ) -> [Phrase; 5] {
-    let (revision, base) =
-        (record.release.own.revision, base_of(visit, name, record, earlier.iter()));
+    let revision = record.release.own.revision;
+    let base = base_of(visit, name, record, earlier.iter());
     let href = url("rollout", &[("s", &name), ("r", &revision), ("started", &record.started)]);
     let reason =
         record.reason.as_ref().map(|reason| Phrase::marked("detail", &shorten(reason, MAX_REASON)));

@@ -95,7 +95,8 @@ fn revisions(shown: &ShownRollout) -> Card {
         let link = [revision_link(&it.subcluster, it.revision)].into_iter().chain(queued);
         [Phrase::join(" ", link), Phrase::from(&it.subject), Phrase::from(&it.author)]
     };
-    let (name, includes) = (&shown.status.subcluster, &shown.status.includes);
+    let name = &shown.status.subcluster;
+    let includes = &shown.status.includes;
     let mut card = Card::new("Revisions");
     if includes.is_empty() {
         let global = (name != GLOBAL).then(|| revision_link(GLOBAL, shown.release.global.revision));

@@ -210,8 +210,8 @@ fn wave_card(status: &RolloutStatus, number: usize, wave: &WaveStatus) -> Card {
         WaveState::Baking => Phrase::badge(Tone::Active, "Baking"),
         WaveState::Verifying => Phrase::badge(Tone::Active, "Verifying"),
     };
-    let (card, groups) =
-        (Card::new(format!("{number} · {}", wave.name)).action(badge), groups(wave));
+    let card = Card::new(format!("{number} · {}", wave.name)).action(badge);
+    let groups = groups(wave);
     let count: usize = groups.iter().map(|group| group.count).sum();
     let named =
         groups.iter().flat_map(|group| &group.names).take(NAMED).map(|name| node_link(name));

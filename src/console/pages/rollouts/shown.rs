@@ -34,7 +34,8 @@ pub(super) fn base_of<'a>(
         }
         first = older;
     }
-    let (mut base, global) = (first.release, rollouts::state_of(&visit.app, GLOBAL));
+    let mut base = first.release;
+    let global = rollouts::state_of(&visit.app, GLOBAL);
     // A change to `global` starts a rollout in `global` too.
     let changes_global = global
         .history()
@@ -56,8 +57,8 @@ impl ShownRollout {
     /// # Errors
     /// If a parameter is not a number.
     pub(super) fn select(visit: &Visit, name: &str) -> Result<Option<Self>, Error> {
-        let (started, revision) =
-            (visit.parameters.number("started")?, visit.parameters.number("r")?);
+        let started = visit.parameters.number("started")?;
+        let revision = visit.parameters.number("r")?;
         let is_selected = |it: &Self| match (started, revision) {
             (Some(_), _) => {
                 it.status.started == started
@@ -84,7 +85,8 @@ impl ShownRollout {
     pub(super) fn current(visit: &Visit, name: &str) -> Option<Self> {
         let mut status = Some(Handle::current().block_on(rollouts::status(&visit.app, name)))
             .filter(is_unsettled)?;
-        let (release, state) = (status.release?, rollouts::state_of(&visit.app, name));
+        let release = status.release?;
+        let state = rollouts::state_of(&visit.app, name);
         status.includes = included::revisions(&visit.app, &status);
         let is_stopped = status.state == RolloutPhase::Stopped;
         let record =

@@ -17,7 +17,8 @@ const MAX_COMMANDS: usize = 20;
 
 /// `None` until the rollout has started.
 pub(super) fn card(visit: &Visit, shown: &ShownRollout) -> Option<Card> {
-    let (status, started) = (&shown.status, shown.status.started?);
+    let status = &shown.status;
+    let started = shown.status.started?;
     let waves = (1..).zip(&shown.wave_starts).map(|(number, time): (usize, _)| {
         let name = status.plan.get(number - 1).map(|wave| format!(" ({})", wave.name));
         (*time, Tone::Active, format!("Wave {number}{} started", name.unwrap_or_default()))

@@ -225,7 +225,8 @@ impl<'a> Prepared<'a> {
     /// Imports a repository and returns its latest revision. This bypasses the replication log, which the first start
     /// creates from the repositories.
     fn import(&self, repository: &OriginalRepository, done: &str) -> Result<u64, Failure> {
-        let (source, name) = (DumpSource::open(&repository.path, &[])?, repository.name.as_str());
+        let source = DumpSource::open(&repository.path, &[])?;
+        let name = repository.name.as_str();
         let _owner = self.staging.act_as_owner()?;
         let settings = ImportSettings {
             subcluster: name,
@@ -272,10 +273,8 @@ impl<'a> Prepared<'a> {
     }
 
     fn create_global(&self) -> Result<(), repository::Error> {
-        let (name, author) = (
-            SubclusterName::new(GLOBAL).expect("GLOBAL is a valid subcluster name"),
-            ecconfigd_repository::server_author(),
-        );
+        let name = SubclusterName::new(GLOBAL).expect("GLOBAL is a valid subcluster name");
+        let author = ecconfigd_repository::server_author();
         if !self.store.is_taken(&name) {
             let first = prepare::without_files(&self.store, &name, &author)?;
             let change = SubclusterChange {

@@ -430,8 +430,8 @@ impl Prompter<'_> {
 /// A failure is a warning, because the commit has succeeded and the next pull tries again.
 fn update_plaintexts(session: &Session, lock: &WorkingCopyLock, working_copy: &WorkingCopy) {
     let update = || -> Result<(), Error> {
-        let (editor, needed) =
-            (working_copy.editor(lock), secrets::needed_now(session.agent(), working_copy)?);
+        let editor = working_copy.editor(lock);
+        let needed = secrets::needed_now(session.agent(), working_copy)?;
         if !needed.is_empty() {
             let checkout = &working_copy.checkouts[0];
             let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;

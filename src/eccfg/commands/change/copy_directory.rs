@@ -103,7 +103,8 @@ fn copy_directory(
     to: &[u8],
     extra: ExtraFiles,
 ) -> Result<TreeFiles, Error> {
-    let (from_prefix, to_prefix) = ([from, b"/"].concat(), [to, b"/"].concat());
+    let from_prefix = [from, b"/"].concat();
+    let to_prefix = [to, b"/"].concat();
     let copy = |(path, version): (&Vec<u8>, &FileVersion)| {
         let rest =
             path.strip_prefix(&from_prefix[..]).filter(|rest| !is_subversion_metadata(rest))?;

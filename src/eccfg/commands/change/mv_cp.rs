@@ -30,7 +30,8 @@ impl Transfer {
         source: &Path,
         destination: &Path,
     ) -> Result<Self, Error> {
-        let (from, mut to) = (resolve(working_copy, source)?, resolve(working_copy, destination)?);
+        let from = resolve(working_copy, source)?;
+        let mut to = resolve(working_copy, destination)?;
         let on_disk = |path: &[u8]| working_copy.paths.tree.join(OsStr::from_bytes(path));
         if on_disk(&to).is_dir() && !on_disk(&to).is_symlink() {
             let name = from.rsplit(|&byte| byte == b'/').next().unwrap_or_default();

@@ -86,7 +86,8 @@ fn restore_version(
     files.retain(|file, _| is_within(file, path));
     if files.is_empty() {
         let number = history.last_with(path, found)?.map_or(last_number, |earlier| earlier.number);
-        let (name, argument) = (printable(tree_path), shell_quoted(tree_path));
+        let name = printable(tree_path);
+        let argument = shell_quoted(tree_path);
         return Err(Error::refused(
             format!("{name} not found in revision {found}"),
             [&format!(

@@ -16,7 +16,8 @@ use crate::session::Session;
 
 pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
-    let (mut files, mut has_secret) = (files.to_vec(), false);
+    let mut files = files.to_vec();
+    let mut has_secret = false;
     for file in &mut files {
         let path = resolve_unambiguous(&working_copy, file)?;
         let versioned = versioned_path(&working_copy, path.clone())?;

@@ -33,7 +33,8 @@ pub fn list(session: &Session) -> Result<(), Error> {
     }
     let cells = |saved: &SavedProposal| {
         let subject = saved.message.lines().next().unwrap_or_default();
-        let (when, files) = (format_utc("%F %R", saved.when), saved.paths().count().to_string());
+        let when = format_utc("%F %R", saved.when);
+        let files = saved.paths().count().to_string();
         vec![saved.name.clone(), when, files, printable(subject.as_bytes()).to_string()]
     };
     let heading = ["PROPOSAL", "SAVED (UTC)", "FILES", "MESSAGE"].map(str::to_owned).to_vec();

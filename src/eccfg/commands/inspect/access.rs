@@ -52,8 +52,8 @@ fn locate(session: &Session, options: &ExplainOptions) -> Result<(String, String
 
 fn text(explanation: &AccessExplanation) -> String {
     let AccessExplanation { account, subcluster, path, approvals, .. } = explanation;
-    let (file, approvals) =
-        (format!("{path} in subcluster {subcluster}"), counted(*approvals, "approval"));
+    let file = format!("{path} in subcluster {subcluster}");
+    let approvals = counted(*approvals, "approval");
     let verdict = match explanation.verdict {
         AccessVerdict::Allowed => format!("allowed: {account} may change {file}"),
         AccessVerdict::NeedsApproval => {
@@ -64,7 +64,8 @@ fn text(explanation: &AccessExplanation) -> String {
     };
     let writers = explanation.writers.as_ref().map_or("no rule applies".to_owned(), |rule| {
         let named = rule.subcluster.as_ref().map(|name| format!("subcluster = \"{name}\"  "));
-        let (named, accounts) = (named.unwrap_or_default(), rule.accounts.join(" "));
+        let named = named.unwrap_or_default();
+        let accounts = rule.accounts.join(" ");
         let stanza = format!("writers \"{}\" {{ {named}accounts = ( {accounts} ) }}", rule.pattern);
         let listed = if rule.accounts.contains(account) { "listed" } else { "not listed" };
         format!("{listed}{}", source(rule, &stanza))

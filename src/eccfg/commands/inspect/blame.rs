@@ -154,7 +154,8 @@ fn commit_of_current_file(
 
 /// Creates a commit that stands for the local changes. The repository must keep new objects in memory.
 pub(super) fn uncommitted(repository: &Repository, tree: Oid, parent: Oid) -> Result<Oid, Error> {
-    let (tree, parent) = (repository.find_tree(tree)?, repository.find_commit(parent)?);
+    let tree = repository.find_tree(tree)?;
+    let parent = repository.find_commit(parent)?;
     let signature = Signature::now(UNCOMMITTED, "eccfg@localhost")?;
     Ok(repository.commit(None, &signature, &signature, "", &tree, &[&parent])?)
 }

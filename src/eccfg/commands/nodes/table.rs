@@ -121,7 +121,8 @@ fn totals(nodes: &[NodeStatus]) -> Vec<String> {
     for node in nodes {
         *counts.entry((node.state, state_word(node))).or_default() += 1;
     }
-    let (mut lines, mut line) = (Vec::new(), format!("{}:", counted(nodes.len(), "node")));
+    let mut lines = Vec::new();
+    let mut line = format!("{}:", counted(nodes.len(), "node"));
     for ((_, word), count) in counts {
         let item = format!(" {count} {word},");
         if line.len() + item.len() > WIDTH {
@@ -161,7 +162,8 @@ fn elide(name: &str, width: usize) -> String {
         return name.to_owned();
     }
     let kept = width.saturating_sub(3);
-    let (start, end) = (&chars[..kept.div_ceil(2)], &chars[chars.len() - kept / 2..]);
+    let start = &chars[..kept.div_ceil(2)];
+    let end = &chars[chars.len() - kept / 2..];
     format!("{}...{}", String::from_iter(start), String::from_iter(end))
 }
 

@@ -91,8 +91,10 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
     working_copy.ensure_no_conflicts()?;
     let commits = fetch_newest(session.agent(), &mut remote, &working_copy)?;
     let number = if source == GLOBAL { working_copy.checkouts.len() - 1 } else { 0 };
-    let (checkout, onto) = (&working_copy.checkouts[number], commits[number]);
-    let (target, repository) = (checkout.subcluster.as_str(), &checkout.repository);
+    let checkout = &working_copy.checkouts[number];
+    let onto = commits[number];
+    let target = checkout.subcluster.as_str();
+    let repository = &checkout.repository;
 
     let mut scratch = ScratchRepository::new()?;
     scratch.borrow_commit(checkout, onto)?;

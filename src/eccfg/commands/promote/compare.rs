@@ -121,15 +121,19 @@ pub fn run(
             }
         }
     }
-    let (remote, mut scratch) = (&mut remote, ScratchRepository::new()?);
+    let remote = &mut remote;
+    let mut scratch = ScratchRepository::new()?;
     let from = scratch.fetch(session, remote, &heads, from)?;
     let to = scratch.fetch(session, remote, &heads, to)?;
-    let (mut before, mut after) = (scratch.files(from)?, scratch.files(to)?);
+    let mut before = scratch.files(from)?;
+    let mut after = scratch.files(to)?;
     let paths =
         Vec::from_iter(pair.paths.iter().map(|it| repository_path(it.as_os_str().as_bytes())));
     for path in &paths {
         if !before.keys().chain(after.keys()).any(|file| is_within(file, path)) {
-            let (path, one, other) = (printable(path), from.subcluster, to.subcluster);
+            let path = printable(path);
+            let one = from.subcluster;
+            let other = to.subcluster;
             return Err(Error::refused(format!("{path} not found in {one} or {other}"), []));
         }
     }
@@ -151,7 +155,8 @@ pub fn run(
     let uncompared = match_secrets(remote, [from, to], &before, &mut after)?;
     let text = if options.effective {
         let global = scratch.fetch(session, remote, &heads, (GLOBAL, "HEAD"))?;
-        let (repository, files) = (scratch.repository(), scratch.files(global)?);
+        let repository = scratch.repository();
+        let files = scratch.files(global)?;
         let base = Some(global.commit);
         let global =
             Part { repository, prefix: "global/", base, before: files.clone(), after: files };

@@ -96,7 +96,8 @@ fn control(
     let target = before.queued.into_iter().chain(before.release).find(is_target);
     let revision = target.map(|target| target.own.revision).or(before.revision);
     if let Some(named) = named.filter(|named| Some(*named) != revision) {
-        let (verb, revision) = (<&str>::from(action), revision.unwrap_or_default());
+        let verb = <&str>::from(action);
+        let revision = revision.unwrap_or_default();
         return Err(Error::refused(
             format!(
                 "cannot {verb} revision {named}: the command would apply to revision {revision}\n\

@@ -190,7 +190,8 @@ fn node_groups(wave: &WaveStatus) -> Vec<String> {
 
 fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
     let time = |time: Option<u64>| time.map(|time| moment(time, context.now));
-    let (wait, stop) = (status.waiting.as_ref(), status.stop.as_ref());
+    let wait = status.waiting.as_ref();
+    let stop = status.stop.as_ref();
     let is_settled = matches!(status.state, RolloutPhase::None | RolloutPhase::Complete);
     let has_kept = |stable: Release| {
         let mut others = status.subclusters.iter().filter_map(|other| other.stable);

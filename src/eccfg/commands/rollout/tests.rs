@@ -180,7 +180,8 @@ fn verdict(verdict: GateVerdict, is_enforced: bool, deferred: u64) -> WaveVerdic
     let result = |metric, verdict, [updated, others]: [u64; 2]| {
         let figures =
             |nodes, events, messages| GateFigures { nodes, events, messages, seconds: 120 };
-        let (updated, others) = (figures(2, updated, 1204), figures(38, others, 22_310));
+        let updated = figures(2, updated, 1204);
+        let others = figures(38, others, 22_310);
         let is_volume = matches!(metric, GateMetric::Received | GateMetric::Delivered);
         let events = if is_volume { 6020 } else { 60 };
         let baseline = GateFigures { seconds: 600, ..figures(2, events, 6020) };

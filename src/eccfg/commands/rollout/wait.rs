@@ -242,7 +242,8 @@ pub fn wait_for_commit(
 }
 
 fn print_success(session: &Session, change: &AwaitedChange, nodes: &NodeTally) {
-    let (name, running) = (change.name(), nodes.running);
+    let name = change.name();
+    let running = nodes.running;
     session
         .output
         .info(format_args!("Rollout of {name} is complete ({running} of {running} nodes)."));
@@ -295,8 +296,8 @@ impl<'a> Waiter<'a> {
     fn wait(&mut self, change: &AwaitedChange) -> Result<NodeTally, Error> {
         let mut display = self.session.output.progress();
         let (list, nodes) = loop {
-            let (poll_start, left) =
-                (Instant::now(), self.timeout.saturating_sub(self.start.elapsed()));
+            let poll_start = Instant::now();
+            let left = self.timeout.saturating_sub(self.start.elapsed());
             match self.poll(change, &mut display, left.is_zero()) {
                 Ok(Some(result)) => break result,
                 Ok(None) => {}
@@ -355,7 +356,8 @@ impl<'a> Waiter<'a> {
                     [&hint],
                 ));
             }
-            let (wave, waves) = (status.wave.unwrap_or_default(), status.waves.unwrap_or(1));
+            let wave = status.wave.unwrap_or_default();
+            let waves = status.waves.unwrap_or(1);
             let position =
                 status.wave.map(|wave| format!("wave {wave} of {waves}: ")).unwrap_or_default();
             let label = position + reason.as_deref().unwrap_or("waiting");
@@ -369,7 +371,8 @@ impl<'a> Waiter<'a> {
             (!list.silent.is_empty()).then(|| self.silent_since.unwrap_or_else(Instant::now));
         let awaits_member = !has_timed_out
             && self.silent_since.is_some_and(|since| since.elapsed() < SILENCE_TIMEOUT);
-        let (name, expected) = (change.name(), nodes.expected());
+        let name = change.name();
+        let expected = nodes.expected();
         // A member that is silent may be the only one that knows any nodes.
         let is_unknown = expected == 0 && !list.silent.is_empty();
         match (nodes.failed.count, nodes.late.count) {

@@ -94,10 +94,8 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     json::changed(true);
     changes::print_checkout(session.output, &paths.tree, &created);
     let is_valid = check_files(session, &working_copy);
-    let (current, assigned) = (
-        checked_out(&working_copy)?,
-        assignment.as_ref().map(|assignment| (&*subcluster, assignment)),
-    );
+    let current = checked_out(&working_copy)?;
+    let assigned = assignment.as_ref().map(|assignment| (&*subcluster, assignment));
     let mut state = AgentState::with(AgentMemory::bootstrapped(current, assigned));
     state.has_rollouts =
         assignment.is_some_and(|assignment| assignment.kind != AssignmentKind::Newest);
@@ -127,7 +125,8 @@ fn ensure_is_as_requested(
     subcluster: &str,
     server: &Address,
 ) -> Result<(), Error> {
-    let (own, origin) = (&existing.checkouts[0].subcluster, existing.origin()?);
+    let own = &existing.checkouts[0].subcluster;
+    let origin = existing.origin()?;
     let is_requested = |other: &Address| other.with_default_port() == server.with_default_port();
     let node = known_name(session.agent())?.unwrap_or_default();
     let difference = match &options.enrollment.node_name {

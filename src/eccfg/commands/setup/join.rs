@@ -135,7 +135,8 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
     // The introduction is opaque to eccfg.
     let introduction: Value = remote.send(Method::POST, "/members", &body)?;
-    let (directory, file) = (session.layout.cluster(), session.layout.introduction());
+    let directory = session.layout.cluster();
+    let file = session.layout.introduction();
     // The log of an earlier membership is obsolete.
     files::rename_aside(&directory, "before-joining").map_err(Error::file(&directory))?;
     DirBuilder::new().mode(0o700).create(&directory).map_err(Error::file(&directory))?;

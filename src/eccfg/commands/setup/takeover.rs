@@ -200,7 +200,8 @@ fn complete(session: &Session) -> Result<(WorkingCopyLock, WorkingCopy), Error> 
 fn print_result(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     for checkout in &working_copy.checkouts {
         let history = History::of(working_copy, checkout)?;
-        let (name, number) = (&checkout.subcluster, history.checked_out()?.number);
+        let name = &checkout.subcluster;
+        let number = history.checked_out()?.number;
         session
             .output
             .info(format_args!("Took over {name} at revision {number} of {}.", history.newest()));

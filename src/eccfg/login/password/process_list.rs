@@ -33,7 +33,8 @@ pub fn hide_from_process_list(arguments: &[OsString]) -> io::Result<()> {
 
 /// Separates the last password from the other arguments, or returns `None` if there is no password.
 fn extract_password(arguments: &[OsString]) -> Option<(Vec<OsString>, OsString)> {
-    let (mut others, mut password) = (Vec::new(), None);
+    let mut others = Vec::new();
+    let mut password = None;
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
         match ArgumentKind::of(argument.as_bytes()) {
@@ -86,7 +87,8 @@ impl<'a> ArgumentKind<'a> {
 
     fn of_long_option(option: &'a [u8]) -> Self {
         let mut halves = option.splitn(2, |&byte| byte == b'=');
-        let (name, value) = (halves.next().unwrap_or_default(), halves.next());
+        let name = halves.next().unwrap_or_default();
+        let value = halves.next();
         if b"password".starts_with(name) {
             Self::Password(value)
         } else if b"message".starts_with(name) && value.is_none() {

@@ -24,7 +24,8 @@ pub(crate) struct Burst {
 
 /// Bursts at random times, `gap` seconds apart on average. Half last over 20 s, and one in 20 over 100 s.
 fn bursts(random: &mut Random, gap: f64, (low, high): (f64, f64)) -> Vec<Burst> {
-    let (mut bursts, mut start) = (Vec::new(), random.exponential(gap) - 300.0);
+    let mut bursts = Vec::new();
+    let mut start = random.exponential(gap) - 300.0;
     while start < END {
         let end = start + 20.0 * random.normal().exp();
         bursts.push(Burst { start, end, size: random.uniform(low, high) });
@@ -69,8 +70,8 @@ pub(crate) struct Weather {
 
 impl Weather {
     pub fn new(random: &mut Random) -> Self {
-        let (mut volume, mut shares) =
-            (Drift::new(random, 0.3, 300.0), Drift::new(random, 0.2, 600.0));
+        let mut volume = Drift::new(random, 0.3, 300.0);
+        let mut shares = Drift::new(random, 0.2, 600.0);
         let factors =
             (0..END as usize / 10).map(|_| (volume.step(random, 10.0), shares.step(random, 10.0)));
         Self { factors: factors.collect(), deferrals: bursts(random, 1800.0, (0.1, 0.8)) }
@@ -173,8 +174,10 @@ impl MailModel {
 
     fn advance(&mut self, to: f64, weather: &Weather) {
         let from = std::mem::replace(&mut self.time, to);
-        let (seconds, random) = (to - from, &mut self.random);
-        let (mut volume, mut shares) = (self.volume, self.shares);
+        let seconds = to - from;
+        let random = &mut self.random;
+        let mut volume = self.volume;
+        let mut shares = self.shares;
         let add = |share: &mut f64, more: f64| *share += (1.0 - *share) * more.min(1.0);
         if self.is_steady {
             self.group = 1;
@@ -194,7 +197,8 @@ impl MailModel {
             &mut shares[1],
             self.exposure * mean(&weather.deferrals, from - self.delay, to - self.delay),
         );
-        let (effect, active) = (self.effect.0, ((to - self.effect.1) / seconds).clamp(0.0, 1.0));
+        let effect = self.effect.0;
+        let active = ((to - self.effect.1) / seconds).clamp(0.0, 1.0);
         match effect {
             Damage::Rejects(share) => add(&mut shares[0], share * active),
             Damage::Defers(share) => add(&mut shares[1], share * active),

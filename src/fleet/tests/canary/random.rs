@@ -44,7 +44,9 @@ impl Random {
         if mean > 30.0 {
             return (mean + mean.sqrt() * self.normal()).round() as u64;
         }
-        let (limit, mut product, mut count) = ((-mean).exp(), self.unit(), 0);
+        let limit = (-mean).exp();
+        let mut product = self.unit();
+        let mut count = 0;
         while product > limit {
             product *= self.unit();
             count += 1;
@@ -65,7 +67,9 @@ impl Random {
             return ((mean + spread * self.normal()).round() as u64).min(trials);
         }
         // Skips from one success to the next.
-        let (scale, mut position, mut count) = ((1.0 - probability).ln(), 0.0, 0);
+        let scale = (1.0 - probability).ln();
+        let mut position = 0.0;
+        let mut count = 0;
         loop {
             position += (self.unit().ln() / scale).floor() + 1.0;
             if position > trials as f64 {

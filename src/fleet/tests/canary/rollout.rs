@@ -105,7 +105,8 @@ impl Node {
 fn draw_nodes(scenario: &Experiment, bake: f64, random: &mut Random) -> Vec<Node> {
     let count =
         if scenario.is_trial { 5.0 } else { random.log_uniform(3.0, scenario.max_nodes + 1.0) };
-    let (least_volume, is_momentum) = (random.log_uniform(0.5, 5.0), random.chance(0.33));
+    let least_volume = random.log_uniform(0.5, 5.0);
+    let is_momentum = random.chance(0.33);
     let timers = random.pick(&[0.0, 0.0, 0.0, 0.3]);
     let draw = |index| {
         let is_momentum = is_momentum && !scenario.is_trial;
@@ -167,7 +168,9 @@ pub fn run(scenario: &Experiment, seed: u64) -> SimulatedRollout {
     let interval = (bake / 15.0).floor();
     let mut outcome = SimulatedRollout { bake, ..SimulatedRollout::default() };
     for (wave, bounds) in ends.windows(2).enumerate() {
-        let (first, end, began) = (bounds[0], bounds[1], now);
+        let first = bounds[0];
+        let end = bounds[1];
+        let began = now;
         let mut bake_ends = now;
         for node in &mut nodes[first..end] {
             node.reloads_at =

@@ -54,7 +54,8 @@ pub fn is_open(windows: &[WindowTimes], time: Millis) -> bool {
     let utc = time / MINUTE;
     let is_summer = (2 * 60 + 51..2 * 60 + 57).contains(&utc);
     let local = utc + 21 * 60 + if is_summer { 15 } else { 10 };
-    let (today, minute) = (local / DAY, local % DAY);
+    let today = local / DAY;
+    let minute = local % DAY;
     windows.iter().any(|&(day, from, to)| match from < to {
         true => today == day && from <= minute && minute < to,
         false => today == day && from <= minute || today == day + 1 && minute < to,

@@ -198,7 +198,8 @@ fn node_that_joins_does_not_stand_in_for_one_on_a_silent_site() {
 
 #[test]
 fn undo_passes_a_freeze_but_undoing_the_undo_does_not() {
-    let (mut fleet, undo) = (Fleet::new(), Step::Commit(CommitSpec::new(EAST, Edit::Undo(1))));
+    let mut fleet = Fleet::new();
+    let undo = Step::Commit(CommitSpec::new(EAST, Edit::Undo(1)));
     fleet.change(EAST, 0).wait(LATER).then(Step::Freeze(EAST, true));
     fleet.then(undo).expect(EAST, Complete, &[(3, 2); 2]);
     fleet.then(undo).expect(EAST, Frozen, &[(3, 2); 2]);
@@ -206,8 +207,8 @@ fn undo_passes_a_freeze_but_undoing_the_undo_does_not() {
 
 #[test]
 fn own_half_stays_stopped_if_the_global_half_was_undone_before_the_stop() {
-    let (mut fleet, edit) =
-        (Fleet::new(), |file| Edit::File { file, effect: Impact::Good, every: 1 });
+    let mut fleet = Fleet::new();
+    let edit = |file| Edit::File { file, effect: Impact::Good, every: 1 };
     fleet
         .then(Step::Commit(CommitSpec { global: Some(edit(0)), ..CommitSpec::new(EAST, edit(0)) }));
     fleet.then(Step::Freeze(EAST, true));

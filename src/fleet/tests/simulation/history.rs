@@ -110,7 +110,8 @@ impl CommitGraph {
         if !others.is_disjoint(&self.changed_files(parent, pushed)) {
             return None;
         }
-        let (before, after) = (self.get(parent).tree, self.get(pushed).tree);
+        let before = self.get(parent).tree;
+        let after = self.get(pushed).tree;
         let mut placeholder = Commit { stands_for: Some(pushed), ..self.child(base) };
         for file in (0..LINES).filter(|file| before[*file] != after[*file]) {
             placeholder.tree[file] = after[file];
@@ -188,7 +189,8 @@ impl CommitGraph {
 
     /// Secrets compare by plaintext.
     pub fn changed_files(&self, from: Id, to: Id) -> BTreeSet<String> {
-        let (from, to) = (self.get(from), self.get(to));
+        let from = self.get(from);
+        let to = self.get(to);
         let files = (0..LINES).filter(|file| from.tree[*file] != to.tree[*file]);
         let settings = (from.policy != to.policy).then(|| SETTINGS_NAME.to_owned());
         files.map(|line| format!("{}.conf", line / 2)).chain(settings).collect()

@@ -107,7 +107,8 @@ fn explain(seed: u64, draw: fn(u64) -> Scenario) -> String {
     let rule = run(&scenario, false).violation.unwrap().rule;
     let scenario = shrink::shrink(scenario, rule);
     let Oracle { violation, log, .. } = run(&scenario, true);
-    let (details, log) = (violation.unwrap().details, log.unwrap().join("\n"));
+    let details = violation.unwrap().details;
+    let log = log.unwrap().join("\n");
     let command =
         format!("ECCONFIGD_SIMULATION_SEED={seed} cargo test -p ecconfigd-fleet fixed_seeds");
     format!(
@@ -120,7 +121,8 @@ fn explain(seed: u64, draw: fn(u64) -> Scenario) -> String {
 fn explore(seeds: Range<u64>, draw: fn(u64) -> Scenario) -> Coverage {
     /// The run ends after this many failures.
     const MAX_FAILURES: usize = 20;
-    let (next, failed) = (AtomicU64::new(seeds.start), Mutex::new(Vec::new()));
+    let next = AtomicU64::new(seeds.start);
+    let failed = Mutex::new(Vec::new());
     let work = || {
         let mut all = Vec::new();
         loop {

@@ -221,9 +221,11 @@ impl Node {
 
     /// Continues the update that has been started.
     pub fn work(&mut self, around: &mut Surroundings<'_>) -> Pause {
-        let (mut update, history) = (self.update.take().unwrap(), around.history);
+        let mut update = self.update.take().unwrap();
+        let history = around.history;
         if let Some((action, before)) = update.trial.take() {
-            let (release, previous) = (self.current, self.previous.take());
+            let release = self.current;
+            let previous = self.previous.take();
             let is_healthy = self.is_healthy(history, around.now);
             let result = match is_healthy {
                 true => ActionResult::Installed { needs_reload: false },
@@ -272,7 +274,8 @@ impl Node {
         around: &mut Surroundings<'_>,
         action: AgentAction,
     ) -> Result<ActionResult, Pause> {
-        let (history, now) = (around.history, around.now);
+        let history = around.history;
+        let now = around.now;
         let verdict =
             |is_good| if is_good { ActionResult::Succeeded } else { ActionResult::Failed };
         let has_conflict = now < self.faults.conflict;
@@ -389,7 +392,8 @@ impl Node {
 
     /// Returns whether that has killed the host, which only a running mail server can do.
     fn reload(&mut self, around: &mut Surroundings<'_>, is_trial: bool, may_restart: bool) -> bool {
-        let (history, now) = (around.history, around.now);
+        let history = around.history;
+        let now = around.now;
         if self.is_dead() {
             return false;
         }

@@ -20,7 +20,9 @@ fn duration_of_a_planning_step() {
         CommitGraph::new(Policy { waves, at_once: NODES / 10, bake: 10, ..Policy::NO_ROLLOUTS });
     let mut servers = Servers::new(&history, heads);
     let commit = history.edit(heads[1], Edit::File { file: 0, effect: Impact::Good, every: 1 });
-    let (mut steps, mut statuses, mut writes) = (Vec::new(), Vec::new(), 0);
+    let mut steps = Vec::new();
+    let mut statuses = Vec::new();
+    let mut writes = 0;
     for now in (0..).map(|round| (1000 + 2 * round) * SECOND) {
         report_success(&mut servers, &history, now);
         let step = servers.with_planner(&history, now, |planner, input| {
@@ -71,8 +73,9 @@ fn report_success(servers: &mut Servers, history: &CommitGraph, now: Millis) {
     for index in 0..NODES {
         let node = format!("{}-{index}.example.com", if index < 10 { "canary" } else { "mta" });
         let assignment = servers.view.assignment(history, 1, &node);
-        let (epoch, generation, release) =
-            (assignment.epoch, assignment.generation, assignment.release.id());
+        let epoch = assignment.epoch;
+        let generation = assignment.generation;
+        let release = assignment.release.id();
         let agent = AgentReport {
             handled: Some(HandledAssignment { epoch, generation, release, obstacle: None }),
             current: release,

@@ -550,10 +550,12 @@ impl Draw {
     fn step(&mut self, weights: &[usize]) -> Step {
         use NodeStep::*;
         use RolloutAction::{Abort, Pause, Promote, Resume, Retry};
-        let (node, repository) = (self.any_node(), self.repository());
+        let node = self.any_node();
+        let repository = self.repository();
         let random = &mut self.random;
         let seconds = random.pick(&[2, 2, 15, 15, 60, 60, 250, 250, 1100]);
-        let (site, flag) = (random.below(SITES), random.percent(60));
+        let site = random.below(SITES);
+        let flag = random.percent(60);
         match random.weighted(weights) {
             0 => Step::Control {
                 repository,
@@ -603,7 +605,8 @@ impl Random {
 
     /// An index, with a probability that is proportional to its weight.
     fn weighted(&mut self, weights: &[usize]) -> usize {
-        let (drawn, mut sum) = (self.below(weights.iter().sum::<usize>().max(1)), 0);
+        let drawn = self.below(weights.iter().sum::<usize>().max(1));
+        let mut sum = 0;
         let is_drawn = |weight: &usize| {
             sum += weight;
             drawn < sum

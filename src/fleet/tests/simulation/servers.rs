@@ -148,7 +148,8 @@ impl Servers {
     /// Applies a log entry on all members that are connected.
     pub fn append(&mut self, history: &CommitGraph, change: impl FnOnce(&mut View)) {
         let view = Rc::make_mut(&mut self.view);
-        let (index, before) = (view.index + 1, view.heads);
+        let index = view.index + 1;
+        let before = view.heads;
         change(view);
         view.index = index;
         if view.heads != before || self.heads.is_empty() {

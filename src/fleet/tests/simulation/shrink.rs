@@ -11,7 +11,8 @@ pub fn shrink(mut scenario: Scenario, rule: Rule) -> Scenario {
         run(scenario, false).violation.is_some_and(|found| found.rule == rule)
     };
     loop {
-        let (mut position, mut has_shrunk) = (0, false);
+        let mut position = 0;
+        let mut has_shrunk = false;
         while let Some(simpler) = simplifications(&scenario).into_iter().nth(position) {
             match fails(&simpler) {
                 true => (scenario, has_shrunk) = (simpler, true),

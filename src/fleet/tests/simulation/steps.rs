@@ -96,7 +96,8 @@ impl World {
             Step::Control { repository, action, is_outdated } => {
                 let view = if is_outdated { &self.outdated } else { &self.servers.view };
                 let release = view.status(&self.history, repository).target(action).unwrap();
-                let (subcluster, by) = (REPOSITORIES[repository].to_owned(), "admin".to_owned());
+                let subcluster = REPOSITORIES[repository].to_owned();
+                let by = "admin".to_owned();
                 self.execute(&PlannerCommand::Control {
                     subcluster,
                     action,
@@ -111,7 +112,8 @@ impl World {
                 if is_leader {
                     self.depose(2);
                 }
-                let (view, until) = (self.servers.view_at(site).clone(), self.fault_end(seconds));
+                let view = self.servers.view_at(site).clone();
+                let until = self.fault_end(seconds);
                 let before =
                     self.servers.sites[site].cut_off.as_ref().map_or(0, |(_, until)| *until);
                 self.servers.sites[site].cut_off = Some((view, until.max(before)));
@@ -144,7 +146,8 @@ impl World {
     }
 
     fn take_on_node(&mut self, index: usize, step: NodeStep) {
-        let (spec, is_idle) = (self.specs[index], self.is_idle(index));
+        let spec = self.specs[index];
+        let is_idle = self.is_idle(index);
         let until = match step {
             NodeStep::Conflict(seconds)
             | NodeStep::PowerOff(seconds)
@@ -167,8 +170,8 @@ impl World {
         };
         match step {
             NodeStep::Hold => {
-                let (subcluster, node) =
-                    (REPOSITORIES[spec.subcluster].to_owned(), node.name.to_uppercase());
+                let subcluster = REPOSITORIES[spec.subcluster].to_owned();
+                let node = node.name.to_uppercase();
                 self.execute(&PlannerCommand::Hold {
                     subcluster,
                     node,
@@ -360,7 +363,8 @@ impl World {
             return false;
         }
         self.outdated = self.servers.view.clone();
-        let (history, before) = (&self.history, self.servers.view.heads);
+        let history = &self.history;
+        let before = self.servers.view.heads;
         let part = |&(repository, commit): &(usize, Id)| ChangePart {
             subcluster: REPOSITORIES[repository].to_owned(),
             parent: before[repository],

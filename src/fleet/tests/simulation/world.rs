@@ -424,7 +424,8 @@ impl World {
             UpdateMethod::Watch => 30 * SECOND,
             _ => 60 * SECOND,
         };
-        let (is_lost, late_until) = (self.now < node.faults.lost_reports, node.faults.late_reports);
+        let is_lost = self.now < node.faults.lost_reports;
+        let late_until = node.faults.late_reports;
         self.wake_in(index, delay);
         if is_lost {
             return;

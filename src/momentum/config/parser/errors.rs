@@ -95,7 +95,8 @@ pub(super) fn colon_for_equals(parser: &mut Parser<'_>, name: Token) -> Parsed<(
 }
 
 pub(super) fn missing_equals(parser: &mut Parser<'_>, name: Token, value: Token) -> Parsed<()> {
-    let (name_text, text) = (excerpt(name.text(parser.text)), value.text(parser.text));
+    let name_text = excerpt(name.text(parser.text));
+    let text = value.text(parser.text);
     let name_text = name_text.trim_matches('"');
     let written: String = match value.kind {
         Kind::Mark(_) => "( ... )".to_owned(),
@@ -127,7 +128,8 @@ pub(super) fn equals_before_argument(
     name: Token,
     equals: Token,
 ) -> Parsed<()> {
-    let (text, argument) = (name.text(parser.text), parser.peek().span.text(parser.text));
+    let text = name.text(parser.text);
+    let argument = parser.peek().span.text(parser.text);
     let message = format!("unexpected `=` between {text} and its argument");
     let end = if parser.peek_at(1).kind == Kind::Mark('{') { " {" } else { "" };
     let help = format!("remove the `=`: `{text} {argument}{end}`");
@@ -182,7 +184,8 @@ pub(super) fn missing_opening_brace(
 }
 
 pub(super) fn name_with_space(parser: &mut Parser<'_>, first: Token, second: Token) -> Parsed<()> {
-    let (span, [a, b]) = (first.span.to(second.span), [first, second].map(|t| t.text(parser.text)));
+    let span = first.span.to(second.span);
+    let [a, b] = [first, second].map(|t| t.text(parser.text));
     let help = format!("did you mean {a}_{b}?");
     error(parser, span, Code::UnexpectedText, "option names cannot contain spaces", help)
 }
@@ -238,7 +241,8 @@ fn unquoted_mark<'t>(parser: &mut Parser<'t>, name: Token, word: &Word<'t>) -> P
     skip_text(parser);
     let last = parser.tokens[parser.next - 1];
     let span = word.span.to(last.span);
-    let (name, mark) = (name.text(parser.text), mark.text(parser.text));
+    let name = name.text(parser.text);
+    let mark = mark.text(parser.text);
     let message = format!("unquoted value of {name} contains `{mark}`");
     let help = format!("quote the value: \"{}\"", span.text(parser.text).replace(['"', '\''], ""));
     // A stray quotation mark at the end of the value is part of the same error.

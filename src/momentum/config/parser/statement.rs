@@ -158,7 +158,8 @@ impl<'t> Parser<'t> {
         let opener = self.opener(name, brace);
         let body = self.nested(brace, |parser| parser.scope(Some(opener)))?;
         let last = self.tokens[self.next.saturating_sub(1)];
-        let (span, argument) = (name.span.to(last.span), argument.map(|word| self.word(word)));
+        let span = name.span.to(last.span);
+        let argument = argument.map(|word| self.word(word));
         Ok(Some(Statement::Stanza(Stanza { name: self.word(name), argument, body, span })))
     }
 

@@ -32,7 +32,8 @@ impl<'t> Parser<'t> {
     /// Parses a list after its opening parenthesis.
     pub(super) fn list(&mut self, opener: Token) -> Parsed<Value<'t>> {
         let mut values = Vec::new();
-        let (start, mut has_commas) = (self.next - 1, false);
+        let start = self.next - 1;
+        let mut has_commas = false;
         while !self.is_value_unclosed {
             let next = self.peek();
             match next.kind {

@@ -44,7 +44,9 @@ fn pending_changes_do_not_cause_a_new_base() {
     let segments = Segments::new(dir.path());
     fetch(&segments, &dir, &repository, history[0]);
     for pair in history.windows(2) {
-        let (name, old, new) = ("refs/heads/boot".into(), pair[0].into(), pair[1].into());
+        let name = "refs/heads/boot".into();
+        let old = pair[0].into();
+        let new = pair[1].into();
         segments.queue_change(&[RefUpdate { name, old, new }], &[pair[0]], None);
     }
     fetch(&segments, &dir, &repository, history[3]);

@@ -98,7 +98,8 @@ impl Body for FileBody {
         if self.is_end_stream() {
             return Poll::Ready(None);
         }
-        let (file, offset) = (self.file.clone(), self.offset);
+        let file = self.file.clone();
+        let offset = self.offset;
         let length = FILE_CHUNK.min(usize::try_from(self.end - offset).unwrap_or(FILE_CHUNK));
         let reading = self
             .reading

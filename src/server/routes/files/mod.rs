@@ -90,8 +90,10 @@ async fn read(
     path: &str,
 ) -> Result<Response<Body>, Error> {
     let (resolved, found, author) = {
-        let (branch, path) = (branch.to_owned(), path.to_owned());
-        let (revision, subcluster) = (request.revision.clone(), subcluster.clone());
+        let branch = branch.to_owned();
+        let path = path.to_owned();
+        let revision = request.revision.clone();
+        let subcluster = subcluster.clone();
         let read = move || {
             let resolved = subcluster.resolve_revision(&branch, revision.as_deref())?;
             let found = subcluster.read_path(&resolved, &path, LARGE_FILE)?;
@@ -171,7 +173,8 @@ async fn large(
     let file = match copy {
         Some(file) => file,
         None => {
-            let (worker, large) = (server.app.clone(), server.files.large.clone());
+            let worker = server.app.clone();
+            let large = server.files.large.clone();
             let client = request.caller.client;
             let copy = move || large.get(&subcluster, (id, length), client, &worker.spool_dir);
             server.app.pools.large_reads.run_for(request.caller, copy).await??

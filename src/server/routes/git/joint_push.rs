@@ -48,7 +48,8 @@ pub(crate) async fn post(
     // Reserved up front, because the reports must be sent once the pushes have been applied.
     let report_share = response_quota.reserve(caller, SMALL_RESPONSE + 2 * MAX_FINDINGS)?;
     let notice = RolloutNotice::new(app, subcluster.name().as_str());
-    let (worker, pusher) = (app.clone(), caller.clone());
+    let worker = app.clone();
+    let pusher = caller.clone();
     let work = move |sender: Sender<_>, _: &mut WorkPermit| {
         let [own, global] = [&*subcluster, &*global].map(|subcluster| Push {
             app: &worker,

@@ -38,7 +38,8 @@ pub(crate) async fn post(
     // Reserved up front, because the report must be sent once the push has been applied.
     let report_share = response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
     let notice = RolloutNotice::new(app, subcluster.name().as_str());
-    let (worker, pusher) = (app.clone(), caller.clone());
+    let worker = app.clone();
+    let pusher = caller.clone();
     let work = move |sender: Sender<_>, permit: &mut WorkPermit| {
         let push = Push { app: &worker, subcluster: &subcluster, caller: &pusher };
         let mut used_quarantine = None;

@@ -91,7 +91,9 @@ async fn fetch(
     }
     let request = Arc::new(request);
     let result = loop {
-        let (shared, subcluster, request) = (app.clone(), subcluster.clone(), request.clone());
+        let shared = app.clone();
+        let subcluster = subcluster.clone();
+        let request = request.clone();
         let work = move |sender: Sender<_>| {
             let is_wanted = || !sender.is_closed();
             let found = subcluster.fetch(&request, end, &shared.spool_dir, &is_wanted);
@@ -126,7 +128,8 @@ fn rejection(error: Error) -> Result<Body, Error> {
             InConflict(_) | NotFound(_) | Protocol(TooMany { .. } | Unsupported(_)),
         ) => {
             // An `ERR` line is sent without a side-band, so the hints have to be part of the line.
-            let (problem, mut lines) = (error.problem(), Vec::new());
+            let problem = error.problem();
+            let mut lines = Vec::new();
             let hints: String = problem.hints.iter().flat_map(|hint| ["; ", hint]).collect();
             pkt::line(&mut lines, format_args!("ERR {}{hints}", problem.to_git_reason()));
             Ok(full(lines))

@@ -54,8 +54,8 @@ pub(crate) fn all_events(
     caller: &Caller,
     headers: &HeaderMap,
 ) -> Result<Response<Body>, Error> {
-    let (share, status) =
-        (app.quotas.long_polls.take(caller.client, 1)?, status_list(app, &[], None)?);
+    let share = app.quotas.long_polls.take(caller.client, 1)?;
+    let status = status_list(app, &[], None)?;
     Ok(respond(app, Vec::new(), caller, share, (headers, &status)))
 }
 

@@ -46,7 +46,8 @@ pub(super) async fn get(
         let invalid = |_| Error::BadRequest(format!("{key}= must be a revision number"));
         parameter(parameters, key)?.map(|text| text.parse().map_err(invalid)).transpose()
     };
-    let (revision, global_revision) = (number("r")?, number("global_r")?);
+    let revision = number("r")?;
+    let global_revision = number("global_r")?;
     let request = InspectionRequest {
         query,
         node: parameter(parameters, "node")?,
@@ -54,7 +55,8 @@ pub(super) async fn get(
         global_revision,
     };
     app.subcluster(caller, name.clone()).await?;
-    let (shared, reports) = (app.clone(), app.nodes.recent().await);
+    let shared = app.clone();
+    let reports = app.nodes.recent().await;
     let work = move || -> Result<_, Error> {
         let nodes = known_nodes(reports.most_trusted_first(), &name);
         let mut inspection = request.run(&shared.store, &name, &nodes)?.map_err(problem)?;

@@ -67,7 +67,8 @@ pub(super) async fn change(
     request: Request<RequestBody>,
     change: fn(String) -> Operation,
 ) -> Result<Response<Body>, Error> {
-    let (app, caller) = (administrator.app.clone(), administrator.caller.clone());
+    let app = administrator.app.clone();
+    let caller = administrator.caller.clone();
     let OverrideRequest { node } = json::read(&app, &caller, request).await?;
     subclusters::override_leader(administrator, name.clone(), &node, change).await?;
     leader(&app, &caller, name).await

@@ -39,7 +39,8 @@ pub(super) async fn get(
     subcluster: String,
     name: String,
 ) -> Result<Response<Body>, Error> {
-    let (worker, reader) = (app.clone(), caller.clone());
+    let worker = app.clone();
+    let reader = caller.clone();
     let read = move || approval::show(&worker, &reader, (&subcluster, &name));
     let status = app.pools.reads.run_for(caller, read).await??;
     // The URL of a joint proposal may name `global`, which every node can read.

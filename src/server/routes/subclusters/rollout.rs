@@ -28,7 +28,8 @@ pub(super) async fn handle(
     }
     let mut status = rollouts::status(app, &name).await;
     if status.state != RolloutPhase::None && status.queued.or(status.release) != status.stable {
-        let (worker, range) = (app.clone(), status.clone());
+        let worker = app.clone();
+        let range = status.clone();
         let read = move || {
             let includes = included::revisions(&worker, &range);
             let newest_waiting = included::newest_waiting(&worker, &range.subcluster, &includes);

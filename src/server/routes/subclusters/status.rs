@@ -216,7 +216,8 @@ pub(super) async fn wait_for_change(
     limit: Duration,
 ) -> Result<TaggedContent, Error> {
     let mut drain = app.drain.clone();
-    let (timed_out, drained) = (sleep(limit), drain.requested());
+    let timed_out = sleep(limit);
+    let drained = drain.requested();
     tokio::pin!(timed_out, drained);
     let mut known_revert = None;
     let mut has_waited = false;

@@ -99,7 +99,8 @@ impl<R: BufRead> DumpReader<R> {
         if self.next.is_some() {
             return Ok(self.next.take());
         }
-        let (mut headers, mut line) = (Headers::default(), Vec::new());
+        let mut headers = Headers::default();
+        let mut line = Vec::new();
         loop {
             line.clear();
             let read = self.input.by_ref().take(MAX_LINE).read_until(b'\n', &mut line);

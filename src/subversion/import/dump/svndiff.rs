@@ -26,7 +26,8 @@ fn window(base: &[u8], input: &mut &[u8]) -> Option<Vec<u8>> {
         (offset, length) => base.get(offset..)?.get(..length)?,
     };
     let length = number(input).filter(|length| *length <= MAX_WINDOW)?;
-    let (instruction_bytes, new_bytes) = (number(input)?, number(input)?);
+    let instruction_bytes = number(input)?;
+    let new_bytes = number(input)?;
     let mut instructions = input.split_off(..instruction_bytes)?;
     let mut new = input.split_off(..new_bytes)?;
     let mut target = Vec::with_capacity(length);

@@ -74,7 +74,8 @@ fn long_lines_are_truncated_to_the_terminal_width() {
     for width in [0, 40, 80, 200] {
         let shown = shown(&text, TextStyle { width, ..TextStyle::default() });
         let mut lines = shown.lines().skip_while(|line| !line.starts_with("1 |"));
-        let (line, carets) = (lines.next().unwrap(), lines.next().unwrap());
+        let line = lines.next().unwrap();
+        let carets = lines.next().unwrap();
         assert!(line.chars().count() <= width.max(40), "{shown}");
         assert_eq!(line.chars().nth(carets.find('^').unwrap()), Some(';'), "{shown}");
         assert!(line.contains("| ...aaa") && line.ends_with("..."), "{shown}");

@@ -82,7 +82,8 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
 }
 
 fn conflicts<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, (Setting<'s>, Setting<'s>)>> {
-    let (mut problems, mut work) = (Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut work = 0;
     for option in survey.configuration.options().filter(|it| it.settings().len() > 1) {
         // Nodes usually each have their own setting, and read no other.
         let mut seen = NodeSet::default();
@@ -127,7 +128,8 @@ fn conflicts<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, (Setting<'s>, Setting<'
 
 /// Whether the files are arranged so that one overrides the other.
 fn is_deliberate(winner: Setting<'_>, loser: Setting<'_>, work: &mut usize) -> bool {
-    let (new, old) = (winner.location().file, loser.location().file);
+    let new = winner.location().file;
+    let old = loser.location().file;
     let stanza = winner.stanza();
     let is_more_specific =
         split_top(new).0 != split_top(old).0 && (is_node_specific(new) || is_global(old));

@@ -141,7 +141,8 @@ fn gaps<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, Gap<'s>>> {
 /// Reports the removal of the only included file of a node's directory. The directory then no longer looks like a
 /// node's, so the include has no gap.
 fn lost_node_files(change: &Change<'_>) -> Vec<FileDiagnostic> {
-    let (after, old) = (&change.after, change.old_site.configuration());
+    let after = &change.after;
+    let old = change.old_site.configuration();
     let new = after.configuration;
     if after.is_manager {
         return Vec::new();

@@ -100,7 +100,8 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
     let after = &change.after;
     let mut lost = BTreeMap::new();
     for new in &after.key_templates {
-        let (before, nodes) = (change.before(), change.as_before(&new.nodes));
+        let before = change.before();
+        let nodes = change.as_before(&new.nodes);
         let is_same =
             |it: &&KeyTemplate<'_>| it.module == new.module && it.nodes.intersects(&nodes);
         let Some(old) = before.key_templates.iter().find(is_same) else { continue };
@@ -178,7 +179,8 @@ fn inherited<'s>(
     name: &str,
     nodes: &NodeSet,
 ) -> Vec<(Option<Setting<'s>>, NodeSet)> {
-    let (mut parts, mut rest) = (Vec::new(), nodes.clone());
+    let mut parts = Vec::new();
+    let mut rest = nodes.clone();
     let in_module = stanza.ancestors().filter(|it| it.parent().is_some());
     for option in in_module.filter_map(|it| it.option(name)) {
         if !survey.spend(option.settings().len()) {

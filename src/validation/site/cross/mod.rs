@@ -121,7 +121,8 @@ impl<'s> Change<'s> {
             return new;
         }
         let old = self.before().merged(find(self.before()));
-        let (mut old_nodes, mut surplus) = (HashMap::<_, NodeSet>::new(), HashMap::new());
+        let mut old_nodes = HashMap::<_, NodeSet>::new();
+        let mut surplus = HashMap::new();
         let mut in_file = HashMap::<_, usize>::new();
         for problem in &old {
             *old_nodes.entry(&*problem.subject).or_default() |= &problem.nodes;
@@ -145,7 +146,8 @@ impl<'s> Change<'s> {
 
     /// The same nodes in the previous revision. A new directory's node was until then one without a directory.
     fn as_before(&self, nodes: &NodeSet) -> NodeSet {
-        let (old, new) = (self.before().configuration.nodes(), self.after.configuration.nodes());
+        let old = self.before().configuration.nodes();
+        let new = self.after.configuration.nodes();
         let by_name = self
             .old_nodes
             .get_or_init(|| old.all().iter().map(|it| (old[it].name.as_str(), it)).collect());

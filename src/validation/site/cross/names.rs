@@ -45,8 +45,8 @@ impl NameKind {
     /// What an option's value names, and whether that must be defined.
     pub(super) fn of_option(name: &str, scope: Option<OptionScope>) -> Option<(Self, bool)> {
         use OptionScope::{AuthDs, Authenticate, DsCore, Enumgroups, Hook, Querygroups, Scheme};
-        let (scope, is) =
-            (scope?, |names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name)));
+        let scope = scope?;
+        let is = |names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name));
         Some(match scope {
             _ if is(&["binding_group"]) && scope.is_core() => (Self::Group, true),
             _ if is(&["duravip_follow"]) => (Self::Binding, true),
@@ -190,8 +190,10 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
     if problems.is_empty() {
         return Vec::new();
     }
-    let (before, after) = (change.before(), &change.after);
-    let (old, new) = (definitions(before), definitions(after));
+    let before = change.before();
+    let after = &change.after;
+    let old = definitions(before);
+    let new = definitions(after);
     let old_gaps: HashSet<_> = before.configuration.gaps().map(|it| (it.cause, it.path)).collect();
     let report = |problem: &Problem<'_, NameUse<'_>>| {
         let NameUse { kind, name, is_required, .. } = problem.detail;

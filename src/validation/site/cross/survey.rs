@@ -103,7 +103,8 @@ impl<'s> FileUse<'s> {
     pub(super) fn new(origin: Origin<'s>, role: &'static str, path: &str, nodes: &NodeSet) -> Self {
         // The manuals do not say what a relative path is relative to.
         let is_required = path.starts_with('/');
-        let (written, path) = (path.to_owned(), path.to_owned());
+        let written = path.to_owned();
+        let path = path.to_owned();
         Self { origin, role, written, path, is_required, nodes: nodes.clone() }
     }
 
@@ -210,7 +211,8 @@ impl<'s> Survey<'s> {
     }
 
     fn option(&mut self, option: MergedOption<'s>) {
-        let (name, scope) = (option.name(), option.stanza().scope());
+        let name = option.name();
+        let scope = option.stanza().scope();
         let is = |other: &str| name.eq_ignore_ascii_case(other);
         let role = FILE_OPTIONS.iter().find(|(other, _)| is(other)).map(|&(_, role)| role);
         let is_script = matches!(scope, Some(OptionScope::Script | OptionScope::Hook))
@@ -262,7 +264,8 @@ impl<'s> Survey<'s> {
     fn script(&mut self, file: &'s str, nodes: &NodeSet) {
         let Some(analysis) = self.site.files.get(file) else { return };
         for mention in &analysis.script.mentions {
-            let (origin, name) = (Origin { file, span: mention.span }, &*mention.name);
+            let origin = Origin { file, span: mention.span };
+            let name = &*mention.name;
             let file_use = |role| FileUse::new(origin, role, name, nodes);
             match mention.kind {
                 Mentioned::Binding => self.name(NameKind::Binding, name, origin, nodes, true),
@@ -431,7 +434,8 @@ impl<'s> Survey<'s> {
         let &[file] = self.named(file_name(path)) else { return None };
         let directory = file.strip_suffix(path)?.strip_suffix('/')?;
         let searchers = self.searchers.get_or_init(|| {
-            let (nodes, mut searchers) = (self.configuration.nodes(), HashMap::<_, NodeSet>::new());
+            let nodes = self.configuration.nodes();
+            let mut searchers = HashMap::<_, NodeSet>::new();
             for node in nodes.all().iter() {
                 let inside = nodes[node].search_path.iter();
                 let inside =

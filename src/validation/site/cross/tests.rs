@@ -211,7 +211,8 @@ fn undefined_names_are_reported_despite_the_installers_includes() {
 #[test]
 fn unreadable_include_leaves_warnings_for_removals_and_typos() {
     let site = site().with(&[(SITE, "include \"/etc/bindings.conf\"")]);
-    let (helper, bindings) = ("default/lua/helper.lua", "default/bindings.conf");
+    let helper = "default/lua/helper.lua";
+    let bindings = "default/bindings.conf";
     let note = "note undefined-reference*/etc/bindings.conf is outside the repository and might";
     expect(&site, &[(helper, "msg:binding('other')")], &[note]);
     expect(&site, &[(helper, "msg:binding('nwes')")], &["warning undefined-reference"]);

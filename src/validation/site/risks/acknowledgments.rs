@@ -9,7 +9,9 @@ pub(crate) struct Acknowledgments(Box<[(u32, Code)]>);
 impl Acknowledgments {
     /// A comment applies to its own line if it follows a statement, and otherwise to the next statement's line.
     pub(crate) fn new(tokens: &[Token], text: &str) -> Self {
-        let (mut found, mut waiting, mut last_line) = (Vec::new(), Vec::new(), None);
+        let mut found = Vec::new();
+        let mut waiting = Vec::new();
+        let mut last_line = None;
         for token in tokens {
             let line = token.line + 1;
             if token.kind != Kind::Blank {

@@ -226,7 +226,8 @@ impl<'c> Search<'c> {
     ) {
         let (cause, mut places) = cause;
         places.extend(openings(at.listen, nodes));
-        let (identity, nodes) = ((at.listen.key(), cause), nodes.clone());
+        let identity = (at.listen.key(), cause);
+        let nodes = nodes.clone();
         self.risks.push(Risk { code, identity, message, places, is_removal: false, nodes });
     }
 

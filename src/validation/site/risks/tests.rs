@@ -285,7 +285,8 @@ fn many_nodes_with_their_own_addresses_are_compared_completely() {
 
 #[test]
 fn risks_are_compared_per_node() {
-    let (safe, risky) = ("Max_Retries = 5", "Blackhole = true");
+    let safe = "Max_Retries = 5";
+    let risky = "Blackhole = true";
     let listen =
         |host| main(&format!("ESMTP_Listener {{ Listen \"{host}:25\" {{ Open_Relay = 1 }} }}"));
     assert_eq!(codes(&listen("127.0.0.1"), &listen("*")), "open-relay");

@@ -217,7 +217,8 @@ fn restart_depends_on_the_value_that_takes_effect_on_each_node() {
     assert_eq!([edit("#", bound), edit(bound, "#")], ["", ""]);
     assert_eq!(edit(bound, "Binding a { }"), format!("Bind_Address {ROOT}"));
 
-    let (a, b) = ("SpoolBase = /a", "SpoolBase = /b");
+    let a = "SpoolBase = /a";
+    let b = "SpoolBase = /b";
     let nodes = [(ROOT, "include \"node\""), ("mta1/node", a), ("mta2/node", b)];
     assert_eq!(
         needed(&nodes, &[("mta1/node", b), ("mta2/node", a)]),

@@ -198,7 +198,8 @@ fn wrapped(label: &str, text: &str) -> Vec<String> {
 
 /// Breaks the text between words to fit the width, and indents all lines but the first.
 fn hanging(label: &str, indent: usize, text: &str) -> Vec<String> {
-    let (mut lines, mut line) = (Vec::new(), label.to_owned());
+    let mut lines = Vec::new();
+    let mut line = label.to_owned();
     for (index, word) in text.split(' ').enumerate() {
         if index > 0 && line.chars().count() + 1 + word.chars().count() > WIDTH {
             lines.push(std::mem::replace(&mut line, " ".repeat(indent)));

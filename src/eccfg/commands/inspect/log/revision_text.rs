@@ -46,11 +46,13 @@ impl RevisionText<'_> {
         revision: &SelectedRevision,
     ) -> Result<PaintedText, Error> {
         let commit = history.revision(revision.number)?.commit;
-        let (number, id) = (revision.number, Id::from(commit.id()));
+        let number = revision.number;
+        let id = Id::from(commit.id());
         let author = decode(&commit, commit.author().name_bytes());
         let pushed_by = self.pushed_by.get(&id).map(String::as_str);
         let author = attribution(&author, pushed_by, self.approvers(id));
-        let (author, time) = (printable(author.as_bytes()), format_time(commit.time()));
+        let author = printable(author.as_bytes());
+        let time = format_time(commit.time());
         let message = decode(&commit, commit.message_bytes());
         let mut lines = message.trim_end().lines().map(|line| printable(line.as_bytes()));
         let mut text = PaintedText::default();

@@ -220,7 +220,8 @@ impl Oracle {
         assignment: Assignment,
         retries: bool,
     ) {
-        let (record, release) = (&mut self.nodes[node.index], assignment.release.id());
+        let record = &mut self.nodes[node.index];
+        let release = assignment.release.id();
         let newer = record.newest_seen.filter(|(_, index)| *index > view.index);
         let goes_back = newer.is_some_and(|(seen, _)| match assignment.kind {
             AssignmentKind::Newest => seen != release && history.is_newer(node.current, release),
@@ -273,7 +274,9 @@ impl Oracle {
     }
 
     pub fn on_load(&mut self, history: &CommitGraph, node: &Node, load: Load) {
-        let (name, release, record) = (&node.name, node.current, &mut self.nodes[node.index]);
+        let name = &node.name;
+        let release = node.current;
+        let record = &mut self.nodes[node.index];
         let Some((assignment, view)) = record.assigned.clone() else { return };
         let describe = |what: &str| format!("{name} loaded {}, {what}", history.numbered(release));
         let has_failed = record.failed.contains(&release);
@@ -324,7 +327,8 @@ impl Oracle {
     }
 
     pub fn on_health_check(&mut self, history: &CommitGraph, node: &Node, is_healthy: bool) {
-        let (record, loaded) = (&mut self.nodes[node.index], node.mail_server.loaded);
+        let record = &mut self.nodes[node.index];
+        let loaded = node.mail_server.loaded;
         let was_unhealthy = std::mem::replace(&mut record.is_unhealthy, !is_healthy);
         if is_healthy {
             record.confirmed = Some((history.files(loaded), self.now));
@@ -354,7 +358,8 @@ impl Oracle {
         node: &Node,
         (release, result): (ReleaseId, ActionResult),
     ) {
-        let (record, now) = (&mut self.nodes[node.index], self.now);
+        let record = &mut self.nodes[node.index];
+        let now = self.now;
         let was_on_trial = std::mem::take(&mut record.is_on_trial);
         if result == ActionResult::Failed {
             record.harmful = Some(release);
@@ -526,10 +531,8 @@ impl Oracle {
             Rule::Progress,
             is_stable && (node.current == newest.id() && is_loaded || is_excused),
             || {
-                let (loaded, status) = (
-                    history.numbered(node.mail_server.loaded),
-                    view.status(history, node.spec.subcluster),
-                );
+                let loaded = history.numbered(node.mail_server.loaded);
+                let status = view.status(history, node.spec.subcluster);
                 format!(
                     "{} ends on {loaded} instead of {newest}, which is {:?}",
                     node.name, status.state
@@ -561,9 +564,12 @@ impl Oracle {
         report: &AgentReport,
         outcome: AgentOutcome,
     ) {
-        let (name, record, loaded) = (&node.name, &self.nodes[node.index], node.mail_server.loaded);
+        let name = &node.name;
+        let record = &self.nodes[node.index];
+        let loaded = node.mail_server.loaded;
         let Some((assignment, _)) = &record.assigned else { return };
-        let (assigned, has_mail_server) = (assignment.release.id(), node.spec.has_mail_server);
+        let assigned = assignment.release.id();
+        let has_mail_server = node.spec.has_mail_server;
         let is_remembered = record.unresolved.is_none() || report.failed.is_some();
         let is_honest = report.health != NodeHealth::Healthy
             || !has_mail_server
@@ -615,7 +621,8 @@ impl Oracle {
         node: &Node,
         release: ReleaseId,
     ) -> Result<(), Rule> {
-        let (record, subcluster) = (&self.nodes[node.index], node.spec.subcluster);
+        let record = &self.nodes[node.index];
+        let subcluster = node.spec.subcluster;
         let Some((assignment, view)) = &record.assigned else { return Ok(()) };
         let is_same =
             |other: ReleaseId| other == release || history.files(other) == history.files(release);

@@ -359,15 +359,16 @@ impl Oracle {
     }
 
     fn is_unproven_global(&self, history: &CommitGraph, index: usize, global: Id) -> bool {
-        let (proven, stable) =
-            (self.ledger.proven_global, self.ledger.subclusters[index].stable.global);
+        let proven = self.ledger.proven_global;
+        let stable = self.ledger.subclusters[index].stable.global;
         history.contains(global, proven)
             && ![proven, stable].map(|id| history.tree(id)).contains(&history.tree(global))
     }
 
     fn check_stop(&mut self, step: &PlanningStep<'_>, stop: &RolloutStop) {
-        let (history, origin, release) =
-            (step.history, index_of(&stop.subcluster), stop.release.id());
+        let history = step.history;
+        let origin = index_of(&stop.subcluster);
+        let release = stop.release.id();
         self.count("stops");
         let is_aborted = step.control.is_some_and(|(_, action, _)| action == RolloutAction::Abort);
         self.require(
@@ -427,12 +428,15 @@ impl Oracle {
 
     /// The servers have announced a candidate, which may be the one from before.
     fn check_candidate(&mut self, step: &PlanningStep<'_>, index: usize, release: Release) {
-        let (history, name, candidate) = (step.history, REPOSITORIES[index], release.id());
+        let history = step.history;
+        let name = REPOSITORIES[index];
+        let candidate = release.id();
         let subcluster = &self.ledger.subclusters[index];
         if subcluster.rollout.as_ref().is_some_and(|watch| watch.candidate == candidate) {
             return;
         }
-        let (stable, supersedes) = (subcluster.stable, subcluster.rollout.is_some());
+        let stable = subcluster.stable;
+        let supersedes = subcluster.rollout.is_some();
         let released = subcluster.rollout.as_ref().filter(|watch| watch.is_released);
         let base = released.map_or(stable, |watch| watch.candidate);
         let rule = if step.is(RolloutAction::Promote, index) {
@@ -470,7 +474,9 @@ impl Oracle {
     /// All nodes are assigned the candidate without waves.
     fn check_released(&mut self, step: &PlanningStep<'_>, index: usize) {
         let Some(watch) = &mut self.ledger.subclusters[index].rollout else { return };
-        let (candidate, needs_waves, history) = (watch.candidate, watch.needs_waves, step.history);
+        let candidate = watch.candidate;
+        let needs_waves = watch.needs_waves;
+        let history = step.history;
         if std::mem::replace(&mut watch.is_released, true) {
             return;
         }
@@ -510,7 +516,8 @@ impl Oracle {
         release: Release,
         outcome: RolloutOutcome,
     ) {
-        let (history, name) = (step.history, REPOSITORIES[index]);
+        let history = step.history;
+        let name = REPOSITORIES[index];
         self.trace(|| format!("{name}: {release} is stable ({outcome:?})"));
         let subcluster = &mut self.ledger.subclusters[index];
         let policy = history.policy(step.view.heads[GLOBAL]);
@@ -607,7 +614,9 @@ impl Oracle {
         index: usize,
         is_paused_by_gates: bool,
     ) {
-        let (history, view, name) = (step.history, step.view, REPOSITORIES[index]);
+        let history = step.history;
+        let view = step.view;
+        let name = REPOSITORIES[index];
         let status = view.status(history, index);
         let stable = view.state(index).stable().or(status.stable).unwrap();
         let subcluster = &mut self.ledger.subclusters[index];

@@ -136,7 +136,8 @@ impl Oracle {
 
     /// The leader has nothing left to change. `is_informed` is false while it is collecting the members' reports.
     pub fn on_status(&mut self, index: usize, status: &RolloutStatus, is_informed: bool) {
-        let (name, now) = (REPOSITORIES[index], self.now);
+        let name = REPOSITORIES[index];
+        let now = self.now;
         let wait = status.waiting.clone().unwrap_or_default();
         let has_deadline = wait.until.is_some_and(|until| until >= now / SECOND);
         let is_explained = match wait.reason {
@@ -162,8 +163,8 @@ impl Oracle {
         let nodes =
             || self.nodes.iter().enumerate().filter(|(_, node)| node.spec.subcluster == index);
         let known = || nodes().filter_map(|(index, node)| Some((index, node, node.known?)));
-        let (total, canaries) =
-            (nodes().count(), nodes().filter(|(_, node)| node.spec.is_canary).count());
+        let total = nodes().count();
+        let canaries = nodes().filter(|(_, node)| node.spec.is_canary).count();
         let samples = status.plan.iter().flat_map(|wave| {
             [&wave.pending, &wave.updating, &wave.healthy, &wave.failed, &wave.skipped]
         });
@@ -238,7 +239,8 @@ impl Oracle {
 
     /// A healthy mail server has begun a trial of the candidate in its wave.
     pub(super) fn add_witness(&mut self, node: usize, release: ReleaseId, view: u64) {
-        let (record, may_count) = (&self.nodes[node], self.may_count(node));
+        let record = &self.nodes[node];
+        let may_count = self.may_count(node);
         let name = REPOSITORIES[record.spec.subcluster];
         let Some(watch) = &mut self.ledger.subclusters[record.spec.subcluster].rollout else {
             return;
@@ -256,8 +258,8 @@ impl Oracle {
         let witnesses = watch.witnesses.iter().map(|(node, _)| &self.nodes[*node]);
         let changing =
             witnesses.filter(|node| node.is_on_trial && node.blamed_at < watch.started).count();
-        let (is_in_wave, is_in_turn) =
-            (watch.witnesses.len() <= watch.capacity, changing <= watch.policy.at_once);
+        let is_in_wave = watch.witnesses.len() <= watch.capacity;
+        let is_in_turn = changing <= watch.policy.at_once;
         self.require(Rule::Assignment, is_in_wave, || {
             format!("more nodes of {name} updated than its waves have")
         });
@@ -332,8 +334,8 @@ impl Oracle {
                         truth.confirmed.is_some_and(|(loaded, _)| loaded == files)
                     })
             });
-        let (is_tolerated, has_witnesses) =
-            (unproven.len() <= watch.policy.max_failed, !watch.witnesses.is_empty());
+        let is_tolerated = unproven.len() <= watch.policy.max_failed;
+        let has_witnesses = !watch.witnesses.is_empty();
         self.require(Rule::FreshEvidence, is_tolerated, || {
             format!("a wave passed, but {unproven:?} had not been healthy after the bake time")
         });
@@ -403,7 +405,8 @@ impl Oracle {
         let had_trouble = |until: Millis| until + RECOVERY >= started;
         for failed in &stop.nodes {
             let node = self.node_named(&failed.node);
-            let (record, name) = (&self.nodes[node], &failed.node);
+            let record = &self.nodes[node];
+            let name = &failed.node;
             let is_own = record.spec.subcluster == index && self.may_count(node);
             let is_guilty = had_trouble(record.troubled_until.max(record.blamed_at))
                 || record.has_struggled_with(stop.release.id())
