@@ -19,9 +19,10 @@ const FILES: usize = 20;
 /// A mail server configuration file of 40 lines. Changing `number` renames its stanzas.
 /// With warnings, the findings of all files exceed what the server caches.
 fn content(number: usize, has_warnings: bool) -> String {
-    let last = match has_warnings {
-        true => "Relay_Hosts = ( \"192.0.2.0/24\" \"198.51.100.0/24\" )",
-        false => "Bind_Address = \"192.0.2.1\"",
+    let last = if has_warnings {
+        "Relay_Hosts = ( \"192.0.2.0/24\" \"198.51.100.0/24\" )"
+    } else {
+        "Bind_Address = \"192.0.2.1\""
     };
     let stanza = format!(
         "Binding \"customer{number}\" {{\n  EHLO_Hostname = \"mta{number}.example.com\"\n  \

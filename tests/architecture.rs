@@ -51,10 +51,8 @@ fn entries(dir: &Path) -> Vec<PathBuf> {
 }
 
 fn walk(dir: &Path) -> Vec<PathBuf> {
-    let below = |path: PathBuf| match path.is_dir() {
-        true => [walk(&path), vec![path]].concat(),
-        false => vec![path],
-    };
+    let below =
+        |path: PathBuf| if path.is_dir() { [walk(&path), vec![path]].concat() } else { vec![path] };
     entries(dir).into_iter().flat_map(below).collect()
 }
 

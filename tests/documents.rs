@@ -393,11 +393,10 @@ fn first_placeholder(command: &str) -> Option<Range<usize>> {
     };
     let (start, first) = command.char_indices().find(starts_placeholder)?;
     let rest = &command[start + 1..];
-    let length = match first == '{' || rest.starts_with('{') {
-        true => rest.find('}')? + 1,
-        false => {
-            rest.find(|c: char| !c.is_alphanumeric() && !"_@".contains(c)).unwrap_or(rest.len())
-        }
+    let length = if first == '{' || rest.starts_with('{') {
+        rest.find('}')? + 1
+    } else {
+        rest.find(|c: char| !c.is_alphanumeric() && !"_@".contains(c)).unwrap_or(rest.len())
     };
     Some(start..start + 1 + length)
 }
@@ -407,9 +406,10 @@ fn every_eccfg_command_in_the_documentation_exists() {
     let mut named = BTreeSet::new();
     for file in sources(Path::new("docs")).into_iter().chain([PathBuf::from("README.md")]) {
         let text = fs::read_to_string(&file).unwrap_or_default().replace("\\-", "-");
-        let code: Vec<&str> = match file.extension().is_some_and(|extension| extension == "md") {
-            true => text.split('`').skip(1).step_by(2).collect(),
-            false => vec![&text],
+        let code: Vec<&str> = if file.extension().is_some_and(|extension| extension == "md") {
+            text.split('`').skip(1).step_by(2).collect()
+        } else {
+            vec![&text]
         };
         named.extend(code.into_iter().flat_map(str::lines).filter_map(eccfg_command));
     }
@@ -537,12 +537,7 @@ fn first_cells(start: &str) -> Vec<&'static str> {
 
 fn sources(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    entries
-        .flat_map(|path| match path.is_dir() {
-            true => sources(&path),
-            false => vec![path],
-        })
-        .collect()
+    entries.flat_map(|path| if path.is_dir() { sources(&path) } else { vec![path] }).collect()
 }
 
 fn is_log_call(call: &str) -> bool {

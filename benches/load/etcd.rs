@@ -105,9 +105,10 @@ pub async fn put_value(
     let response = connection.clone().send_request(request).await?;
     let body = response.into_body().collect().await?;
     let status = body.trailers().and_then(|trailers| trailers.get("grpc-status"));
-    match status.is_some_and(|status| status == "0") {
-        true => Ok(()),
-        false => Err(format!("etcd rejected a put: {:?}", body.trailers()).into()),
+    if status.is_some_and(|status| status == "0") {
+        Ok(())
+    } else {
+        Err(format!("etcd rejected a put: {:?}", body.trailers()).into())
     }
 }
 

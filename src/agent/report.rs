@@ -168,10 +168,7 @@ pub fn is_watch_running(context: Context<'_>) -> bool {
 
 /// The node's name, if this is its own working copy. Any other one gets the newest release and sends no report.
 pub fn own_name(context: Context<'_>, working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
-    match is_node_working_copy(context, working_copy)? {
-        true => known_name(context),
-        false => Ok(None),
-    }
+    if is_node_working_copy(context, working_copy)? { known_name(context) } else { Ok(None) }
 }
 
 /// Whether this is the node's own working copy, as opposed to a checkout or one created elsewhere with `--wc`.

@@ -673,9 +673,12 @@ impl RolloutStop {
         }
         let named = self.nodes.iter().map(|node| format!("{}: {}", node.node, node.reason));
         let more = self.failed.saturating_sub(self.nodes.len());
-        let more = (more > 0).then(|| match self.nodes.is_empty() {
-            true => format!("{more} of the updated nodes stopped reporting"),
-            false => format!("and {more} more"),
+        let more = (more > 0).then(|| {
+            if self.nodes.is_empty() {
+                format!("{more} of the updated nodes stopped reporting")
+            } else {
+                format!("and {more} more")
+            }
         });
         named.chain(more).collect::<Vec<_>>().join("; ")
     }

@@ -85,9 +85,10 @@ fn check_repositories(
     repositories: PathBuf,
     summaries: &BTreeMap<String, SubclusterSummary>,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
-    let names = match repositories.is_dir() {
-        true => RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))?,
-        false => Vec::new(),
+    let names = if repositories.is_dir() {
+        RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))?
+    } else {
+        Vec::new()
     };
     let mut found = BTreeMap::new();
     for name in names {

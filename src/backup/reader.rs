@@ -48,9 +48,8 @@ impl<'a, R: Read> Reader<'a, R> {
         let mut entries = archive.entries().map_err(Error::Read)?.raw(true);
         let not_a_backup = |what: &str| Error::NotABackup(what.into());
         let first = entries.next().ok_or_else(|| not_a_backup("the file is empty"))?;
-        let first = first.map_err(|error| match is_content_error(&error) {
-            true => not_a_backup(NOT_TAR),
-            false => Error::Read(error),
+        let first = first.map_err(|error| {
+            if is_content_error(&error) { not_a_backup(NOT_TAR) } else { Error::Read(error) }
         })?;
         if first.path_bytes()[..] != *file_rules::FORMAT.as_bytes() {
             return Err(not_a_backup(&format!(
@@ -137,10 +136,7 @@ fn is_content_error(error: &io::Error) -> bool {
 }
 
 fn cannot_read(error: io::Error) -> Error {
-    match is_content_error(&error) {
-        true => Error::Corrupt(error.to_string()),
-        false => Error::Read(error),
-    }
+    if is_content_error(&error) { Error::Corrupt(error.to_string()) } else { Error::Read(error) }
 }
 
 /// Reads a JSON file of the archive.

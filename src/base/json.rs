@@ -125,9 +125,10 @@ pub fn print_rendered(document: &str) {
         return;
     };
     let document = document.trim_end();
-    print::check_written(match output.is_terminal() {
-        true => writeln!(output, "{}", print::for_terminal(document.as_bytes())),
-        false => writeln!(output, "{document}"),
+    print::check_written(if output.is_terminal() {
+        writeln!(output, "{}", print::for_terminal(document.as_bytes()))
+    } else {
+        writeln!(output, "{document}")
     });
 }
 

@@ -91,9 +91,12 @@ impl Message {
 
     /// Formats the message for a terminal or a pipe, without a trailing newline.
     pub fn render(&self, label: Label, use_color: bool) -> String {
-        let paint = |label: Label| match use_color {
-            true => format!("\x1b[{}m{}\x1b[m", label.style(), label.prefix()),
-            false => label.prefix().to_owned(),
+        let paint = |label: Label| {
+            if use_color {
+                format!("\x1b[{}m{}\x1b[m", label.style(), label.prefix())
+            } else {
+                label.prefix().to_owned()
+            }
         };
         format!("{} {}", paint(label), self.lines(paint))
     }
@@ -137,9 +140,10 @@ pub fn shorten(text: &str, max_chars: usize) -> String {
     }
     let end = text.char_indices().nth(max_chars.saturating_sub(3)).map_or(0, |(index, _)| index);
     let (kept, rest) = text.split_at(end);
-    let words = match rest.starts_with(char::is_whitespace) {
-        true => kept,
-        false => kept.rsplit_once(char::is_whitespace).map_or(kept, |(words, _)| words),
+    let words = if rest.starts_with(char::is_whitespace) {
+        kept
+    } else {
+        kept.rsplit_once(char::is_whitespace).map_or(kept, |(words, _)| words)
     };
     format!("{}...", words.trim_end())
 }

@@ -55,9 +55,10 @@ impl SwitchStep {
     pub fn run(self) -> io::Result<()> {
         let Some(mut child) = self.0 else { return Ok(()) };
         child.stdin.take().expect("stdin is piped").write_all(b"\n")?;
-        match child.wait()?.success() {
-            true => Ok(()),
-            false => Err(io::Error::other(format!("{SCRIPT} failed (see its output above)"))),
+        if child.wait()?.success() {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("{SCRIPT} failed (see its output above)")))
         }
     }
 }

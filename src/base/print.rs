@@ -37,9 +37,10 @@ pub fn is_terminal() -> bool {
 
 /// Prints a line to standard output.
 pub fn line(line: impl Display) {
-    match is_terminal() {
-        true => styled_line(for_terminal(line.to_string().as_bytes())),
-        false => styled_line(line),
+    if is_terminal() {
+        styled_line(for_terminal(line.to_string().as_bytes()))
+    } else {
+        styled_line(line)
     }
 }
 

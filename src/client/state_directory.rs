@@ -36,9 +36,10 @@ fn create_directory(path: &Path) -> io::Result<()> {
 
 /// Replaces a file that holds no secret. On a node, every user needs to read it.
 pub(crate) fn replace(layout: &Layout, path: &Path, text: &str) -> io::Result<()> {
-    match layout.is_personal() {
-        true => files::replace_private(path, text),
-        false => files::replace(path, text, 0o644, file_owner()),
+    if layout.is_personal() {
+        files::replace_private(path, text)
+    } else {
+        files::replace(path, text, 0o644, file_owner())
     }
 }
 

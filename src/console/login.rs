@@ -72,14 +72,15 @@ impl Visitor {
     /// # Errors
     /// [`Error::Forbidden`] if `token` is not the visitor's CSRF token.
     pub(crate) fn check_token(&self, token: &str) -> Result<(), Error> {
-        match self.token.as_bytes().ct_eq(token.as_bytes()).into() {
-            true => Ok(()),
-            false => Err(Error::Forbidden(
+        if self.token.as_bytes().ct_eq(token.as_bytes()).into() {
+            Ok(())
+        } else {
+            Err(Error::Forbidden(
                 "this form belongs to another session\n\
                  note: nothing was changed\n\
                  hint: reload the form and try again"
                     .into(),
-            )),
+            ))
         }
     }
 

@@ -49,12 +49,13 @@ pub(crate) fn restore(original: &str, edited: &str, max_size: usize) -> Result<S
         text.extend([&original[value], rest]);
     }
     let masked = masked_ranges(text.as_bytes());
-    match restored.iter().all(|range| {
+    if restored.iter().all(|range| {
         let next = masked.get(masked.partition_point(|it| it.end < range.end));
         next.is_some_and(|it| it.start <= range.start)
     }) {
-        true => Ok(text),
-        false => Err(rejected("a placeholder has been moved to where its value would be visible")),
+        Ok(text)
+    } else {
+        Err(rejected("a placeholder has been moved to where its value would be visible"))
     }
 }
 

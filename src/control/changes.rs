@@ -23,9 +23,10 @@ impl ChangeListener {
                 sources.push(Box::pin(subcluster.changed()));
             }
         };
-        match names.is_empty() {
-            true => store.names().iter().for_each(|name| add(name.as_str())),
-            false => names.iter().for_each(|name| add(name)),
+        if names.is_empty() {
+            store.names().iter().for_each(|name| add(name.as_str()))
+        } else {
+            names.iter().for_each(|name| add(name))
         }
         Self(sources)
     }

@@ -32,9 +32,10 @@ impl StatementScope {
             Self::Unknown => return Self::Unknown,
         };
         let is_documented = known.iter().any(|spec| spec.scopes.contains(&parent));
-        match is_documented || self.is_core() && scope.is_core() {
-            true => Self::Stanza(scope),
-            false => Self::Unknown,
+        if is_documented || self.is_core() && scope.is_core() {
+            Self::Stanza(scope)
+        } else {
+            Self::Unknown
         }
     }
 }

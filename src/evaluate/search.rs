@@ -75,9 +75,8 @@ impl Inventory {
         paths.retain(|path| !path.strip_suffix(SUFFIX).is_some_and(|it| secrets.contains(it)));
         paths.sort();
         paths.dedup();
-        let content = |path: &String| match secrets.contains(path) {
-            true => Content::Secret,
-            false => Content::Plain(OnceLock::new()),
+        let content = |path: &String| {
+            if secrets.contains(path) { Content::Secret } else { Content::Plain(OnceLock::new()) }
         };
         let mut tops: Vec<_> = paths.iter().filter_map(|it| Some(it.split_once('/')?.0)).collect();
         tops.dedup();

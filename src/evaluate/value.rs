@@ -91,9 +91,10 @@ pub fn normalize(option: &str, text: &str) -> String {
 
 fn boolean(text: &str) -> Option<bool> {
     let is_one_of = |words: [&str; 5]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
-    match is_one_of(["true", "on", "enabled", "yes", "1"]) {
-        true => Some(true),
-        false => is_one_of(["false", "off", "disabled", "no", "0"]).then_some(false),
+    if is_one_of(["true", "on", "enabled", "yes", "1"]) {
+        Some(true)
+    } else {
+        is_one_of(["false", "off", "disabled", "no", "0"]).then_some(false)
     }
 }
 

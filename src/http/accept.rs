@@ -168,11 +168,10 @@ async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
         }
     };
     let served = async {
-        match connection.slot.admitted().await {
-            true => connection.run(stream).await,
-            false => {
-                tracing::debug!(%client, "closed connection from {client}: too many unauthenticated connections")
-            }
+        if connection.slot.admitted().await {
+            connection.run(stream).await
+        } else {
+            tracing::debug!(%client, "closed connection from {client}: too many unauthenticated connections")
         }
     };
     tokio::select! {

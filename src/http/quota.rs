@@ -123,9 +123,10 @@ impl QuotaShare {
         let network_total = taken.by_network.get(&self.network).copied().unwrap_or_default();
         let network_total = network_total - self.amount;
         let Quota { total, per_address, reserved, .. } = *self.quota;
-        let exceeds_limit = match self.is_privileged {
-            true => others + amount > total,
-            false => others + amount > total - reserved || network_total + amount > per_address,
+        let exceeds_limit = if self.is_privileged {
+            others + amount > total
+        } else {
+            others + amount > total - reserved || network_total + amount > per_address
         };
         if amount > self.amount && exceeds_limit {
             return Err(Error::Busy);

@@ -91,9 +91,10 @@ impl ResponseQuota {
         if is_small && !in_flight.is_http2() {
             return Ok(response);
         }
-        let bytes = match stream.is_some() || in_flight.is_only_request() {
-            true => content,
-            false => content.saturating_add(STREAM_BYTES),
+        let bytes = if stream.is_some() || in_flight.is_only_request() {
+            content
+        } else {
+            content.saturating_add(STREAM_BYTES)
         };
         let quota = if is_small { &self.small } else { &self.large };
         Ok(counted(response, Arc::new(quota.take_for(requester, bytes)?), stream))

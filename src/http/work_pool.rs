@@ -74,9 +74,10 @@ impl WorkPool {
     /// # Errors
     /// [`Error::Busy`] if none becomes free in time.
     pub async fn acquire_for(&self, caller: &impl Requester) -> Result<WorkPermit, Error> {
-        let unreserved = match caller.is_privileged() {
-            true => None,
-            false => Some(self.unreserved.take(caller.address()).await?),
+        let unreserved = if caller.is_privileged() {
+            None
+        } else {
+            Some(self.unreserved.take(caller.address()).await?)
         };
         Ok(WorkPermit { _any: self.all.take(caller.address()).await?, _unreserved: unreserved })
     }

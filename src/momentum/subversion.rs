@@ -27,9 +27,10 @@ impl FromStr for LiveDirectory {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let names: Vec<&str> = text.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
-        match text.is_empty() || names.contains(&"..") || text.contains(char::is_control) {
-            true => Err("expected a directory in the repository, such as trunk, or / for its root"),
-            false => Ok(Self(names.join("/"))),
+        if text.is_empty() || names.contains(&"..") || text.contains(char::is_control) {
+            Err("expected a directory in the repository, such as trunk, or / for its root")
+        } else {
+            Ok(Self(names.join("/")))
         }
     }
 }

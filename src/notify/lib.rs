@@ -55,9 +55,12 @@ pub async fn send(
 /// Reads up to [`MAX_FILE`] bytes of a non-empty regular file. Blocks.
 fn read(path: &str) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
-    let read = fs::metadata(path).and_then(|file| match file.is_file() && file.len() > 0 {
-        true => File::open(path)?.take(MAX_FILE).read_to_end(&mut content),
-        false => Err(io::Error::other("file is empty or not a regular file")),
+    let read = fs::metadata(path).and_then(|file| {
+        if file.is_file() && file.len() > 0 {
+            File::open(path)?.take(MAX_FILE).read_to_end(&mut content)
+        } else {
+            Err(io::Error::other("file is empty or not a regular file"))
+        }
     });
     read.map(|_| content).map_err(|error| format!("cannot read {path}: {error}"))
 }

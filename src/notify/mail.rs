@@ -46,13 +46,11 @@ pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), Stri
     let Err(error) = transport.send(&message) else { return Ok(()) };
     // Repeating a failed login for each recipient could lock the account.
     let is_login = error.status().is_some_and(|code| LOGIN_FAILURES.contains(&code.into()));
-    match error.is_permanent()
-        && !is_login
-        && mail.to.len() > 1
-        && send_to_each(&transport, &message)
+    if error.is_permanent() && !is_login && mail.to.len() > 1 && send_to_each(&transport, &message)
     {
-        true => Ok(()),
-        false => Err(format!("{host}:{port}: {error}")),
+        Ok(())
+    } else {
+        Err(format!("{host}:{port}: {error}"))
     }
 }
 
@@ -114,9 +112,10 @@ fn message(
         .header(ContentType::TEXT_PLAIN)
         // With CRLF in place, lettre need not insert each CR, which takes quadratic time.
         .body(body.chars().map(shown).collect::<String>().replace('\n', "\r\n"))?;
-    match has_valid_lines(&message.formatted()) {
-        true => Ok(message),
-        false => Err("a line is too long or has a bare CR or LF".into()),
+    if has_valid_lines(&message.formatted()) {
+        Ok(message)
+    } else {
+        Err("a line is too long or has a bare CR or LF".into())
     }
 }
 

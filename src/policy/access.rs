@@ -221,13 +221,14 @@ fn authorize_node(
             Ok(())
         }
         Action::ReadFiles(wanted) | Action::Push(wanted) | Action::ReadSecrets(wanted) => {
-            match [own, GLOBAL].contains(&wanted) {
-                true => Ok(()),
-                false => Err(PolicyRejection::OtherSubcluster {
+            if [own, GLOBAL].contains(&wanted) {
+                Ok(())
+            } else {
+                Err(PolicyRejection::OtherSubcluster {
                     node: node.into(),
                     own: own.into(),
                     wanted: wanted.into(),
-                }),
+                })
             }
         }
         _ => {
@@ -269,13 +270,14 @@ fn authorize_account(
         _ if active.is_locked() && action == Action::ClearOverride(GLOBAL) => Ok(()),
         (Requirement::WriterOf(subcluster), Role::Administrator) => {
             check_unlocked(active)?;
-            match writers::restricts(settings, subcluster, name) {
-                false => Ok(()),
-                true => Err(PolicyRejection::PartialWriter {
+            if writers::restricts(settings, subcluster, name) {
+                Err(PolicyRejection::PartialWriter {
                     action: phrase,
                     account: account(),
                     subcluster: subcluster.to_owned(),
-                }),
+                })
+            } else {
+                Ok(())
             }
         }
         (Requirement::Unrestricted, Role::Administrator) => {

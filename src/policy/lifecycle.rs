@@ -81,9 +81,10 @@ pub fn authorize_import(active: &ActiveSettings, subcluster: &str) -> Result<(),
         check_unlocked(active)?;
     }
     let settings = &active.settings;
-    match settings.cluster.requires_signatures || approval::protects(settings, subcluster) {
-        true => Err(protected(active, "import into", subcluster)),
-        false => Ok(()),
+    if settings.cluster.requires_signatures || approval::protects(settings, subcluster) {
+        Err(protected(active, "import into", subcluster))
+    } else {
+        Ok(())
     }
 }
 
@@ -93,9 +94,10 @@ fn check_unprotected(
     subcluster: &str,
     account: &str,
 ) -> Result<(), PolicyRejection> {
-    match is_protected(active, subcluster, account) {
-        true => Err(protected(active, action, subcluster)),
-        false => Ok(()),
+    if is_protected(active, subcluster, account) {
+        Err(protected(active, action, subcluster))
+    } else {
+        Ok(())
     }
 }
 

@@ -32,9 +32,10 @@ impl<'a> PushRights<'a> {
     /// # Errors
     /// [`PolicyRejection::RunningOnly`] if the caller may not update the ref.
     pub fn check_ref(self, name: &str) -> Result<(), PolicyRejection> {
-        match self == Self::All || name == "refs/heads/running" {
-            true => Ok(()),
-            false => Err(PolicyRejection::RunningOnly),
+        if self == Self::All || name == "refs/heads/running" {
+            Ok(())
+        } else {
+            Err(PolicyRejection::RunningOnly)
         }
     }
 

@@ -38,9 +38,12 @@ pub(crate) fn deciding_rule<'a>(
     account: &'a str,
     path: &str,
 ) -> Option<WritersRule<'a>> {
-    rules(settings, account).find(|rule| match rule.is_grant {
-        true => rule.pattern.grants(subcluster, path, &settings.subclusters),
-        false => rule.pattern.restricts(subcluster, path),
+    rules(settings, account).find(|rule| {
+        if rule.is_grant {
+            rule.pattern.grants(subcluster, path, &settings.subclusters)
+        } else {
+            rule.pattern.restricts(subcluster, path)
+        }
     })
 }
 

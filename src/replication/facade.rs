@@ -244,9 +244,10 @@ impl Log {
         member.machine.state.retry_now.notify_one();
         let worker = member.clone();
         let read = self.config.runtime.spawn(async move {
-            match worker.is_standalone() {
-                true => standalone::adopt_manual_changes(&worker).await,
-                false => worker.repairer.check_all().await,
+            if worker.is_standalone() {
+                standalone::adopt_manual_changes(&worker).await
+            } else {
+                worker.repairer.check_all().await
             }
         });
         let done = async {

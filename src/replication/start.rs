@@ -114,9 +114,10 @@ impl LogConfig {
     /// Opens the log. If it is damaged and other members exist, creates a new log for them to fill.
     fn database(&self, introduction: &Introduction, key: &str) -> io::Result<Database> {
         let path = self.layout.cluster_log();
-        let if_damaged = match introduction.members.iter().any(|member| member.key != key) {
-            true => IfDamaged::Recreate,
-            false => IfDamaged::Fail,
+        let if_damaged = if introduction.members.iter().any(|member| member.key != key) {
+            IfDamaged::Recreate
+        } else {
+            IfDamaged::Fail
         };
         let opened = open_or(&path, if_damaged);
         if let Err(error) = &opened

@@ -144,9 +144,10 @@ impl Member {
             (Some(Impairment::Joining), _) => "waiting to join the cluster".into(),
             (impairment, None) => format!("one of {count} members{}", warning(impairment)),
             (impairment, Some((id, leader))) => {
-                let role = match id == self.id {
-                    true => format!("leader of {count} members"),
-                    false => format!("follower of {}, {count} members", leader.name),
+                let role = if id == self.id {
+                    format!("leader of {count} members")
+                } else {
+                    format!("follower of {}, {count} members", leader.name)
                 };
                 role + warning(impairment)
             }

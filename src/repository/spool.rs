@@ -38,10 +38,7 @@ impl SpoolWriter {
 
     /// The number of bytes in memory.
     pub fn in_memory(&self) -> usize {
-        match self.0.is_rolled() {
-            true => 0,
-            false => self.1,
-        }
+        if self.0.is_rolled() { 0 } else { self.1 }
     }
 
     /// Finishes writing.

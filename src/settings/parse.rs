@@ -261,9 +261,10 @@ impl Reader<'_> {
                 ));
                 break;
             }
-            let channel = match stanza.name.is("mail") {
-                true => EventChannel::Mail(self.stanza(stanza, Default::default())),
-                false => EventChannel::Webhook(self.stanza(stanza, Default::default())),
+            let channel = if stanza.name.is("mail") {
+                EventChannel::Mail(self.stanza(stanza, Default::default()))
+            } else {
+                EventChannel::Webhook(self.stanza(stanza, Default::default()))
             };
             let has = |option| stanza.body.options(option).next().is_some();
             let error = match channel {

@@ -66,15 +66,16 @@ impl RuleSource {
         let rest = self.pattern().split().1.unwrap_or("*");
         let whole = format!("{whole:.MAX_QUOTED$}");
         let rest = format!("{rest:.MAX_QUOTED$}");
-        let help = match self.is_writers {
-            true => format!(
+        let help = if self.is_writers {
+            format!(
                 "for the subcluster, use `writers \"{rest}\" {{ subcluster = \"{name}\" ... }}`; \
                  for the directory, add `subcluster = \"NAME\"` or `subcluster = \"*\"`"
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "for the subcluster, use `approval \"{name}\" {{ paths = ( \"{rest}\" ) }}`; \
                  for the directory, use \"*/{whole}\""
-            ),
+            )
         };
         self.warning(&format!("is ambiguous: {name} is both a subcluster and a directory"), help)
     }

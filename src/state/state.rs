@@ -272,16 +272,14 @@ impl State {
 
     pub(crate) fn set_ref(&mut self, subcluster: &str, reference: &str, id: Id) {
         let key = format!("{subcluster}/{reference}");
-        match id.is_zero() {
-            true => self.refs.remove(&key),
-            false => self.refs.insert(key, id),
-        }
+        if id.is_zero() { self.refs.remove(&key) } else { self.refs.insert(key, id) }
     }
 
     pub(crate) fn set_overrides(&mut self, subcluster: &str, overrides: Overrides) {
-        match overrides == Overrides::default() {
-            true => self.overrides.remove(subcluster),
-            false => self.overrides.insert(subcluster.to_owned(), overrides),
+        if overrides == Overrides::default() {
+            self.overrides.remove(subcluster)
+        } else {
+            self.overrides.insert(subcluster.to_owned(), overrides)
         }
     }
 }

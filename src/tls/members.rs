@@ -116,9 +116,10 @@ impl ClientCertVerifier for KeyVerifier {
             return Err(CertificateError::BadEncoding.into());
         }
         let key = KeyId::of(end_entity).map_err(|_| CertificateError::BadEncoding)?;
-        match self.known.knows(&key) {
-            true => Ok(ClientCertVerified::assertion()),
-            false => Err(CertificateError::ApplicationVerificationFailure.into()),
+        if self.known.knows(&key) {
+            Ok(ClientCertVerified::assertion())
+        } else {
+            Err(CertificateError::ApplicationVerificationFailure.into())
         }
     }
 

@@ -183,9 +183,10 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
         }
     }
     diagnostics.extend_from_slice(&syntax.diagnostics);
-    let source = match diagnostics.iter().any(|found| found.severity == Severity::Error) {
-        true => Source::unreadable(GapCause::SyntaxErrors),
-        false => Source::new(text, &syntax.scope),
+    let source = if diagnostics.iter().any(|found| found.severity == Severity::Error) {
+        Source::unreadable(GapCause::SyntaxErrors)
+    } else {
+        Source::new(text, &syntax.scope)
     };
     let source = Arc::new(source);
     if diagnostics.iter().any(|found| found.severity == Severity::Error) {

@@ -268,9 +268,10 @@ impl Checkout {
 
 /// The repository's directory and its path prefix.
 fn location(state: &Path, is_global: bool) -> (PathBuf, &'static str) {
-    match is_global {
-        true => (state.join("global.git"), "global/"),
-        false => (state.join(ROOT_REPOSITORY), ""),
+    if is_global {
+        (state.join("global.git"), "global/")
+    } else {
+        (state.join(ROOT_REPOSITORY), "")
     }
 }
 

@@ -161,9 +161,10 @@ impl Error {
             ),
             Self::Plaintext { path, secret } => {
                 let argument = shell_quote(&disk::join("".as_ref(), path));
-                match path == secret {
-                    true => format!("to change the secret, run `eccfg secret edit {argument}`"),
-                    false => format!("to store it encrypted, run `eccfg secret add {argument}`"),
+                if path == secret {
+                    format!("to change the secret, run `eccfg secret edit {argument}`")
+                } else {
+                    format!("to store it encrypted, run `eccfg secret add {argument}`")
                 }
             }
             Self::PrivateHistory(_) => "run the command again with sudo".to_owned(),

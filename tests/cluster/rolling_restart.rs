@@ -71,9 +71,10 @@ impl Restart {
         });
         let to = Instant::now();
         let was_leader = number == leader;
-        let expected_leader = match was_leader {
-            true => last_successor(&machines.all[number].log()),
-            false => machines.all[leader].name.clone(),
+        let expected_leader = if was_leader {
+            last_successor(&machines.all[number].log())
+        } else {
+            machines.all[leader].name.clone()
         };
         assert_eq!(machines.all[machines.leader()].name, expected_leader);
         Self { number, was_leader, from, stopped, to }

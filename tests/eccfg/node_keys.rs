@@ -291,9 +291,10 @@ fn clone_can_be_renamed_without_affecting_the_original() {
 
 #[test]
 fn two_machines_with_one_key_are_detected() {
-    let unshare = match nix::unistd::geteuid().is_root() {
-        true => "unshare --uts",
-        false => "unshare --user --map-root-user --uts",
+    let unshare = if nix::unistd::geteuid().is_root() {
+        "unshare --uts"
+    } else {
+        "unshare --user --map-root-user --uts"
     };
     let as_clone = |line: &str| Command::new("sh").args(["-c", line]).output().unwrap();
     if !as_clone(&format!("{unshare} hostname clone")).status.success() {

@@ -45,9 +45,10 @@ fn follow_guide(server: &Server, is_selected: impl Fn(&&str) -> bool) -> Machine
     let guide = include_str!("../../docs/secrets.md");
     let blocks = guide.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     for line in blocks.filter(is_selected).flat_map(str::lines) {
-        let line = match line.contains("OLD_KEY") {
-            true => line.replace("OLD_KEY", &format!("--yes {:.12}", keys(&desk)[1])),
-            false => line.to_owned(),
+        let line = if line.contains("OLD_KEY") {
+            line.replace("OLD_KEY", &format!("--yes {:.12}", keys(&desk)[1]))
+        } else {
+            line.to_owned()
         };
         let (line, file) = line.split_once(" > ").map_or((&*line, None), |(a, b)| (a, Some(b)));
         let words = shlex::split(line).unwrap();

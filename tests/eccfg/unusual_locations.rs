@@ -123,9 +123,10 @@ fn non_directory_at_global_is_reported_and_the_hints_fix_it() {
         let machine = Machine::of(&server);
         let global = machine.conf.join("global");
         fs::rename(&global, machine.root.join("mine")).unwrap();
-        match link {
-            true => symlink(machine.root.join("mine"), &global).unwrap(),
-            false => fs::write(&global, "a file\n").unwrap(),
+        if link {
+            symlink(machine.root.join("mine"), &global).unwrap()
+        } else {
+            fs::write(&global, "a file\n").unwrap()
         }
         server.git().clone_of("default").push_file("new.conf", "new\n");
         let printed = machine.fails(1, "pull");

@@ -409,10 +409,8 @@ fn next_start_completes_or_discards_an_interrupted_restore() {
         let file = backup(&server, "backup.tar");
         server.stop();
         fs::rename(server.state(""), server.root.join("var/old")).unwrap();
-        let leftover = match is_complete {
-            true => server.state(".restored"),
-            false => server.state(".restoring"),
-        };
+        let leftover =
+            if is_complete { server.state(".restored") } else { server.state(".restoring") };
         fs::create_dir_all(&leftover).unwrap();
         let mut tar = Command::new("tar");
         succeeds(tar.arg("-C").arg(&leftover).arg("-xf").arg(&file).output().unwrap());
@@ -423,9 +421,10 @@ fn next_start_completes_or_discards_an_interrupted_restore() {
         }
         let server = server.start_again(Options::default());
         assert!(!leftover.exists());
-        match is_complete {
-            true => assert_eq!(server.git().clone_of("default").rev("HEAD"), commit),
-            false => assert_eq!(server.revision("default"), 1),
+        if is_complete {
+            assert_eq!(server.git().clone_of("default").rev("HEAD"), commit)
+        } else {
+            assert_eq!(server.revision("default"), 1)
         }
     }
 }

@@ -226,9 +226,10 @@ fn no_concurrent_push_is_applied_after_the_conflict_begins() {
                         while !stop.load(Ordering::Relaxed) {
                             let commit = clone.commit("Race");
                             let branch = format!("boot:r{round}n{number}");
-                            match clone.git(&["push", "origin", &branch]).status.success() {
-                                true => acknowledged.push((branch, commit)),
-                                false => break,
+                            if clone.git(&["push", "origin", &branch]).status.success() {
+                                acknowledged.push((branch, commit))
+                            } else {
+                                break;
                             }
                         }
                         acknowledged.pop()

@@ -489,9 +489,10 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, u64> {
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.as_ref().unwrap().path();
         let metadata = entry.unwrap().metadata().unwrap();
-        match metadata.is_dir() {
-            true => found.extend(files(&path)),
-            false => _ = found.insert(path, metadata.len()),
+        if metadata.is_dir() {
+            found.extend(files(&path))
+        } else {
+            _ = found.insert(path, metadata.len());
         }
     }
     found

@@ -190,9 +190,10 @@ impl SavedRepository {
     }
 
     fn restore(self) {
-        match self.path.symlink_metadata().unwrap().is_dir() {
-            true => fs::remove_dir_all(&self.path).unwrap(),
-            false => fs::remove_file(&self.path).unwrap(),
+        if self.path.symlink_metadata().unwrap().is_dir() {
+            fs::remove_dir_all(&self.path).unwrap()
+        } else {
+            fs::remove_file(&self.path).unwrap()
         }
         fs::rename(self.intact, self.path).unwrap();
     }

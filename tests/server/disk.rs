@@ -115,14 +115,13 @@ fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
             let output =
                 command.args(["push", "--atomic", "origin"]).args(&names).output().unwrap();
             let after = refs(&server);
-            match output.status.success() {
-                true => assert_eq!(after.lines().count(), before.lines().count() + 6),
-                false => {
-                    rejected += 1;
-                    assert_eq!(after, before, "{pages}: {}", text(&output));
-                    let stderr = text(&output);
-                    assert!(stderr.contains("the server's disk is full"), "{pages}: {stderr}");
-                }
+            if output.status.success() {
+                assert_eq!(after.lines().count(), before.lines().count() + 6)
+            } else {
+                rejected += 1;
+                assert_eq!(after, before, "{pages}: {}", text(&output));
+                let stderr = text(&output);
+                assert!(stderr.contains("the server's disk is full"), "{pages}: {stderr}");
             }
             free_space(&server);
             assert_no_leftovers(&server, &format!("{pages} pages"));

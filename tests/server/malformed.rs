@@ -518,11 +518,10 @@ fn state(server: &Server) -> Vec<String> {
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(&dir).unwrap() {
             let path = entry.unwrap().path();
-            match path.is_dir() {
-                true => dirs.push(path),
-                false => {
-                    found.push(format!("{} {}", path.display(), path.metadata().unwrap().len()))
-                }
+            if path.is_dir() {
+                dirs.push(path)
+            } else {
+                found.push(format!("{} {}", path.display(), path.metadata().unwrap().len()))
             }
         }
     }

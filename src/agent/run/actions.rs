@@ -553,9 +553,10 @@ impl<'a> Execution<'a> {
             }
             return Ok(None);
         }
-        let pending = match may_restart && mail_server.can_restart() {
-            true => restart::after_revert(context, self.working_copy, change)?,
-            false => None,
+        let pending = if may_restart && mail_server.can_restart() {
+            restart::after_revert(context, self.working_copy, change)?
+        } else {
+            None
         };
         let trial = MailServerTrial {
             mail_server,

@@ -50,9 +50,10 @@ impl Problem {
     /// The reason for an `ng` or `ERR` line: `CODE: DETAIL`, or one of git's own. The code comes first because the
     /// detail may end in something that users copy.
     pub fn to_git_reason(&self) -> String {
-        match GIT_REASONS.contains(&(self.code, &self.detail)) {
-            true => self.detail.clone(),
-            false => format!("{}: {}", self.code, self.detail),
+        if GIT_REASONS.contains(&(self.code, &self.detail)) {
+            self.detail.clone()
+        } else {
+            format!("{}: {}", self.code, self.detail)
         }
     }
 

@@ -84,9 +84,10 @@ impl TrafficReport {
             self.recent_total().intervals.first()
         {
             let period = duration(from.saturating_sub(to).into());
-            let estimate = match self.estimates_deferrals && counts.deferred.is_some() {
-                true => " (estimated from the growth of the delayed queue)",
-                false => "",
+            let estimate = if self.estimates_deferrals && counts.deferred.is_some() {
+                " (estimated from the growth of the delayed queue)"
+            } else {
+                ""
             };
             facts.extend([
                 ("Traffic", format!("in the {period} until {} ago", ago(to))),

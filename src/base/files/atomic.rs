@@ -89,9 +89,10 @@ pub fn replace(
 /// # Errors
 /// If writing, changing the owner, syncing or renaming fails.
 pub fn replace_private(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> io::Result<()> {
-    let owner = match geteuid().is_root() {
-        true => Some(Owner::of(&fs::metadata(directory_of(path))?)),
-        false => None,
+    let owner = if geteuid().is_root() {
+        Some(Owner::of(&fs::metadata(directory_of(path))?))
+    } else {
+        None
     };
     replace(path, content, 0o600, owner)
 }
@@ -121,10 +122,7 @@ fn wait_or_remove(path: &Path) -> io::Result<()> {
     match options.read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path) {
         Ok(file) => {
             file.lock()?;
-            match is_at(&file, path)? {
-                true => if_present(fs::remove_file(path)).map(drop),
-                false => Ok(()),
-            }
+            if is_at(&file, path)? { if_present(fs::remove_file(path)).map(drop) } else { Ok(()) }
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         // It is a symbolic link or some other non-regular file.

@@ -102,9 +102,10 @@ pub fn check_visible(path: &Path) -> Result<(), Unavailable> {
     let hides = |mount: &Mount| {
         mount.point == Path::new(home) && mount.root.iter().any(|part| part == "inaccessible")
     };
-    match mounts().is_ok_and(|mounts| mounts.iter().any(hides)) {
-        true => Err(Unavailable::ProtectHome(resolved.display().to_string(), home)),
-        false => Ok(()),
+    if mounts().is_ok_and(|mounts| mounts.iter().any(hides)) {
+        Err(Unavailable::ProtectHome(resolved.display().to_string(), home))
+    } else {
+        Ok(())
     }
 }
 

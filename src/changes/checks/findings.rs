@@ -95,9 +95,10 @@ impl Findings {
             self.summary = other.summary;
         }
         // Errors come first, so that they are not cut off.
-        self.text = truncate(match other.has_errors {
-            true => other.text + &self.text,
-            false => format!("{}{}", self.text, other.text),
+        self.text = truncate(if other.has_errors {
+            other.text + &self.text
+        } else {
+            format!("{}{}", self.text, other.text)
         });
         let position = if other.has_errors { 0 } else { self.diagnostics.len() };
         self.diagnostics.splice(position..position, other.diagnostics);

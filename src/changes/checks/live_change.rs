@@ -145,9 +145,10 @@ impl LiveChange<'_> {
     pub(crate) fn unchecked(&self, error: &Error) -> Findings {
         let name = self.subcluster.name().as_str();
         let is_lenient = self.settings.validation.of(name).refused_risks.is_empty();
-        match is_lenient || self.is_exempt(name == GLOBAL).unwrap_or(false) {
-            true => Findings::unchecked(self.subcluster, error),
-            false => Findings::unenforceable(self.subcluster, error),
+        if is_lenient || self.is_exempt(name == GLOBAL).unwrap_or(false) {
+            Findings::unchecked(self.subcluster, error)
+        } else {
+            Findings::unenforceable(self.subcluster, error)
         }
     }
 

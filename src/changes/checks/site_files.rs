@@ -28,9 +28,10 @@ pub(super) struct RevisionTree<'a> {
 impl<'a> RevisionTree<'a> {
     /// A zero `commit` means that there is no revision yet.
     pub(super) fn of(repository: &'a Repository, commit: Id) -> Result<Self, Error> {
-        let tree = match commit.is_zero() {
-            true => None,
-            false => Some(repository.find_commit(commit.into())?.tree_id()),
+        let tree = if commit.is_zero() {
+            None
+        } else {
+            Some(repository.find_commit(commit.into())?.tree_id())
         };
         Ok(Self { repository, tree })
     }

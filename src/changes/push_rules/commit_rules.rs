@@ -35,9 +35,10 @@ pub(super) fn check(
             return Ok(Some(rejection));
         }
     }
-    let paths = match change.authorizes_each_commit(active) {
-        true => &touched_paths(repository, live, change.commit.into())?,
-        false => paths,
+    let paths = if change.authorizes_each_commit(active) {
+        &touched_paths(repository, live, change.commit.into())?
+    } else {
+        paths
     };
     let signed =
         change.signed_commit(&active.settings).map(|tip| new_commits(repository, live, tip.into()));
@@ -225,10 +226,9 @@ fn new_commits(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<Oid>,
         walk.hide(live)?;
     }
     let commits: Vec<Oid> = walk.take(MAX_COMMITS + 1).collect::<Result<_, _>>()?;
-    match commits.len() > MAX_COMMITS {
-        true => {
-            Err(Error::BadPack(format!("too many commits; push at most {MAX_COMMITS} at a time")))
-        }
-        false => Ok(commits),
+    if commits.len() > MAX_COMMITS {
+        Err(Error::BadPack(format!("too many commits; push at most {MAX_COMMITS} at a time")))
+    } else {
+        Ok(commits)
     }
 }

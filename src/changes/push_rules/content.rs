@@ -281,10 +281,7 @@ impl NewObjects<'_> {
 
 impl TreeVisitor for NewObjects<'_> {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
-        match (self.should_continue)() {
-            true => self.rules.check(tree, path),
-            false => Err(Error::Cancelled),
-        }
+        if (self.should_continue)() { self.rules.check(tree, path) } else { Err(Error::Cancelled) }
     }
 
     fn is_special(&self, file: &TreeEntry<'_>) -> bool {

@@ -19,10 +19,7 @@ pub(super) fn check(
     if !old.is_zero() && repository.find_commit(old).is_err() {
         return Ok(Some("fetch first"));
     }
-    Ok(match is_fast_forward(repository, old, tip)? {
-        true => None,
-        false => Some("non-fast forward"),
-    })
+    Ok(if is_fast_forward(repository, old, tip)? { None } else { Some("non-fast forward") })
 }
 
 fn is_fast_forward(repository: &Repository, old: Oid, tip: Oid) -> Result<bool, Error> {

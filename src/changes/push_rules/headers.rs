@@ -36,10 +36,7 @@ pub(super) fn check_tag(raw: &[u8]) -> Result<(), &'static str> {
 
 /// Names and messages may use any encoding. Lossy decoding is safe because the checked parts are ASCII.
 fn text(raw: &[u8]) -> Result<std::borrow::Cow<'_, str>, &'static str> {
-    match raw.contains(&0) {
-        true => Err("contains a NUL byte"),
-        false => Ok(String::from_utf8_lossy(raw)),
-    }
+    if raw.contains(&0) { Err("contains a NUL byte") } else { Ok(String::from_utf8_lossy(raw)) }
 }
 
 fn header(text: &str) -> Result<std::str::Lines<'_>, &'static str> {

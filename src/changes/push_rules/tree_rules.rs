@@ -30,9 +30,10 @@ impl<'a> TreeRules<'a> {
             let mode = format!("{:o} ", entry.filemode_raw());
             mode.len() + entry.name_bytes().len() + b"\0".len() + Id::ZERO.as_bytes().len()
         });
-        match self.odb.read_header(tree.id())?.0 == sizes.sum::<usize>() {
-            true => Ok(()),
-            false => Err(reject_path(path, "contains zero-padded file modes")),
+        if self.odb.read_header(tree.id())?.0 == sizes.sum::<usize>() {
+            Ok(())
+        } else {
+            Err(reject_path(path, "contains zero-padded file modes"))
         }
     }
 

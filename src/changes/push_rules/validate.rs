@@ -276,13 +276,14 @@ impl PushValidator<'_> {
             return reject("cancelled/ is reserved for the server");
         }
         if command.new.is_zero() {
-            return match ref_names::is_protected(name) {
-                true => reject("protected branch cannot be deleted"),
-                false => Ok(Verdict::Allowed {
+            return if ref_names::is_protected(name) {
+                reject("protected branch cannot be deleted")
+            } else {
+                Ok(Verdict::Allowed {
                     paths: Vec::new(),
                     more: 0,
                     other_authors: OtherAuthorRevisions::default(),
-                }),
+                })
             };
         }
         // Checked after deletions, so that an existing ref with such a name can still be deleted.
@@ -317,9 +318,10 @@ impl PushValidator<'_> {
         if !self.checked.contains(&tip) {
             self.content.check(&command.name, tip)?;
         }
-        let mut paths = match targets_live_config(command) || command.name == RUNNING {
-            true => changed_between(self.repository, self.before(command)?, tip)?,
-            false => Vec::new(),
+        let mut paths = if targets_live_config(command) || command.name == RUNNING {
+            changed_between(self.repository, self.before(command)?, tip)?
+        } else {
+            Vec::new()
         };
         if targets_live_config(command) {
             self.content.check_live(tip, &paths)?;
@@ -332,14 +334,15 @@ impl PushValidator<'_> {
         }
         let more = paths.len().saturating_sub(MAX_PATHS);
         paths.truncate(MAX_PATHS);
-        let other_authors = match command.name == BOOT {
-            true => OtherAuthorRevisions::find(
+        let other_authors = if command.name == BOOT {
+            OtherAuthorRevisions::find(
                 self.repository,
                 self.subcluster,
                 self.pusher,
                 (command.old.into(), tip),
-            )?,
-            false => OtherAuthorRevisions::default(),
+            )?
+        } else {
+            OtherAuthorRevisions::default()
         };
         Ok(Verdict::Allowed { paths, more, other_authors })
     }
@@ -401,11 +404,10 @@ impl PushValidator<'_> {
 
     /// The commit to diff against, for an update of `boot`, `running` or a proposal.
     fn before(&self, command: &RefCommand) -> Result<Oid, Error> {
-        match command.name.starts_with(PROPOSALS) {
-            true => {
-                base_of(self.subcluster, self.repository, self.content.snapshot, command.new.into())
-            }
-            false => Ok(command.old.into()),
+        if command.name.starts_with(PROPOSALS) {
+            base_of(self.subcluster, self.repository, self.content.snapshot, command.new.into())
+        } else {
+            Ok(command.old.into())
         }
     }
 

@@ -56,10 +56,7 @@ impl Remote {
         result.map_err(corrupt)?;
         odb.refresh().map_err(|e| Error::git("read the working copy's repository", e))?;
         tracing::debug!(subcluster, %want, time = ?start.elapsed(), "fetched");
-        match odb.exists(want) {
-            true => Ok(()),
-            false => Err(corrupt(format!("commit {want} is missing"))),
-        }
+        if odb.exists(want) { Ok(()) } else { Err(corrupt(format!("commit {want} is missing"))) }
     }
 
     /// Fetches one pack into the repository. The inner error describes a corrupt pack.

@@ -276,9 +276,10 @@ pub(super) fn read_report(
                     if let Some(notice) = PushNotice::parse(&line) {
                         revision = Some(notice.revision);
                     }
-                    match line.starts_with("error: ") || line.starts_with("hint: ") {
-                        true => withheld.push(line),
-                        false => progress(TransferProgress::Server(&line)),
+                    if line.starts_with("error: ") || line.starts_with("hint: ") {
+                        withheld.push(line)
+                    } else {
+                        progress(TransferProgress::Server(&line))
                     }
                 }
             }

@@ -69,9 +69,10 @@ impl HttpConnection {
         let mut sent_before = sent.load(Ordering::Relaxed);
         let mut last_progress = Instant::now();
         loop {
-            let wait = match sent_before < length {
-                true => PROGRESS_INTERVAL,
-                false => response_timeout.saturating_sub(last_progress.elapsed()),
+            let wait = if sent_before < length {
+                PROGRESS_INTERVAL
+            } else {
+                response_timeout.saturating_sub(last_progress.elapsed())
             };
             if let Ok(response) = timeout(wait, &mut response).await {
                 return response.map_err(|mut error| match error.take_message() {

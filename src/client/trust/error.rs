@@ -99,13 +99,14 @@ fn describe_rejection(server: &Address, reason: &CertificateError) -> String {
     if let CertificateError::Other(other) = reason
         && let Some(UnknownKey { is_first, certificate, .. }) = other.0.downcast_ref()
     {
-        return match is_first {
-            true => format!("{server} is not trusted yet\nfingerprint: {certificate}"),
-            false => format!(
+        return if *is_first {
+            format!("{server} is not trusted yet\nfingerprint: {certificate}")
+        } else {
+            format!(
                 "{server} presented an untrusted key\n\
                  fingerprint: {certificate}\n\
                  note: either the server was reinstalled or has a new key, or {INTERCEPTED}"
-            ),
+            )
         };
     }
     let problem = match reason {
@@ -123,9 +124,10 @@ fn describe_rejection(server: &Address, reason: &CertificateError) -> String {
             format!("is not valid until {}\n{}", time(not_before), clock())
         }
         CertificateError::NotValidForNameContext { presented, .. } => {
-            let names = match presented.is_empty() {
-                true => "none".to_owned(),
-                false => sanitize(presented.join(", ").as_bytes()),
+            let names = if presented.is_empty() {
+                "none".to_owned()
+            } else {
+                sanitize(presented.join(", ").as_bytes())
             };
             format!(
                 "is not valid for this host name\n\

@@ -53,9 +53,10 @@ impl KnownMembers {
 
     /// Returns `self`, or an empty list if it belongs to a working copy with a different origin.
     pub fn for_origin(self, origin: &Address) -> Self {
-        match self.origin == origin.to_string() {
-            true => self,
-            false => Self { origin: origin.to_string(), ..Self::default() },
+        if self.origin == origin.to_string() {
+            self
+        } else {
+            Self { origin: origin.to_string(), ..Self::default() }
         }
     }
 
@@ -111,9 +112,10 @@ impl KnownMembers {
     pub fn updated(&self, list: &str, sender: &PinnedKey, trust: &TrustStore) -> Option<Self> {
         let key = sender.key.to_string();
         let address = sender.address.to_string();
-        let origin_key = match address == self.origin {
-            true => Some(sender.key),
-            false => self.origin_key().or_else(|| self.pin_of_origin(trust)),
+        let origin_key = if address == self.origin {
+            Some(sender.key)
+        } else {
+            self.origin_key().or_else(|| self.pin_of_origin(trust))
         };
         if list.is_empty()
             && self.pin_of_origin(trust) == Some(sender.key)

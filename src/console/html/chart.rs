@@ -117,9 +117,10 @@ impl<'a> ComparisonChart<'a> {
                 let x = SCALE * self.x(point.time);
                 let y = SCALE * (1.0 - value / top);
                 // A line of length zero makes a lone point visible.
-                path += &match is_drawing {
-                    true => format!("L{x:.0} {y:.0}"),
-                    false => format!("M{x:.0} {y:.0}h0"),
+                path += &if is_drawing {
+                    format!("L{x:.0} {y:.0}")
+                } else {
+                    format!("M{x:.0} {y:.0}h0")
                 };
             }
             is_drawing = value.is_some();

@@ -89,9 +89,10 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     // The buttons come last, so that they cannot be reached without passing the diff and the warnings.
     preview::add_patch_warnings(&mut page, &status.warnings);
     let card = Card::new("Review").with(facts_of(status));
-    page.add(match is_confirming || is_cancelled(status) {
-        true => card,
-        false => with_decision(card, visit, &details),
+    page.add(if is_confirming || is_cancelled(status) {
+        card
+    } else {
+        with_decision(card, visit, &details)
     });
     Ok(page)
 }
@@ -160,13 +161,14 @@ fn with_decision(card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
          hint: ask its author to fix them and propose the change again"
             .to_owned()
     });
-    let obstacle = match caller.may(&visit.app, Action::ReviewProposal) {
-        true => details
+    let obstacle = if caller.may(&visit.app, Action::ReviewProposal) {
+        details
             .rejection
             .clone()
             .or(invalid)
-            .or_else(|| hidden_content((&status.subcluster, &status.name), &status.warnings)),
-        false => Some("Only administrators can approve or reject a change.".to_owned()),
+            .or_else(|| hidden_content((&status.subcluster, &status.name), &status.warnings))
+    } else {
+        Some("Only administrators can approve or reject a change.".to_owned())
     };
     let mut buttons = Vec::new();
     let card = match obstacle {

@@ -50,16 +50,17 @@ impl<'a> GateWarning<'a> {
     pub(super) fn text(&self, subcluster: &str) -> String {
         let Self { release, verdict, .. } = self;
         let wave = verdict.wave;
-        match verdict.is_enforced {
-            true => format!(
+        if verdict.is_enforced {
+            format!(
                 "Rollout of {release} in {subcluster} is paused in wave {wave}, because {}. To review it, run \
                  `eccfg rollout --subcluster {subcluster}`.",
                 verdict.reason()
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "Rollout of {release} in {subcluster} failed its gates in wave {wave} (report only): {}",
                 verdict.reason()
-            ),
+            )
         }
     }
 }

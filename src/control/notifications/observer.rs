@@ -193,9 +193,10 @@ impl Observer {
 
     fn stop_event(&self, stop: &RolloutStop) -> Option<Event> {
         let name = &*stop.subcluster;
-        let (repository, stopped) = match stop.release.own == stop.base.own {
-            true => (GLOBAL, stop.release.global),
-            false => (name, stop.release.own),
+        let (repository, stopped) = if stop.release.own == stop.base.own {
+            (GLOBAL, stop.release.global)
+        } else {
+            (name, stop.release.own)
         };
         let subcluster = self.app.store.get_if_open(repository)?.ok()?;
         let info = browse::revision_info(&subcluster, stopped.revision).ok()?;

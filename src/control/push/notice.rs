@@ -140,9 +140,10 @@ impl RolloutNotice {
             return None;
         }
         let status = local_status(app, &self.subcluster);
-        let statuses = match status.subclusters.is_empty() {
-            true => std::slice::from_ref(&status),
-            false => &status.subclusters,
+        let statuses = if status.subclusters.is_empty() {
+            std::slice::from_ref(&status)
+        } else {
+            &status.subclusters
         };
         let mut deliveries = Vec::new();
         for mut delivery in statuses.iter().filter_map(|status| delivery(app, status, &moves)) {
@@ -347,9 +348,10 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
             Delivery::Immediate => "All nodes will apply the change on their next pull.".to_owned(),
             Delivery::Undo => "The change restores stable files, so it skips the waves.".to_owned(),
             Delivery::AwaitsWindow(name, summary, can_promote) => {
-                hints.push(match can_promote {
-                    true => format!("to release it to all nodes now, {}", command("promote ", name)),
-                    false => format!("to see the earlier rollout, {}", command("", name)),
+                hints.push(if *can_promote {
+                    format!("to release it to all nodes now, {}", command("promote ", name))
+                } else {
+                    format!("to see the earlier rollout, {}", command("", name))
                 });
                 format!("The change waits for the maintenance window of {name}, which {summary}.")
             }

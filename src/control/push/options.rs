@@ -84,9 +84,10 @@ impl PushOptions {
                 "{NOW} cannot be combined with {RETRY}, because a retry starts at the first wave"
             ));
         }
-        match read.now && read.plan.is_some() {
-            true => Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}")),
-            false => Ok(read),
+        if read.now && read.plan.is_some() {
+            Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}"))
+        } else {
+            Ok(read)
         }
     }
 

@@ -26,9 +26,10 @@ pub(crate) async fn drive(app: Arc<App>) {
     loop {
         let term = app.planner.leader.term();
         let work = async {
-            match term.is_some_and(|term| term.is_local) {
-                true => lead(&app, &mut jobs).await,
-                false => while jobs.recv().await.is_some() {},
+            if term.is_some_and(|term| term.is_local) {
+                lead(&app, &mut jobs).await
+            } else {
+                while jobs.recv().await.is_some() {}
             }
         };
         tokio::select! {

@@ -139,14 +139,11 @@ pub async fn copy(
     to: String,
     history: bool,
 ) -> Result<(), Error> {
-    match history {
-        true => {
-            let name = new_name(&to)?;
-            administrator
-                .run(move |administrator| with_history(administrator, &source, &name))
-                .await
-        }
-        false => administrator.run(move |administrator| overlay(administrator, &source, &to)).await,
+    if history {
+        let name = new_name(&to)?;
+        administrator.run(move |administrator| with_history(administrator, &source, &name)).await
+    } else {
+        administrator.run(move |administrator| overlay(administrator, &source, &to)).await
     }
 }
 

@@ -190,31 +190,28 @@ pub(crate) fn verify(args: &Args, target: Option<&Path>) -> Result<(), Failure> 
     system_limits::set_umask();
     let state = args.layout().state();
     let target = target.unwrap_or(&state);
-    let checked = match target.is_dir() {
-        true => {
-            let no_access = |e| Failure::config(format!("cannot read {}: {e}", target.display()));
-            let _owner = files::act_as_owner_of(target).map_err(no_access)?;
-            let mut report = backup::check_directory(target)?;
-            if target == state {
-                let cut = local_server::cut(args)?;
-                report.problems.extend(backup::find_losses(&args.layout(), &cut)?);
-            }
-            // An unpacked backup has the files one level down.
-            report.problems.extend(backup::damaged_audit_files(&target.join("ecconfigd")));
-            for file in ["secret-keys", "ecconfigd/secret-keys"] {
-                let problem = check_key_file(&target.join(file)).err();
-                report.problems.extend(problem.map(|problem| problem.to_string()));
-            }
-            report
+    let checked = if target.is_dir() {
+        let no_access = |e| Failure::config(format!("cannot read {}: {e}", target.display()));
+        let _owner = files::act_as_owner_of(target).map_err(no_access)?;
+        let mut report = backup::check_directory(target)?;
+        if target == state {
+            let cut = local_server::cut(args)?;
+            report.problems.extend(backup::find_losses(&args.layout(), &cut)?);
         }
-        false => {
-            let archive = open(target)?;
-            // Root must not parse a file that another user may have crafted.
-            let no_access = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
-            let owner = state.is_dir().then(|| files::act_as_owner_of(&state)).transpose();
-            let _owner = owner.map_err(no_access)?;
-            backup::check_archive(archive)?
+        // An unpacked backup has the files one level down.
+        report.problems.extend(backup::damaged_audit_files(&target.join("ecconfigd")));
+        for file in ["secret-keys", "ecconfigd/secret-keys"] {
+            let problem = check_key_file(&target.join(file)).err();
+            report.problems.extend(problem.map(|problem| problem.to_string()));
         }
+        report
+    } else {
+        let archive = open(target)?;
+        // Root must not parse a file that another user may have crafted.
+        let no_access = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
+        let owner = state.is_dir().then(|| files::act_as_owner_of(&state)).transpose();
+        let _owner = owner.map_err(no_access)?;
+        backup::check_archive(archive)?
     };
     let CheckReport { format, intact, problems } = checked;
     json::set("created", format.as_ref().map(|format| format.made));
@@ -260,11 +257,12 @@ impl BackupTarget {
     /// If the file cannot be created, or `path` exists and is not a regular file.
     fn open(path: &Path) -> Result<Self, Failure> {
         if path == Path::new(STREAM) {
-            return match stdout().is_terminal() {
-                true => Err(Failure::usage(
+            return if stdout().is_terminal() {
+                Err(Failure::usage(
                     "cannot write a backup to a terminal\nhint: give a file name, or redirect standard output",
-                )),
-                false => Ok(Self::Stream(stdout())),
+                ))
+            } else {
+                Ok(Self::Stream(stdout()))
             };
         }
         // A rename would replace a device.

@@ -42,8 +42,9 @@ pub(crate) fn check(
         ReportFormat::Json => json::print_rendered(&text),
         _ => print::text(&text),
     }
-    Ok(match checked.report.has_errors() || checked.settings_problem.is_some() {
-        true => ExitCode::FAILURE,
-        false => ExitCode::SUCCESS,
+    Ok(if checked.report.has_errors() || checked.settings_problem.is_some() {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
     })
 }

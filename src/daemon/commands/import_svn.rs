@@ -132,9 +132,10 @@ pub(crate) fn history_of(name: &str, conversion: &Conversion) -> Option<Imported
 
 pub(crate) fn print_result(name: &str, conversion: &Conversion, done: &str) {
     let Conversion { last_imported, newest, report, updates, .. } = conversion;
-    print::line(match updates.is_empty() {
-        true => format!("{name}: nothing new to import (already at revision {newest})."),
-        false => format!("{name}: revisions {} to {newest} {done}.", last_imported + 1),
+    print::line(if updates.is_empty() {
+        format!("{name}: nothing new to import (already at revision {newest}).")
+    } else {
+        format!("{name}: revisions {} to {newest} {done}.", last_imported + 1)
     });
     report.iter().for_each(|line| print::line(format_args!("  {line}")));
 }

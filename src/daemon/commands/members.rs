@@ -45,10 +45,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
         OutputFormat::Json => json::print(&MemberList { members, admitted }),
         OutputFormat::Text => print::line(MemberList { members, admitted }),
     }
-    Ok(match all_healthy {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
-    })
+    Ok(if all_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Admits a server, so that it can join while approvals or signatures are required.

@@ -63,9 +63,10 @@ pub(super) fn start(level: u8) -> io::Result<()> {
     let is_file = fstat(stderr()).is_ok_and(|stat| {
         SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT == SFlag::S_IFREG
     });
-    let writer = match is_file {
-        true => BoxMakeWriter::new(stderr),
-        false => BoxMakeWriter::new(start_queue(|line: Vec<u8>| _ = stderr().write_all(&line))?),
+    let writer = if is_file {
+        BoxMakeWriter::new(stderr)
+    } else {
+        BoxMakeWriter::new(start_queue(|line: Vec<u8>| _ = stderr().write_all(&line))?)
     };
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(writer)

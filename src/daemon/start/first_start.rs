@@ -137,9 +137,10 @@ pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failur
         }
         let author = Author { who: "ecconfigd".into(), from: "localhost".into(), when: unix_now() };
         let failed = |e| Failure::repositories(store.dir(), e);
-        let first = match name.as_str() == GLOBAL && is_migrated() {
-            true => prepare::without_files(store, &name, &author),
-            false => prepare::from_templates(store, &name, &author),
+        let first = if name.as_str() == GLOBAL && is_migrated() {
+            prepare::without_files(store, &name, &author)
+        } else {
+            prepare::from_templates(store, &name, &author)
         };
         let PreparedChange { change, quarantine } = first.map_err(failed)?;
         let subcluster = name.to_string();

@@ -54,9 +54,10 @@ pub(crate) fn acquire(layout: &Layout) -> Result<ServerLock, Failure> {
             let is_beside_service = layout.root() == Path::new("/")
                 && std::env::var_os("NOTIFY_SOCKET").is_none()
                 && socket_unit::is_active();
-            let hint = match is_beside_service {
-                true => socket_unit::STOP_HINT,
-                false => "stop it first, or choose another directory with `--root DIR`",
+            let hint = if is_beside_service {
+                socket_unit::STOP_HINT
+            } else {
+                "stop it first, or choose another directory with `--root DIR`"
             };
             return Err(Failure::temporary(format!(
                 "another ecconfigd (process {holder}) is already using {}\nhint: {hint}",

@@ -74,10 +74,8 @@ impl OpenedState {
         first_start::create_directories(&layout)?;
         first_start::empty_spool(&layout)?;
         let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
-        let open = match is_clustered(&layout) {
-            true => ConfigStore::open_for_member,
-            false => ConfigStore::open,
-        };
+        let open =
+            if is_clustered(&layout) { ConfigStore::open_for_member } else { ConfigStore::open };
         let store = open(layout.repositories())
             .map_err(|e| Failure::repositories(&layout.repositories(), e))?;
         let store = Arc::new(store);

@@ -63,9 +63,10 @@ fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
 
 /// Reads a file, or standard input for `-`. Stops just past the size limit, which encryption then reports.
 fn read_secret(path: &Path) -> Result<Vec<u8>, Error> {
-    let source: Box<dyn Read> = match path == Path::new("-") {
-        true => Box::new(io::stdin()),
-        false => Box::new(File::open(path).map_err(Error::file(path))?),
+    let source: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(io::stdin())
+    } else {
+        Box::new(File::open(path).map_err(Error::file(path))?)
     };
     let mut content = Vec::new();
     let read = source.take(MAX_PLAINTEXT_BYTES as u64 + 1).read_to_end(&mut content);

@@ -58,8 +58,8 @@ pub fn resolve_unambiguous(working_copy: &WorkingCopy, argument: &Path) -> Resul
         && in_working_copy(paths).is_none()
         && argument.symlink_metadata().is_ok();
     let target = paths.tree.join(OsStr::from_bytes(&path));
-    match is_ambiguous && target.canonicalize().ok() != argument.canonicalize().ok() {
-        true => Err(Error::usage(
+    if is_ambiguous && target.canonicalize().ok() != argument.canonicalize().ok() {
+        Err(Error::usage(
             format!(
                 "{} is ambiguous: it also exists in the current directory\nnote: nothing was changed",
                 argument.display()
@@ -68,8 +68,9 @@ pub fn resolve_unambiguous(working_copy: &WorkingCopy, argument: &Path) -> Resul
                 "to select the file in the working copy, use its full path: {}",
                 target.display()
             )],
-        )),
-        false => Ok(path),
+        ))
+    } else {
+        Ok(path)
     }
 }
 
@@ -178,16 +179,15 @@ pub fn warn_about_current_directory(session: &Session) {
 }
 
 fn stale_directory_warning(directory: &Path, tree: &Path) -> String {
-    match directory.is_dir() {
-        true => {
-            "an update replaced the current directory, so your shell no longer sees its files\n\
+    if directory.is_dir() {
+        "an update replaced the current directory, so your shell no longer sees its files\n\
              hint: to enter the new directory, run `cd .`"
-                .to_owned()
-        }
-        false => format!(
+            .to_owned()
+    } else {
+        format!(
             "an update deleted the current directory\nhint: to return to the working copy, run `cd {}`",
             tree.display()
-        ),
+        )
     }
 }
 

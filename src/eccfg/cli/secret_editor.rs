@@ -63,9 +63,10 @@ impl SecretEditor {
         writeln!(input, "{name}")?;
         input.write_all(content)?;
         let output = self.0.wait_with_output()?;
-        match output.status.success() {
-            true => Ok(output.stdout),
-            false => Err(io::Error::other(output.status.to_string())),
+        if output.status.success() {
+            Ok(output.stdout)
+        } else {
+            Err(io::Error::other(output.status.to_string()))
         }
     }
 }

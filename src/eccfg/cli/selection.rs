@@ -52,9 +52,10 @@ fn ensure_path_exists(
     changes: &[LocalChange],
 ) -> Result<(), Error> {
     let is_changed = changes.iter().any(|change| is_within(&working_copy.path_of(change), path));
-    match is_changed || working_copy.exists(path) {
-        true => Ok(()),
-        false => Err(Error::NoSuchPath { path: path.to_vec(), revision: None }),
+    if is_changed || working_copy.exists(path) {
+        Ok(())
+    } else {
+        Err(Error::NoSuchPath { path: path.to_vec(), revision: None })
     }
 }
 

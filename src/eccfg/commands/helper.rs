@@ -26,9 +26,10 @@ pub fn run(session: &Session, action: &str) -> Result<(), Error> {
             ["to enable the helper, run `systemctl enable --now eccfg-helper.socket`"],
         )
     })?;
-    let result = match io::stdin().is_terminal() {
-        true => exchange(stream, action, io::empty()),
-        false => exchange(stream, action, io::stdin().lock()),
+    let result = if io::stdin().is_terminal() {
+        exchange(stream, action, io::empty())
+    } else {
+        exchange(stream, action, io::stdin().lock())
     };
     let (status, output) = result.map_err(|error| {
         Error::refused(

@@ -99,9 +99,10 @@ fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         }
         SubclusterCommand::Master { cluster } => {
             let Leader { leader, .. } = remote.get(&path(&or_default(cluster), "/leader"))?;
-            match json::is_requested() {
-                true => json::print(&serde_json::json!({ "leader": leader })),
-                false => session.output.print(leader),
+            if json::is_requested() {
+                json::print(&serde_json::json!({ "leader": leader }))
+            } else {
+                session.output.print(leader)
             }
         }
         SubclusterCommand::Slaves { verbose, cluster } => {
@@ -154,9 +155,10 @@ fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Resul
     let nodes = remote.nodes(Some(name))?.rows;
     let online = nodes.iter().filter(|node| node.state != NodeState::Offline);
     let names: Vec<String> = online.map(|node| sanitize(node.node.as_bytes())).collect();
-    let used = match names.is_empty() {
-        true => "No nodes use this subcluster".to_owned(),
-        false => format!("These nodes will stop receiving updates: {}", names.join(", ")),
+    let used = if names.is_empty() {
+        "No nodes use this subcluster".to_owned()
+    } else {
+        format!("These nodes will stop receiving updates: {}", names.join(", "))
     };
     let question = format_args!("{used}.\nType the name of the subcluster to delete it: ");
     match session.output.prompt(question) {

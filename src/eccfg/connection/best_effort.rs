@@ -133,9 +133,10 @@ fn known_credentials(session: &Session) -> Option<Credentials> {
     let is_known = session.known_credentials().is_some()
         || api_token::credentials(session).is_some()
         || is_password_given(&session.options) && session.caller().has_account();
-    let credentials: Result<Credentials, Error> = match is_known {
-        true => session.credentials(LoginAs::Caller).cloned(),
-        false => session.node_credentials(),
+    let credentials: Result<Credentials, Error> = if is_known {
+        session.credentials(LoginAs::Caller).cloned()
+    } else {
+        session.node_credentials()
     };
     credentials.ok()
 }

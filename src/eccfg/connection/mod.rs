@@ -240,12 +240,13 @@ pub fn own_subcluster(session: &Session) -> Option<String> {
 
 /// Fails on a machine that has never been set up, where the default server would be a poor guess.
 fn ensure_some_server(machine: &Layout) -> Result<(), Error> {
-    match is_node(machine) || machine.state().exists() || !TrustStore::load(machine)?.is_empty() {
-        true => Ok(()),
-        false => Err(Error::refused(
+    if is_node(machine) || machine.state().exists() || !TrustStore::load(machine)?.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::refused(
             "no server is known: this machine has no working copy, and you are not logged in",
             [LOGIN_HINT, BOOTSTRAP_HINT],
-        )),
+        ))
     }
 }
 

@@ -133,9 +133,10 @@ fn grant_directory_access(directory: &Path, user: &User) -> io::Result<()> {
 
 /// Chowns a tree to the user, if it exists and only root can replace it.
 fn chown_if_safe(tree: &Path, user: &User) -> io::Result<()> {
-    match only_root_can_replace(tree.parent().unwrap_or(tree))? {
-        true => files::if_present(chown_tree(tree, user, None)).map(drop),
-        false => Ok(()),
+    if only_root_can_replace(tree.parent().unwrap_or(tree))? {
+        files::if_present(chown_tree(tree, user, None)).map(drop)
+    } else {
+        Ok(())
     }
 }
 
@@ -172,9 +173,10 @@ fn chown_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
 /// Has a fast path for files that already belong to the user, as most do.
 fn chown_entry(entry: &DirEntry, user: &User, mount: u64) -> io::Result<()> {
     let metadata = entry.metadata()?;
-    match belongs_to(&metadata, user) && !metadata.is_dir() {
-        true => Ok(()),
-        false => chown_tree(&entry.path(), user, Some(mount)),
+    if belongs_to(&metadata, user) && !metadata.is_dir() {
+        Ok(())
+    } else {
+        chown_tree(&entry.path(), user, Some(mount))
     }
 }
 

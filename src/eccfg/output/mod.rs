@@ -64,9 +64,10 @@ impl Output {
 
     /// Prints part of a long result. Returns `false` if the reader has closed the pipe.
     pub fn print_part(&self, text: &PaintedText) -> Result<bool, Error> {
-        match self.colors.is_enabled {
-            true => Self::write(text.colored().as_bytes()),
-            false => self.write_escaped(text),
+        if self.colors.is_enabled {
+            Self::write(text.colored().as_bytes())
+        } else {
+            self.write_escaped(text)
         }
     }
 
@@ -76,9 +77,10 @@ impl Output {
     }
 
     fn write_escaped(&self, content: &[u8]) -> Result<bool, Error> {
-        match self.is_terminal {
-            true => Self::write(for_terminal(content).as_bytes()),
-            false => Self::write(content),
+        if self.is_terminal {
+            Self::write(for_terminal(content).as_bytes())
+        } else {
+            Self::write(content)
         }
     }
 

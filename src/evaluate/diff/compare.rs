@@ -252,9 +252,12 @@ impl<'c> OptionComparison<'_, 'c> {
                     own.flat_map(|it| &self.targets.matched[it]).map(|&it| NodeId(it)).collect();
                 let own_rows = self.differences(&chains, own.iter().map(|it| it.0));
                 chains.iter_mut().for_each(|chain| chain[0] = None);
-                let rest = shared.entry(chains).or_insert_with(|| match self.is_same(&chains) {
-                    true => Vec::new(),
-                    false => self.differences(&chains, 0..self.targets.matches.len()),
+                let rest = shared.entry(chains).or_insert_with(|| {
+                    if self.is_same(&chains) {
+                        Vec::new()
+                    } else {
+                        self.differences(&chains, 0..self.targets.matches.len())
+                    }
                 });
                 let rest = rest.iter().map(|it| Row { targets: &it.targets - &own, ..it.clone() });
                 for row in rest.chain(own_rows).take_while(|_| self.sides.spend(10)) {

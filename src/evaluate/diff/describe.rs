@@ -133,9 +133,10 @@ pub(super) fn nodes(sides: &Sides<'_>, nodes: &NodeSet) -> AffectedNames {
     let names: Vec<_> = nodes.iter().map(label).collect();
     let others: Vec<_> = (&sides.all() - nodes).iter().map(label).collect();
     let is_whole = !sides.is_filtered && sides.unpaired.is_empty();
-    let text = match is_whole && (others.is_empty() || names.len() > MAX_IN_PHRASE) {
-        true => phrase("node", &names, &others),
-        false => listed(&names),
+    let text = if is_whole && (others.is_empty() || names.len() > MAX_IN_PHRASE) {
+        phrase("node", &names, &others)
+    } else {
+        listed(&names)
     };
     affected_names(text, &names)
 }
@@ -148,9 +149,10 @@ pub(super) fn shown(text: &str) -> String {
 /// The masked value of a setting.
 pub(super) fn value(sides: &Sides<'_>, setting: Setting<'_>) -> String {
     let span = setting.value().location().span;
-    match sides.spend(span.end.saturating_sub(span.start)) {
-        true => shorten(&setting.masked(), MAX_TEXT).chars().map(printable_char).collect(),
-        false => "...".to_owned(),
+    if sides.spend(span.end.saturating_sub(span.start)) {
+        shorten(&setting.masked(), MAX_TEXT).chars().map(printable_char).collect()
+    } else {
+        "...".to_owned()
     }
 }
 

@@ -96,9 +96,10 @@ impl<'c> Sides<'c> {
 
     /// Whether these sets of side 0 and of side 1 have the same common nodes.
     pub(super) fn is_same(&self, before: &NodeSet, after: &NodeSet) -> bool {
-        match self.is_aligned {
-            true => before == after,
-            false => self.common(0, before) == self.common(1, after),
+        if self.is_aligned {
+            before == after
+        } else {
+            self.common(0, before) == self.common(1, after)
         }
     }
 

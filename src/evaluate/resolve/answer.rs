@@ -117,10 +117,11 @@ impl OptionQuery {
 impl<'c> Evaluator<'_, 'c> {
     fn spend(&mut self, steps: usize) -> Result<(), QueryError> {
         self.steps += steps;
-        match self.steps + self.resolver.steps.get() > MAX_STEPS || self.bytes > MAX_BYTES {
-            true => Err(QueryError::invalid("the answer is too large")
-                .note("a query for one node and one option has a smaller answer")),
-            false => Ok(()),
+        if self.steps + self.resolver.steps.get() > MAX_STEPS || self.bytes > MAX_BYTES {
+            Err(QueryError::invalid("the answer is too large")
+                .note("a query for one node and one option has a smaller answer"))
+        } else {
+            Ok(())
         }
     }
 
@@ -282,9 +283,10 @@ fn label(stanza: MergedStanza<'_>) -> String {
 
 pub(super) fn origin(setting: Setting<'_>) -> ValueOrigin {
     fn last_part(value: &SettingValue<'_>) -> u32 {
-        let last = match value.is_list() {
-            true => value.items().last(),
-            false => value.entries().last().map(|(_, it)| it),
+        let last = if value.is_list() {
+            value.items().last()
+        } else {
+            value.entries().last().map(|(_, it)| it)
         };
         last.as_ref().map_or(value.location().line, last_part)
     }

@@ -227,10 +227,11 @@ pub(super) fn check_option<'a, 'c: 'a>(
         )));
     }
     // An undocumented option exists if the site uses it anywhere.
-    match root.configuration().options().any(|option| option.is(name)) {
-        true => Ok(()),
-        false => Err(QueryError::not_found(format!("unknown option \"{name}\""))
-            .suggest(similar_option(name, |_| true))),
+    if root.configuration().options().any(|option| option.is(name)) {
+        Ok(())
+    } else {
+        Err(QueryError::not_found(format!("unknown option \"{name}\""))
+            .suggest(similar_option(name, |_| true)))
     }
 }
 

@@ -24,9 +24,10 @@ impl Notes {
     fn add_with(&mut self, kind: Kind, text: String, other: Option<ValueOrigin>, nodes: &NodeSet) {
         let count = self.0.iter().filter(|(note, _)| note.kind == kind).count();
         let is_known = self.0.iter().any(|(note, _)| note.text == text);
-        let (text, alternative) = match is_known || count < MAX_NOTES {
-            true => (text, other),
-            false => ("more notes of this kind are not shown".to_owned(), None),
+        let (text, alternative) = if is_known || count < MAX_NOTES {
+            (text, other)
+        } else {
+            ("more notes of this kind are not shown".to_owned(), None)
         };
         match self.0.iter_mut().find(|(note, _)| note.kind == kind && note.text == text) {
             Some((_, known)) => *known |= nodes,

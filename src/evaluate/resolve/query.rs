@@ -200,9 +200,10 @@ fn is_option(word: &str) -> bool {
 
 /// Accepts names as they are copied from logs and DNS tools: in a mail address, or with a final dot.
 fn plain_name(name: String) -> String {
-    match name.starts_with('/') {
-        true => name,
-        false => name.rsplit('@').next().unwrap_or_default().trim_end_matches('.').to_owned(),
+    if name.starts_with('/') {
+        name
+    } else {
+        name.rsplit('@').next().unwrap_or_default().trim_end_matches('.').to_owned()
     }
 }
 

@@ -63,9 +63,10 @@ pub(super) fn of_nodes<'a>(
     let progress = |bucket: u64, node: &'a NodeObservation, wave: Option<usize>| {
         // An earlier leader's clock may have been ahead, which must not make the nodes look offline.
         let started = wave.map(|wave| rollout.waves[wave].started.min(input.now));
-        let progress = match state.is_held(&node.node) || input.requires_keys && !node.has_key {
-            true => Progress::Skipped,
-            false => progress(input, (state, rollout), &candidates, node, started),
+        let progress = if state.is_held(&node.node) || input.requires_keys && !node.has_key {
+            Progress::Skipped
+        } else {
+            progress(input, (state, rollout), &candidates, node, started)
         };
         let is_watching = node.agent.updates == UpdateMethod::Watch;
         NodeProgress {

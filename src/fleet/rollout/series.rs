@@ -389,10 +389,8 @@ mod tests {
                 requires_keys: false,
                 log: &crate::rollout::change::Unrecorded,
             };
-            let changes = match plans {
-                true => Planner::default().step(&input).changes,
-                false => RolloutStates::new(),
-            };
+            let changes =
+                if plans { Planner::default().step(&input).changes } else { RolloutStates::new() };
             let stored = |_: &str, started| self.stored.clone().filter(|it| it.started == started);
             for series in self.recorder.observe(&input, &changes, &stored) {
                 (self.stored, self.writes) = (Some(series.into()), self.writes + 1);

@@ -255,9 +255,10 @@ fn count_missing(
         .filter(|bucket| !is_counted(**bucket) && is_excused(**bucket))
         .count();
     let reached = nodes.iter().filter(|node| node.wave.is_some());
-    let present = match input.has_heard_all_members {
-        true => reached.count(),
-        false => reached.filter(|node| node.is_counted()).count(),
+    let present = if input.has_heard_all_members {
+        reached.count()
+    } else {
+        reached.filter(|node| node.is_counted()).count()
     };
     named.max(census.count.saturating_sub(present + excused))
 }
@@ -436,16 +437,17 @@ pub(super) fn advance(
             || missing > 0
             || UnheardNodes::delaying_start(input, name, &rollout).is_some();
         let is_baked = bake(&mut rollout, timers, is_halted, input.now);
-        let mut next = match is_halted {
-            true => Next::Wait,
-            false => decide(input, name, &mut rollout, &nodes, timers, is_baked),
+        let mut next = if is_halted {
+            Next::Wait
+        } else {
+            decide(input, name, &mut rollout, &nodes, timers, is_baked)
         };
         if next == Next::EndWave {
             let changes_global = state.track.as_ref().is_some_and(Track::next_changes_global);
-            next = match rollout.has_waves_to_go() && !windows::is_open(input, name, changes_global)
-            {
-                true => Next::AwaitWindow,
-                false => start_next_wave(&mut rollout, &nodes, input.now),
+            next = if rollout.has_waves_to_go() && !windows::is_open(input, name, changes_global) {
+                Next::AwaitWindow
+            } else {
+                start_next_wave(&mut rollout, &nodes, input.now)
             };
         }
         let release = rollout.candidate.release();

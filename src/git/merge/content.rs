@@ -51,9 +51,10 @@ fn merge_modes(
     upstream: FileVersion,
 ) -> (u32, bool) {
     let base = base.map(|base| base.mode);
-    match local.mode == upstream.mode || base == Some(local.mode) {
-        true => (upstream.mode, true),
-        false => (local.mode, base == Some(upstream.mode)),
+    if local.mode == upstream.mode || base == Some(local.mode) {
+        (upstream.mode, true)
+    } else {
+        (local.mode, base == Some(upstream.mode))
     }
 }
 

@@ -116,9 +116,10 @@ impl RenameMerge<'_> {
         let occupant = new_sides[other];
         let is_other_kind = matches!((renamed, kept), (Some(renamed), Some(kept))
             if renamed.is_link() != kept.is_link());
-        match is_other_kind {
-            true => self.sides_of(old).versions[BASE] = None,
-            false => _ = self.all.remove(old),
+        if is_other_kind {
+            self.sides_of(old).versions[BASE] = None;
+        } else {
+            _ = self.all.remove(old);
         }
         if occupant.is_none() || is_other_kind {
             let target = self.sides_of(new);

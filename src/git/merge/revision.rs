@@ -298,11 +298,10 @@ mod tests {
         }
         let MergeResult { files, conflicts } = pick.merge(repository).unwrap();
         let name = |path: &[u8]| String::from_utf8_lossy(path).into_owned();
-        match conflicts.is_empty() {
-            true => {
-                files.iter().map(|(p, v)| format!("{}={}", name(p), text(v.id).unwrap())).collect()
-            }
-            false => conflicts.iter().map(|it| format!("C {}", name(it.path()))).collect(),
+        if conflicts.is_empty() {
+            files.iter().map(|(p, v)| format!("{}={}", name(p), text(v.id).unwrap())).collect()
+        } else {
+            conflicts.iter().map(|it| format!("C {}", name(it.path()))).collect()
         }
     }
 

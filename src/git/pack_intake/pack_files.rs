@@ -48,10 +48,10 @@ impl<'a> PackFiles<'a> {
     /// # Errors
     /// If a file cannot be renamed.
     pub fn publish_by_move(&self, objects: &Path) -> io::Result<()> {
-        self.publish(objects, |file, published| match file.exists() {
-            true => fs::rename(file, published),
-            false => Ok(()),
-        })
+        self.publish(
+            objects,
+            |file, published| if file.exists() { fs::rename(file, published) } else { Ok(()) },
+        )
     }
 
     /// Like [`PackFiles::publish_by_move`], but creates hard links.

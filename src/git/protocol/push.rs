@@ -98,13 +98,15 @@ impl PushRequest {
     /// # Errors
     /// [`Error::TooMany`] if the limit is exceeded.
     pub fn check_count(&self) -> Result<(), Error> {
-        let (what, limit) = match self.atomic {
-            true => ("refs with --atomic", MAX_ATOMIC_COMMANDS),
-            false => ("refs", MAX_COMMANDS),
+        let (what, limit) = if self.atomic {
+            ("refs with --atomic", MAX_ATOMIC_COMMANDS)
+        } else {
+            ("refs", MAX_COMMANDS)
         };
-        match self.has_too_many || self.commands.len() > limit {
-            true => Err(Error::TooMany { what, limit }),
-            false => Ok(()),
+        if self.has_too_many || self.commands.len() > limit {
+            Err(Error::TooMany { what, limit })
+        } else {
+            Ok(())
         }
     }
 

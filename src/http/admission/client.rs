@@ -138,9 +138,10 @@ impl ConnectedClient {
         let before = self.waiting_heads.fetch_add(bytes, Ordering::Relaxed);
         let head = WaitingHead { client: self.clone(), bytes };
         // A single head is always allowed, because it has already passed the connection's size limit.
-        match before == 0 || before + bytes <= MAX_UNAUTHENTICATED_HEADS {
-            true => Ok((request, Some(head))),
-            false => Err(Error::TooManyLogins),
+        if before == 0 || before + bytes <= MAX_UNAUTHENTICATED_HEADS {
+            Ok((request, Some(head)))
+        } else {
+            Err(Error::TooManyLogins)
         }
     }
 }

@@ -77,13 +77,12 @@ impl<H: Handler> Connection<H> {
         }
         self.slot.client().record_activity();
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-        let result = match is_http2 {
+        let result = if is_http2 {
             // Boxed, so that nodes, which use HTTP/1, do not pay for the larger HTTP/2 future.
-            true => Box::pin(self.http2(stream, &has_unsent)).await,
-            false => {
-                let delivery = Arc::new(Delivery::default());
-                delivery.clone().watch(self.http1(stream, &has_unsent, &delivery)).await
-            }
+            Box::pin(self.http2(stream, &has_unsent)).await
+        } else {
+            let delivery = Arc::new(Delivery::default());
+            delivery.clone().watch(self.http1(stream, &has_unsent, &delivery)).await
         };
         if let Err(error) = result {
             tracing::debug!(%client, "connection from {client} closed: {error}");

@@ -57,9 +57,10 @@ pub(super) fn ranges(text: &[u8]) -> Vec<Range<usize>> {
             continue;
         }
         context.advance(text, at);
-        let found = match has_scheme {
-            true => url_password(text, at + 3, context),
-            false => assigned_value(text, start..at, context),
+        let found = if has_scheme {
+            url_password(text, at + 3, context)
+        } else {
+            assigned_value(text, start..at, context)
         };
         let Some(mut first) = found else { continue };
         if is_url && !has_scheme {

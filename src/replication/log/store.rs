@@ -152,10 +152,11 @@ impl RaftLogStorage<Types> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         self.blocking(move |this| {
             this.cache.lock().purge(log_id.index);
-            let purged: Vec<RaftEntry> = match this.inbox.is_empty() {
+            let purged: Vec<RaftEntry> = if this.inbox.is_empty() {
                 // Avoid blocking all commits while thousands of entries are read needlessly.
-                true => Vec::new(),
-                false => this.database.entries(..=log_id.index)?,
+                Vec::new()
+            } else {
+                this.database.entries(..=log_id.index)?
             };
             this.database.remove(..=log_id.index, &[metadata_row(PURGED, &Some(log_id))?]);
             if packs(&purged).is_empty() {

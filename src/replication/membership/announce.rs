@@ -68,15 +68,16 @@ pub async fn announce_loop(local: Arc<Member>) {
             state.learn_members(members);
         }
         if started.elapsed() >= USUAL_JOIN_TIME && !std::mem::replace(&mut is_logged, true) {
-            match has_response {
-                true => tracing::warn!(
+            if has_response {
+                tracing::warn!(
                     "waiting to join the cluster; check that global/msgc_server.conf lists {} with a \
                      reachable address",
                     local.name,
-                ),
-                false => tracing::warn!(
+                )
+            } else {
+                tracing::warn!(
                     "cannot join the cluster: no member is reachable, or none recognizes this server's key; retrying",
-                ),
+                )
             }
         }
         sleep(ANNOUNCE_INTERVAL).await;

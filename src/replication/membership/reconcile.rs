@@ -96,13 +96,14 @@ async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), St
     }
     let responses =
         requests.join_all().await.into_iter().filter(|is_reachable| *is_reachable).count();
-    match 2 * responses > voters.len() {
-        true => Ok(()),
-        false => Err(format!(
+    if 2 * responses > voters.len() {
+        Ok(())
+    } else {
+        Err(format!(
             "only {responses} of the {} voting members listed in global/msgc_server.conf (or mbus.conf) are \
              reachable, which is not a majority; start the others, or commit a corrected list",
             voters.len(),
-        )),
+        ))
     }
 }
 

@@ -326,9 +326,10 @@ async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
         let pack = pack.to_owned();
         let is_own = member.key == local.key;
         storing.spawn(async move {
-            let stored = match is_own {
-                true => peers.sync_own_inbox(inbox).await,
-                false => peers.send_pack(&member, &inbox, &pack).await,
+            let stored = if is_own {
+                peers.sync_own_inbox(inbox).await
+            } else {
+                peers.send_pack(&member, &inbox, &pack).await
             };
             (is_voter, stored)
         });
@@ -353,12 +354,13 @@ fn log_failure(error: &PeerError) {
 
 /// `is_sent` indicates whether the change may have reached another member. Scripts match the words "may or may not".
 pub(crate) fn no_quorum(local: &Member, is_sent: bool) -> Error {
-    let (error, outcome): (fn(String) -> Error, _) = match is_sent {
-        true => (
+    let (error, outcome): (fn(String) -> Error, _) = if is_sent {
+        (
             Error::OutcomeUnknown,
             "the change may or may not have been committed; check before you retry",
-        ),
-        false => (Error::Unreplicated, "nothing was changed"),
+        )
+    } else {
+        (Error::Unreplicated, "nothing was changed")
     };
     // The other members may well have a quorum.
     if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck | Impairment::CutOff)) =

@@ -239,16 +239,14 @@ pub async fn compare_on_all_members(local: &Member, name: &str) -> Result<(), Er
     let request = serde_json::to_vec(name).map_err(io::Error::other)?;
     let mut errors = Vec::new();
     for (member, _) in local.members().into_values() {
-        let compared = match member.key == local.key {
-            true => local.repairer.compare(name).await.map_err(|error| error.to_string()),
-            false => compare_at(local, &member, request.clone()).await,
+        let compared = if member.key == local.key {
+            local.repairer.compare(name).await.map_err(|error| error.to_string())
+        } else {
+            compare_at(local, &member, request.clone()).await
         };
         errors.extend(compared.err().map(|error| format!("{}: {error}", member.name)));
     }
-    match errors.is_empty() {
-        true => Ok(()),
-        false => Err(Error::Corrupt(errors.join("; "))),
-    }
+    if errors.is_empty() { Ok(()) } else { Err(Error::Corrupt(errors.join("; "))) }
 }
 
 async fn compare_at(local: &Member, member: &MemberInfo, request: Vec<u8>) -> Result<(), String> {

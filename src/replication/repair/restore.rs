@@ -145,10 +145,8 @@ impl RepairedFiles {
         if damaged.is_empty() && fetched_from.is_none() {
             return false;
         }
-        let what = match damaged.is_empty() {
-            true => "missing objects".to_owned(),
-            false => damaged.join(", "),
-        };
+        let what =
+            if damaged.is_empty() { "missing objects".to_owned() } else { damaged.join(", ") };
         let from = fetched_from.map_or_else(
             || "from the replication log".to_owned(),
             |member| format!("with objects from {member}"),

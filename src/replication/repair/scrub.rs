@@ -29,9 +29,10 @@ impl Repairer {
     pub(super) async fn scrub_once(&self, is_standalone: impl Fn() -> bool) {
         for name in self.names() {
             let started = Instant::now();
-            let is_intact = match is_standalone() {
-                true => self.check_only(&name).await,
-                false => self.check_and_log(&name).await,
+            let is_intact = if is_standalone() {
+                self.check_only(&name).await
+            } else {
+                self.check_and_log(&name).await
             };
             if !is_intact {
                 self.request_check();
@@ -57,11 +58,12 @@ fn check_repository(store: &Store, name: &str) -> Result<(), Error> {
     let refs: Vec<Ref> = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
     let is_intact = repair::is_intact(store, name, &refs, &snapshot.stored_overrides)?;
     // A concurrent change causes a mismatch that is not damage.
-    match is_intact || !Arc::ptr_eq(&snapshot, &subcluster.snapshot()) {
-        true => Ok(()),
-        false => Err(Error::Corrupt(
+    if is_intact || !Arc::ptr_eq(&snapshot, &subcluster.snapshot()) {
+        Ok(())
+    } else {
+        Err(Error::Corrupt(
             "some of its data is unreadable; restore the subcluster from a backup".into(),
-        )),
+        ))
     }
 }
 

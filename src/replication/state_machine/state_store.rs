@@ -163,11 +163,12 @@ impl StateStore {
     }
 
     pub(super) fn check_sync_failure(&self) -> io::Result<()> {
-        match self.has_sync_failed.load(Ordering::Relaxed) {
-            false => Ok(()),
-            true => Err(io::Error::other(
+        if self.has_sync_failed.load(Ordering::Relaxed) {
+            Err(io::Error::other(
                 "an earlier fsync of a repository failed, so written data may be lost",
-            )),
+            ))
+        } else {
+            Ok(())
         }
     }
 

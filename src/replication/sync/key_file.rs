@@ -169,9 +169,10 @@ impl KeyFile {
             return Ok(());
         }
         let content = serde_json::to_vec_pretty(&*keys)?;
-        match fs::read(&self.path).is_ok_and(|stored| stored == content) {
-            true => Ok(()),
-            false => files::replace_private(&self.path, &content),
+        if fs::read(&self.path).is_ok_and(|stored| stored == content) {
+            Ok(())
+        } else {
+            files::replace_private(&self.path, &content)
         }
     }
 }

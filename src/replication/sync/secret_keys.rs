@@ -258,10 +258,7 @@ async fn distribute(local: &Arc<Member>, key: SecretKey) -> Result<(), Error> {
             Err(error) => tracing::debug!("cannot send a key for secrets to a member: {error}"),
         }
     }
-    match 2 * stored > voters.len() {
-        true => Ok(()),
-        false => Err(failure("no quorum".into())),
-    }
+    if 2 * stored > voters.len() { Ok(()) } else { Err(failure("no quorum".into())) }
 }
 
 /// Requests keys from the other members, and stores those that they have.

@@ -224,13 +224,14 @@ impl SharedLink {
 
     fn unreachable(&self, error: io::Error) -> PeerError {
         let member = self.member.name.clone();
-        match is_rejected_by_tls(&error) {
-            true => PeerError::Rejected {
+        if is_rejected_by_tls(&error) {
+            PeerError::Rejected {
                 member,
                 status: StatusCode::FORBIDDEN,
                 text: "it does not recognize this server's key".into(),
-            },
-            false => PeerError::Unreachable(member, error),
+            }
+        } else {
+            PeerError::Unreachable(member, error)
         }
     }
 }

@@ -77,9 +77,10 @@ impl Fetch<'_> {
             shallow.len(),
             if negotiated.pack_follows { "sending pack" } else { "negotiation continues" },
         );
-        let pack = match negotiated.pack_follows {
-            true => Some(self.pack(&wants, boundary.as_ref(), &negotiated, spool_dir)?),
-            false => None,
+        let pack = if negotiated.pack_follows {
+            Some(self.pack(&wants, boundary.as_ref(), &negotiated, spool_dir)?)
+        } else {
+            None
         };
         Ok(FetchResponse { lines: negotiated.lines, pack })
     }
@@ -114,9 +115,10 @@ impl Fetch<'_> {
             return self.build(wants, boundary, &common, spool_dir, self.should_continue);
         }
         let build = || self.build(wants, boundary, &common, spool_dir, &|| true);
-        let followed_tags = match self.request.include_tag {
-            true => annotated_tags(self.repository, self.snapshot),
-            false => Vec::new(),
+        let followed_tags = if self.request.include_tag {
+            annotated_tags(self.repository, self.snapshot)
+        } else {
+            Vec::new()
         };
         let query = SegmentQuery {
             repository: self.repository,
@@ -176,17 +178,15 @@ pub(crate) fn spool(
     let mut result: Result<(), Error> = Ok(());
     // libgit2 runs this callback only after the delta search. During the search, it runs the progress callback.
     let built = builder.foreach(|bytes| {
-        result = match should_continue() {
-            true => writer.write_all(bytes).map_err(Into::into),
-            false => Err(Error::Cancelled),
+        result = if should_continue() {
+            writer.write_all(bytes).map_err(Into::into)
+        } else {
+            Err(Error::Cancelled)
         };
         result.is_ok()
     });
     // Prefer our error, because libgit2 reports only that the callback failed.
     result?;
-    built.map_err(|error| match should_continue() {
-        true => error.into(),
-        false => Error::Cancelled,
-    })?;
+    built.map_err(|error| if should_continue() { error.into() } else { Error::Cancelled })?;
     Ok(writer.finish()?)
 }

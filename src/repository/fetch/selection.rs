@@ -166,10 +166,7 @@ impl Selection<'_> {
                 self.client_shallow,
             )?,
         };
-        let tags = match self.include_tag {
-            true => annotated_tags(repository, snapshot),
-            false => Vec::new(),
-        };
+        let tags = if self.include_tag { annotated_tags(repository, snapshot) } else { Vec::new() };
         let tagged: HashSet<Oid> = tags.iter().map(|(_, target)| *target).collect();
         let mut sent = HashSet::new();
         let mut add_and_track = |id, name: Option<&str>| {

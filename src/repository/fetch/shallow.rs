@@ -129,9 +129,10 @@ fn by_limits(
             has_all_parents &= is_selected(parent)?;
             stack.push(parent);
         }
-        match has_all_parents {
-            true => _ = range.inside.insert(id),
-            false => range.boundary.push(id),
+        if has_all_parents {
+            _ = range.inside.insert(id);
+        } else {
+            range.boundary.push(id)
         }
     }
     if range.inside.is_empty() && range.boundary.is_empty() {

@@ -123,13 +123,12 @@ impl<'a> Deltas<'a> {
         let id = Oid::from_bytes(&hash.finalize())?;
         self.add_id(id)?;
         let dependents = self.dependents(number, id);
-        match dependents.is_empty() {
-            true => Ok(()),
-            false => {
-                self.large.admit_bytes(entry.length);
-                let content = self.content(entry)?;
-                self.resolve(kind, content, dependents)
-            }
+        if dependents.is_empty() {
+            Ok(())
+        } else {
+            self.large.admit_bytes(entry.length);
+            let content = self.content(entry)?;
+            self.resolve(kind, content, dependents)
         }
     }
 
@@ -204,10 +203,7 @@ impl<'a> Deltas<'a> {
     }
 
     fn add_id(&mut self, id: Oid) -> Result<(), Error> {
-        match self.ids.insert(id) {
-            true => Ok(()),
-            false => Err(duplicate_object()),
-        }
+        if self.ids.insert(id) { Ok(()) } else { Err(duplicate_object()) }
     }
 
     fn content(&self, entry: &PackEntry) -> io::Result<Vec<u8>> {

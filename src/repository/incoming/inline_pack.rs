@@ -67,14 +67,15 @@ impl InlinePack {
     /// [`io::ErrorKind::InvalidData`] on a mismatch.
     pub fn check(&self, name: &str) -> io::Result<()> {
         let indexed = self.indexed();
-        match indexed.is_intact() && indexed.name() == name {
-            true => Ok(()),
-            false => Err(io::Error::new(
+        if indexed.is_intact() && indexed.name() == name {
+            Ok(())
+        } else {
+            Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!(
                     "corrupt replication log: the git data of a change (pack {name}) is unreadable"
                 ),
-            )),
+            ))
         }
     }
 

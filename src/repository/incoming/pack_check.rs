@@ -102,9 +102,10 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         }
         let end = self.offset;
         self.copy_bytes::<HASH_LEN>(output)?;
-        match self.input.fill_buf().map_err(read_error)?.is_empty() {
-            true => Ok((self.objects, end)),
-            false => Err(corrupt("junk at the end")),
+        if self.input.fill_buf().map_err(read_error)?.is_empty() {
+            Ok((self.objects, end))
+        } else {
+            Err(corrupt("junk at the end"))
         }
     }
 
@@ -168,9 +169,10 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         self.work_per_entry.push(bytes);
         self.work = self.work.saturating_add(bytes);
         let limit = self.options.limits.work;
-        match self.work > limit {
-            true => Err(limit_exceeded("is too expensive to unpack", limit, " bytes processed")),
-            false => Ok(()),
+        if self.work > limit {
+            Err(limit_exceeded("is too expensive to unpack", limit, " bytes processed"))
+        } else {
+            Ok(())
         }
     }
 
@@ -242,9 +244,10 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     fn add_unpacked(&mut self, bytes: u64) -> Result<(), Error> {
         self.unpacked = self.unpacked.saturating_add(bytes);
         let limit = self.options.limits.unpacked;
-        match self.unpacked > limit {
-            true => Err(limit_exceeded("is too large when unpacked", limit, " bytes")),
-            false => Ok(()),
+        if self.unpacked > limit {
+            Err(limit_exceeded("is too large when unpacked", limit, " bytes"))
+        } else {
+            Ok(())
         }
     }
 
@@ -255,9 +258,10 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             return Err(corrupt("compressed object is larger than its content"));
         }
         let limit = self.options.limits.packed;
-        match self.offset > limit {
-            true => Err(limit_exceeded("is too large", limit, " bytes")),
-            false => Ok(()),
+        if self.offset > limit {
+            Err(limit_exceeded("is too large", limit, " bytes"))
+        } else {
+            Ok(())
         }
     }
 
@@ -306,9 +310,10 @@ fn limit_exceeded(problem: &str, limit: u64, unit: &str) -> Error {
 }
 
 fn check_limit(length: u64, limit: u64) -> Result<(), Error> {
-    match length > limit {
-        true => Err(Error::BadPack(format!("object is too large ({length} bytes, limit {limit})"))),
-        false => Ok(()),
+    if length > limit {
+        Err(Error::BadPack(format!("object is too large ({length} bytes, limit {limit})")))
+    } else {
+        Ok(())
     }
 }
 

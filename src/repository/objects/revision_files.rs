@@ -91,10 +91,7 @@ impl Subcluster {
                 None => tip,
                 Some(revision) => find_commit(self, repository, &full, tip, revision)?,
             };
-            let number = match full == BOOT {
-                true => self.revision_number(commit),
-                false => None,
-            };
+            let number = if full == BOOT { self.revision_number(commit) } else { None };
             let commit = repository.find_commit(commit)?;
             Ok(ResolvedRevision {
                 commit: commit.id().into(),
@@ -177,9 +174,10 @@ fn find_commit(
     };
     if text.len() < MIN_ID_DIGITS && text.bytes().all(|digit| digit.is_ascii_digit()) {
         let number = text.parse().map_err(|_| unknown())?;
-        return match branch == BOOT {
-            true => subcluster.revision_commit(number).ok_or_else(unknown),
-            false => nth_first_parent(repository, tip, number)?.ok_or_else(unknown),
+        return if branch == BOOT {
+            subcluster.revision_commit(number).ok_or_else(unknown)
+        } else {
+            nth_first_parent(repository, tip, number)?.ok_or_else(unknown)
         };
     }
     if text.len() < MIN_ID_DIGITS || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
@@ -187,9 +185,10 @@ fn find_commit(
     }
     // Avoid revparse, which would prefer a branch with the same name as the abbreviated ID.
     let commit = repository.find_commit_by_prefix(text).map_err(|_| unknown())?.id();
-    match commit == tip || repository.graph_descendant_of(tip, commit)? {
-        true => Ok(commit),
-        false => Err(unknown()),
+    if commit == tip || repository.graph_descendant_of(tip, commit)? {
+        Ok(commit)
+    } else {
+        Err(unknown())
     }
 }
 

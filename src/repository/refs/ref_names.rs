@@ -39,14 +39,13 @@ pub fn is_ambiguous(name: &str) -> bool {
     };
     let is = |word: &str| first.eq_ignore_ascii_case(word);
     let is_protected_name = is("boot") || is("running");
-    let hides_branch = match is_tag {
-        true => is_protected_name && is_single_component,
+    let hides_branch = if is_tag {
+        is_protected_name && is_single_component
+    } else {
         // A branch under `running/` would conflict with `running`, which is created only when the first node saves its
         // configuration. `boot` always exists.
-        false => {
-            is_protected_name && is_single_component && !matches!(name, BOOT | RUNNING)
-                || is("running") && !is_single_component
-        }
+        is_protected_name && is_single_component && !matches!(name, BOOT | RUNNING)
+            || is("running") && !is_single_component
     };
     // Clones use this prefix for remote-tracking branches.
     let hides_remote = is("origin");

@@ -95,9 +95,10 @@ fn newest_intact(
     current: Oid,
 ) -> Result<Option<RestoredRef>, Error> {
     let logged = reflog::past_values(repository, &name);
-    let numbered = match name == BOOT {
-        true => Revisions::load(&subcluster.path().join(segments::DIR)).into_commits(),
-        false => Vec::new(),
+    let numbered = if name == BOOT {
+        Revisions::load(&subcluster.path().join(segments::DIR)).into_commits()
+    } else {
+        Vec::new()
     };
     let newest = |values: &[Oid]| {
         let index = values.iter().rposition(|&id| id != current && is_intact(repository, id))?;
@@ -110,9 +111,10 @@ fn newest_intact(
     let newest = match (newest(&logged), newest(&numbered)) {
         // The reflog and the revision index may have been copied at different times.
         (Some(logged), Some(numbered)) => {
-            match repository.graph_descendant_of(numbered.0, logged.0)? {
-                true => Some(numbered),
-                false => Some(logged),
+            if repository.graph_descendant_of(numbered.0, logged.0)? {
+                Some(numbered)
+            } else {
+                Some(logged)
             }
         }
         (logged, numbered) => logged.or(numbered),

@@ -288,11 +288,10 @@ impl RepositoryFiles {
         let tips = refs.iter().map(|(_, id)| Oid::from(*id));
         reachable::walk(&self.handle()?, tips, BlobCheck::Read, |id| {
             count += 1;
-            match exists(id.into()) {
-                true => Ok(()),
-                false => {
-                    Err(Error::Corrupt(format!("object {id} is stored outside the repository")))
-                }
+            if exists(id.into()) {
+                Ok(())
+            } else {
+                Err(Error::Corrupt(format!("object {id} is stored outside the repository")))
             }
         })?;
         Ok(count)

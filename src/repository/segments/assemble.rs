@@ -36,9 +36,10 @@ impl Segments {
                 .filter(|id| !client_has.contains(id) && sent.insert(*id))
                 .collect();
             // A pack must not contain an object twice.
-            match new.len() == ids.len() {
-                true => parts.push(PackPart::Segment(segment)),
-                false => rest.extend(new),
+            if new.len() == ids.len() {
+                parts.push(PackPart::Segment(segment))
+            } else {
+                rest.extend(new)
             }
         }
         let built =
@@ -188,10 +189,7 @@ fn copy<W: Write>(
     }
     let mut end = [0; HASH];
     pack.read_exact(&mut end).map_err(corrupt)?;
-    match hash.finalize()[..] == end {
-        true => Ok(()),
-        false => Err(JoinFailure::Corrupt(index)),
-    }
+    if hash.finalize()[..] == end { Ok(()) } else { Err(JoinFailure::Corrupt(index)) }
 }
 
 struct HashingWriter<'a, W> {

@@ -47,10 +47,8 @@ impl Segments {
         }
         for update in updates.iter().filter(|update| !update.new.is_zero()) {
             let tip = Oid::from(update.new);
-            let bases = match update.old.is_zero() {
-                true => old_tips.to_vec(),
-                false => vec![update.old.into()],
-            };
+            let bases =
+                if update.old.is_zero() { old_tips.to_vec() } else { vec![update.old.into()] };
             if !old_tips.contains(&tip) {
                 let pushed = quarantine.and_then(Quarantine::pushed).cloned();
                 pending.insert(tip, Pending { bases, pushed });

@@ -20,9 +20,10 @@ pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Error> {
         Method::GET | Method::HEAD => is_embedded(request.headers()),
         _ => is_cross_site(request),
     };
-    match is_forged {
-        true => Err(Error::Forbidden("cross-site requests are not allowed".into())),
-        false => Ok(()),
+    if is_forged {
+        Err(Error::Forbidden("cross-site requests are not allowed".into()))
+    } else {
+        Ok(())
     }
 }
 

@@ -14,9 +14,10 @@ use hyper::{Method, Request, Version};
 /// # Errors
 /// [`Error::UnknownMethod`] if the name contains a lower-case letter.
 pub(crate) fn require_known<B>(request: &Request<B>) -> Result<(), Error> {
-    match request.method().as_str().bytes().any(|letter| letter.is_ascii_lowercase()) {
-        true => Err(Error::UnknownMethod),
-        false => Ok(()),
+    if request.method().as_str().bytes().any(|letter| letter.is_ascii_lowercase()) {
+        Err(Error::UnknownMethod)
+    } else {
+        Ok(())
     }
 }
 

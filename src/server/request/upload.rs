@@ -76,9 +76,10 @@ impl Upload {
     /// A blocking reader of the decompressed body.
     pub(crate) fn reader(&self) -> UploadReader<'_> {
         let plain = self.spool.reader();
-        BufReader::new(match self.is_gzip {
-            true => Box::new(GzDecoder::new(BufReader::new(plain))),
-            false => Box::new(plain),
+        BufReader::new(if self.is_gzip {
+            Box::new(GzDecoder::new(BufReader::new(plain)))
+        } else {
+            Box::new(plain)
         })
     }
 }
@@ -151,10 +152,11 @@ impl BodySpooler {
         let Ok(mut writer) = self.writer else { return Ok(self) };
         let cannot_block = writer.stays_in_memory(data.len());
         let write = move || writer.write_all(&data).map(|()| writer);
-        let written = match cannot_block {
-            true => write(),
+        let written = if cannot_block {
+            write()
+        } else {
             // Hold the permit until the write ends, because the chunk stays in memory even if the client disconnects.
-            false => app.pools.writes.run(caller.client, write).await?,
+            app.pools.writes.run(caller.client, write).await?
         };
         let written = written.map_err(|failure| repository::Error::from(failure).into());
         Ok(Self { writer: written, ..self })

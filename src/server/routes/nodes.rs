@@ -55,9 +55,10 @@ pub(crate) async fn get(
     {
         return Err(error.into());
     }
-    let all = match query.is_local {
-        true => AllReports { reports: app.nodes.local.all(), silent: Vec::new() }.into(),
-        false => app.nodes.collect().await,
+    let all = if query.is_local {
+        AllReports { reports: app.nodes.local.all(), silent: Vec::new() }.into()
+    } else {
+        app.nodes.collect().await
     };
     let silent = HeaderValue::from_str(&all.silent.join(", ")).ok();
     let worker = app.clone();

@@ -60,9 +60,10 @@ pub(crate) async fn put(
 
 /// eccfg masks keys and passwords, but a script may not, and they could never be removed from the history.
 fn masked(content: &[u8], is_patch: bool) -> Vec<u8> {
-    match is_patch {
-        true => mask_patch(&String::from_utf8_lossy(content)).into(),
-        false => mask_bytes(content).into(),
+    if is_patch {
+        mask_patch(&String::from_utf8_lossy(content)).into()
+    } else {
+        mask_bytes(content).into()
     }
 }
 
@@ -71,8 +72,9 @@ fn read(upload: &Upload) -> Result<Vec<u8>, Error> {
     let mut content = Vec::new();
     let read = upload.reader().take(MAX_SAVED_FILE + 1).read_to_end(&mut content);
     read.map_err(|_| Error::BadRequest("cannot decompress the request body".into()))?;
-    match content.len() as u64 > MAX_SAVED_FILE {
-        true => Err(Error::TooLarge(MAX_SAVED_FILE)),
-        false => Ok(content),
+    if content.len() as u64 > MAX_SAVED_FILE {
+        Err(Error::TooLarge(MAX_SAVED_FILE))
+    } else {
+        Ok(content)
     }
 }

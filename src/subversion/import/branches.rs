@@ -91,13 +91,14 @@ impl SvnBranches {
         let before = std::mem::replace(&mut self.top, files.root().entries(&files.texts)?);
         let mut changed = SvnDirectory::new();
         for (name, node) in self.top.iter().filter(|(name, node)| before.get(*name) != Some(node)) {
-            match CONTAINERS.contains(&name.as_str()) {
-                true => changed.extend(
+            if CONTAINERS.contains(&name.as_str()) {
+                changed.extend(
                     node.entries(&files.texts)?
                         .into_iter()
                         .map(|(below, node)| (join(name, &below), node)),
-                ),
-                false => _ = changed.insert(name.clone(), *node),
+                )
+            } else {
+                _ = changed.insert(name.clone(), *node);
             }
         }
         let last = |path: &str| Some(self.by_path.get(path)?.commits.last()?.directory);

@@ -51,9 +51,10 @@ impl ImportSurvey {
             );
         }
         for (path, reason) in &trees.omitted {
-            let heading = match is_subversion_metadata(path.as_bytes()) {
-                true => "Omitted from all revisions",
-                false => "Omitted from earlier revisions or other branches",
+            let heading = if is_subversion_metadata(path.as_bytes()) {
+                "Omitted from all revisions"
+            } else {
+                "Omitted from earlier revisions or other branches"
             };
             survey.note(heading, format!("{path} {reason}"));
         }

@@ -79,13 +79,15 @@ impl Trees {
             return Ok(*known);
         }
         let omitted = self.omitted.len();
-        let (kind, (mode, content)) = match node.is_directory() {
-            true => (ObjectType::Tree, (FileMode::Tree, self.tree_content(texts, node, path)?)),
-            false => (ObjectType::Blob, git_file(texts, node)?),
+        let (kind, (mode, content)) = if node.is_directory() {
+            (ObjectType::Tree, (FileMode::Tree, self.tree_content(texts, node, path)?))
+        } else {
+            (ObjectType::Blob, git_file(texts, node)?)
         };
-        let converted = match node.is_directory() && content.is_empty() {
-            true => None,
-            false => Some((mode, self.pack.add(kind, &content, Some(path))?)),
+        let converted = if node.is_directory() && content.is_empty() {
+            None
+        } else {
+            Some((mode, self.pack.add(kind, &content, Some(path))?))
         };
         // Do not cache a partial result: entries that are too deep here may be allowed after a move.
         if self.omitted.len() == omitted {

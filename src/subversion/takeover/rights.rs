@@ -125,9 +125,10 @@ impl MigratedRights {
         let mut rights = Self { accounts, writers: Vec::new(), source };
         let administrators: Vec<&str> = rights.with_role(Role::Administrator).collect();
         // A rule must name at least one account.
-        let fallback = match rights.lacks_admin() || administrators.contains(&ADMIN) {
-            true => ADMIN,
-            false => administrators.first().copied().unwrap_or(ADMIN),
+        let fallback = if rights.lacks_admin() || administrators.contains(&ADMIN) {
+            ADMIN
+        } else {
+            administrators.first().copied().unwrap_or(ADMIN)
         };
         let closed = access_paths.iter().filter(|access_path| {
             allowed(&administrators, access, &access_paths, access_path).is_empty()

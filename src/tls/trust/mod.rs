@@ -110,8 +110,9 @@ pub fn authorities(text: &[u8]) -> Result<RootCertStore, Error> {
         let certificate = certificate.map_err(|e| bad(e.to_string()))?;
         store.add(certificate).map_err(|e| bad(e.to_string()))?;
     }
-    match store.is_empty() {
-        true => Err(Error::Authority("no PEM certificate found".into())),
-        false => Ok(store),
+    if store.is_empty() {
+        Err(Error::Authority("no PEM certificate found".into()))
+    } else {
+        Ok(store)
     }
 }

@@ -54,12 +54,11 @@ impl PinVerifier {
             Accepted::Certificate(_) => Err(CertificateError::ApplicationVerificationFailure),
             Accepted::Keys(keys) => {
                 let key = KeyId::of(certificate).map_err(|_| CertificateError::BadEncoding)?;
-                match keys.contains(&key) {
-                    true => Ok(()),
-                    false => {
-                        let is_first = keys.is_empty();
-                        Err(unknown(UnknownKey { certificate: fingerprint, key, is_first }))
-                    }
+                if keys.contains(&key) {
+                    Ok(())
+                } else {
+                    let is_first = keys.is_empty();
+                    Err(unknown(UnknownKey { certificate: fingerprint, key, is_first }))
                 }
             }
         }

@@ -173,8 +173,5 @@ fn is_host(text: &str) -> bool {
         Some((_, last)) => is_numeric(name) && (is_numeric(last) || last.len() == 1),
         None => name.bytes().all(|byte| byte.is_ascii_digit()),
     };
-    match is_like_address {
-        true => octets(text) == Some(4),
-        false => name.split('.').all(is_label),
-    }
+    if is_like_address { octets(text) == Some(4) } else { name.split('.').all(is_label) }
 }

@@ -71,9 +71,10 @@ fn show(diagnostic: &Diagnostic, name: &str, file: &str, style: TextStyle, text:
     }
     let config = Config { chars: Chars::ascii(), ..Config::default() };
     // Writing to memory cannot fail, and the snippet contains every line that the renderer requests.
-    let _ = match style.use_color {
-        true => term::emit_to_write_style(&mut Ansi(text), &config, &snippet, &diagnostic),
-        false => term::emit_to_io_write(text, &config, &snippet, &diagnostic),
+    let _ = if style.use_color {
+        term::emit_to_write_style(&mut Ansi(text), &config, &snippet, &diagnostic)
+    } else {
+        term::emit_to_io_write(text, &config, &snippet, &diagnostic)
     };
 }
 

@@ -99,9 +99,10 @@ impl Snippet {
 fn first_shown(content: &str, start: usize, spans: &[(usize, Span)], width: usize) -> usize {
     let first = spans.iter().map(|(_, span)| span.start - start).min().unwrap_or_default();
     let before = content.get(..first).unwrap_or(content);
-    match before.chars().count() + BEFORE < width || content.len() <= width {
-        true => 0,
-        false => before.char_indices().rev().nth(BEFORE).map_or(0, |(at, _)| at),
+    if before.chars().count() + BEFORE < width || content.len() <= width {
+        0
+    } else {
+        before.char_indices().rev().nth(BEFORE).map_or(0, |(at, _)| at)
     }
 }
 

@@ -33,9 +33,10 @@ impl TestFiles {
         for &(path, text) in files {
             let analysis =
                 Format::of(path).map(|format| Arc::new(analyze(format, text.as_bytes())));
-            match text.is_empty() {
-                true => drop(self.0.remove(path)),
-                false => drop(self.0.insert(path.to_owned(), (text.to_owned(), analysis))),
+            if text.is_empty() {
+                drop(self.0.remove(path))
+            } else {
+                drop(self.0.insert(path.to_owned(), (text.to_owned(), analysis)))
             }
         }
         self

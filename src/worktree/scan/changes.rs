@@ -103,10 +103,7 @@ impl WorkingCopy {
             let conflicts = index_conflicts(&index)?;
             paths.extend(conflicts.iter().map(|conflict| checkout.tree_path(conflict.path())));
         }
-        match paths.is_empty() {
-            true => Ok(()),
-            false => Err(Error::Conflicts(paths)),
-        }
+        if paths.is_empty() { Ok(()) } else { Err(Error::Conflicts(paths)) }
     }
 
     /// The outermost directory that contains this untracked file but no tracked files.

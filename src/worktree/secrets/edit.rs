@@ -119,9 +119,10 @@ impl TreeEditor<'_> {
         let secrets = self.working_copy.secrets();
         let placed = secrets.placed(checkout)?;
         let is_affected = |path| secret_path::decrypted(path).is_some() || placed.contains(path);
-        match paths.into_iter().any(is_affected) {
-            true => self.place(checkout, &secrets.wanted(checkout)?).map(drop),
-            false => Ok(()),
+        if paths.into_iter().any(is_affected) {
+            self.place(checkout, &secrets.wanted(checkout)?).map(drop)
+        } else {
+            Ok(())
         }
     }
 
@@ -146,9 +147,10 @@ impl TreeEditor<'_> {
             let tree_path = checkout.tree_path(path);
             let base = checkout.files(checkout.head(Some(generation))?)?;
             // The cache does not keep a secret that was never committed, and there may be no other copy.
-            match base.contains_key(&secret_path::encrypted(path)) {
-                true => cache.save_if_edited(&file, &tree_path)?,
-                false => cache.save(&file, &tree_path)?,
+            if base.contains_key(&secret_path::encrypted(path)) {
+                cache.save_if_edited(&file, &tree_path)?
+            } else {
+                cache.save(&file, &tree_path)?
             }
             remove_from_tree(&root, path)?;
             changed.push(tree_path);

@@ -62,9 +62,10 @@ pub(crate) fn exclude(checkout: &Checkout, paths: &PlacedPaths) -> Result<(), Er
     let file = checkout.repository.path().join("info/exclude");
     let before = read_file(&file)?;
     let after = with_section(&before, paths);
-    match after == before {
-        true => Ok(()),
-        false => files::replace(&file, &after, 0o644, None).map_err(Error::file(&file)),
+    if after == before {
+        Ok(())
+    } else {
+        files::replace(&file, &after, 0o644, None).map_err(Error::file(&file))
     }
 }
 

@@ -159,9 +159,10 @@ impl<'a> TreeBuilder<'a> {
         let content = self.repository.find_blob(version.id)?.content().to_vec();
         let scanned = self.scanned;
         let existed = scanned.tracked.contains_key(path) || scanned.untracked.contains_key(path);
-        let before = match existed {
-            true => disk::file_at(self.old, path)?.filter(fs::Metadata::is_file),
-            false => None,
+        let before = if existed {
+            disk::file_at(self.old, path)?.filter(fs::Metadata::is_file)
+        } else {
+            None
         };
         let replaces = before.map(|before| (disk::join(self.old, path), before));
         Ok(NewFile { file, version, content, replaces })

@@ -98,9 +98,10 @@ fn with_execute_bits(permissions: u32, mode: u32) -> u32 {
 pub fn copy_metadata(path: &Path, old: &Path, before: &Metadata, mode: u32) -> io::Result<()> {
     let current = copy_owner(path, before)?;
     extended_attributes::copy(old, path);
-    match current.is_symlink() || current.mode() & 0o7777 == mode & 0o7777 {
-        true => Ok(()),
-        false => fs::set_permissions(path, Permissions::from_mode(mode & 0o7777)),
+    if current.is_symlink() || current.mode() & 0o7777 == mode & 0o7777 {
+        Ok(())
+    } else {
+        fs::set_permissions(path, Permissions::from_mode(mode & 0o7777))
     }
 }
 

@@ -85,11 +85,13 @@ impl WorkingCopy {
             head.map_or_else(|| Ok(tree(&TreeFiles::new())?), |id| checkout.tree(id))?;
         let local_tree = if local_files == base { base_tree } else { tree(&local_files)? };
         let trees = [base_tree, local_tree, checkout.tree(target)?];
-        let merged =
-            timed(format_args!("merge into {target}"), || match local_tree == base_tree {
-                true => Ok(MergeResult { files: upstream.clone(), conflicts: Vec::new() }),
-                false => merge(&checkout.repository, trees, strategy).map_err(Error::from),
-            })?;
+        let merged = timed(format_args!("merge into {target}"), || {
+            if local_tree == base_tree {
+                Ok(MergeResult { files: upstream.clone(), conflicts: Vec::new() })
+            } else {
+                merge(&checkout.repository, trees, strategy).map_err(Error::from)
+            }
+        })?;
         let plaintexts = Plaintexts::new();
         let mut plan = CheckoutPlan {
             target,

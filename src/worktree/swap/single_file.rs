@@ -104,9 +104,10 @@ impl<'a> FileSwap<'a> {
         let (generation, repository) = self.git_state();
         self.prepare_index()?;
         generation.prepare_head(repository, self.change.target)?;
-        match is_trial {
-            true => self.write_trial(false)?,
-            false => UpdateIntent::SingleFile(generation, self.change.clone()).write(self.paths)?,
+        if is_trial {
+            self.write_trial(false)?
+        } else {
+            UpdateIntent::SingleFile(generation, self.change.clone()).write(self.paths)?
         }
         // The directory may have been moved while waiting for the disk.
         let Some(directory) = self.open_directory()? else { return Ok(None) };

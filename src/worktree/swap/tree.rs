@@ -226,9 +226,10 @@ impl Updater<'_> {
     fn new_files(&self, plans: &[CheckoutPlan]) -> Result<Vec<ScannedFiles>, Error> {
         let new_files = |(checkout, plan): (&Checkout, &CheckoutPlan)| {
             let files = &plan.merged.files;
-            let tracked = match *files == plan.upstream {
-                true => checkout.tree(plan.target)?,
-                false => write_tree(&checkout.repository, files)?,
+            let tracked = if *files == plan.upstream {
+                checkout.tree(plan.target)?
+            } else {
+                write_tree(&checkout.repository, files)?
             };
             let mut untracked = plan.untracked_files();
             untracked.retain(|path, _| !files.contains_key(path));

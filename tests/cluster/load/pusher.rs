@@ -87,9 +87,10 @@ impl Pusher {
         let endpoint = &self.shared.endpoints[self.current];
         let reply = self.connection.request(endpoint, &line, &body).map_err(|e| e.to_string())?;
         let text = reply.text();
-        match text.contains(&format!("ok {BOOT}")) {
-            true => Ok(()),
-            false => Err(format!("{} {text}", reply.status)),
+        if text.contains(&format!("ok {BOOT}")) {
+            Ok(())
+        } else {
+            Err(format!("{} {text}", reply.status))
         }
     }
 

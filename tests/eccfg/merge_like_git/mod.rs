@@ -237,9 +237,12 @@ impl Comparison {
         // id.
         let is_nested = expected.printed.contains("CONFLICT (rename/rename)")
             || expected.printed.contains("CONFLICT (rename involved in collision)");
-        let comparable = |line: &str| match is_nested {
-            true => line.split_once(' ').unwrap().1[40..].to_owned(),
-            false => line.to_owned(),
+        let comparable = |line: &str| {
+            if is_nested {
+                line.split_once(' ').unwrap().1[40..].to_owned()
+            } else {
+                line.to_owned()
+            }
         };
         let unmerged: BTreeSet<_> = unmerged.split_terminator('\0').map(comparable).collect();
         if unmerged != expected.unmerged.iter().map(|line| comparable(line)).collect() {
@@ -263,9 +266,10 @@ impl Comparison {
     fn pull(&self, option: &str, should_succeed: bool) -> Result<String, String> {
         let code = if should_succeed { 0 } else { 1 };
         let output = self.machine.run(&format!("pull {option}"));
-        match output.status.code() == Some(code) {
-            true => Ok(text(&output)),
-            false => Err(format!("pull {option}, not {code}: {output:?}", output = text(&output))),
+        if output.status.code() == Some(code) {
+            Ok(text(&output))
+        } else {
+            Err(format!("pull {option}, not {code}: {output:?}", output = text(&output)))
         }
     }
 

@@ -47,9 +47,10 @@ fn add_tokens(visit: &Visit, page: &mut Page) -> Result<(), Error> {
     let omitted = (own.len() > ROWS_PER_PAGE).then_some("To see the rest, run eccfg token list.");
     own.truncate(ROWS_PER_PAGE);
     let may_create = caller.may(app, Action::ChangeOwnTokens);
-    let next = match may_create {
-        true => "Create one below, so that a script or CI job does not need your password.",
-        false => "A service account cannot have tokens. Log in with your own account.",
+    let next = if may_create {
+        "Create one below, so that a script or CI job does not need your password."
+    } else {
+        "A service account cannot have tokens. Log in with your own account."
     };
     page.add(
         Card::new("API tokens")
@@ -65,9 +66,10 @@ fn add_tokens(visit: &Visit, page: &mut Page) -> Result<(), Error> {
 
 fn form(visit: &Visit) -> HtmlForm {
     let value = |name| visit.parameters.get(name);
-    let roles: &[_] = match visit.visitor.caller.is_administrator() {
-        true => &["reader", "service", "administrator"],
-        false => &["reader"],
+    let roles: &[_] = if visit.visitor.caller.is_administrator() {
+        &["reader", "service", "administrator"]
+    } else {
+        &["reader"]
     };
     let subclusters = visit.app.store.names();
     let subclusters = subclusters.iter().map(|name| (name.as_str(), name.as_str()));

@@ -68,9 +68,10 @@ pub(super) fn table(visit: &Visit, all: &[TokenStatus]) -> HtmlTable {
     let row = |token: &TokenStatus| {
         let name = Phrase::muted(format_args!("{}/", token.account)) + Phrase::strong(&token.name);
         let href = url("revoke-token", &[("id", &token.id)]);
-        let action = match is_own(visit, &token.account) {
-            true => Action::ChangeOwnTokens,
-            false => Action::RevokeAnyToken,
+        let action = if is_own(visit, &token.account) {
+            Action::ChangeOwnTokens
+        } else {
+            Action::RevokeAnyToken
         };
         let revoke = (visit.visitor.caller.may(&visit.app, action))
             .then(|| Phrase::button(ButtonStyle::Risky, "Revoke…", href));

@@ -107,9 +107,10 @@ impl<'a> EditSession<'a> {
         let visit = self.visit;
         let typed = with_line_ends_of(self.original.text(), visit.parameters.get("content"));
         // Too large for the editor, whose gutter grows with the text.
-        let result = match typed.len() > 2 * MAX_FILE {
-            true => Err(Error::TooLarge(MAX_FILE as u64)),
-            false => self.commit_or_preview(&typed),
+        let result = if typed.len() > 2 * MAX_FILE {
+            Err(Error::TooLarge(MAX_FILE as u64))
+        } else {
+            self.commit_or_preview(&typed)
         };
         match result {
             Ok(Some(redirect)) => return redirect,
@@ -238,12 +239,10 @@ impl<'a> EditSession<'a> {
                 "Keys and passwords are shown as placeholders. Leave one to keep its value, or replace it with a new value.",
             ));
         }
-        let form = match self.is_new() {
-            true => visit
-                .form("create", &self.at)
-                .field("text", "name", "Path", &self.path)
-                .full_width(),
-            false => visit.form("edit", &self.at),
+        let form = if self.is_new() {
+            visit.form("create", &self.at).field("text", "name", "Path", &self.path).full_width()
+        } else {
+            visit.form("edit", &self.at)
         };
         let (preview, commit) = match self.confirmation {
             None => (ButtonStyle::Primary, ButtonStyle::Plain),

@@ -104,9 +104,10 @@ fn page_at(at: &BrowsedLocation<'_>, title: String, step: Option<&str>) -> Page 
 
 /// The URL of a page about a path. It names the revision only if that is not the newest, so that it stays current.
 fn link(at: &BrowsedLocation<'_>, page: &str, path: &str) -> String {
-    match at.revision == at.newest {
-        true => url(page, &[("s", &at.name), ("path", &path)]),
-        false => at.url(page, path),
+    if at.revision == at.newest {
+        url(page, &[("s", &at.name), ("path", &path)])
+    } else {
+        at.url(page, path)
     }
 }
 

@@ -106,9 +106,10 @@ fn deployment(visit: &Visit, at: &BrowsedLocation<'_>, info: &RevisionInfo) -> C
         ("Rollout", reason.unwrap_or_default().into()),
     ]));
     let past = rollouts::history(&visit.app, at.name);
-    match past.iter().any(|record| record.release.own.revision == at.revision) {
-        true => card.action(Phrase::link("View rollout", at.url("rollout", ""))),
-        false => card,
+    if past.iter().any(|record| record.release.own.revision == at.revision) {
+        card.action(Phrase::link("View rollout", at.url("rollout", "")))
+    } else {
+        card
     }
 }
 

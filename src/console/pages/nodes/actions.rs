@@ -28,9 +28,10 @@ pub(super) fn add_buttons(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
         let form = HtmlForm::post("node", &visit.visitor.token).hidden("name", name);
         let form =
             form.hidden("s", subcluster).hidden("release", assigned(visit, subcluster, name));
-        page.action(match row.hold.is_some() {
-            true => form.button(ButtonStyle::Plain, "unhold", "Unhold"),
-            false => form.button(ButtonStyle::Plain, "hold", "Hold"),
+        page.action(if row.hold.is_some() {
+            form.button(ButtonStyle::Plain, "unhold", "Unhold")
+        } else {
+            form.button(ButtonStyle::Plain, "hold", "Hold")
         });
     }
     if may(Action::EvictNode(subcluster)) {
@@ -88,9 +89,10 @@ pub(crate) fn confirm_removal(visit: &Visit) -> Result<Page, Error> {
     page.breadcrumbs = vec![node_link(name), "Remove".into()];
     let key = key_id(visit, name);
     if row.state() != NodeState::Offline {
-        let consequence = match key.is_empty() {
-            true => "It uses a password, so it will reappear with its next poll.",
-            false => "It will receive no updates until it is registered again.",
+        let consequence = if key.is_empty() {
+            "It uses a password, so it will reappear with its next poll."
+        } else {
+            "It will receive no updates until it is registered again."
         };
         page.add(Notice::new(Tone::Warning, format!("This node is not offline. {consequence}")));
     }

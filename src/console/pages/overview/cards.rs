@@ -90,14 +90,16 @@ fn stopped_rollout(visit: &Visit, status: &RolloutStatus, stop: &RolloutStop) ->
     let mut summary = Phrase::from("The rollout stopped ")
         + ago(stop.time.cast_signed())
         + wave.unwrap_or_default();
-    summary = match stop.nodes.is_empty() {
-        true => summary + format!(": {}.", stop.reason()),
-        false => summary + format!(", because {} failed.", counted(stop.failed, "node")),
+    summary = if stop.nodes.is_empty() {
+        summary + format!(": {}.", stop.reason())
+    } else {
+        summary + format!(", because {} failed.", counted(stop.failed, "node"))
     };
     summary = summary
-        + match stop.reverts {
-            true => " Updated nodes revert to the stable release.",
-            false => " Updated nodes keep this release.",
+        + if stop.reverts {
+            " Updated nodes revert to the stable release."
+        } else {
+            " Updated nodes keep this release."
         };
     let nodes = stop.nodes.iter().take(MAX_NAMED);
     card = add_failures(card, nodes.map(|it| (&*it.node, &*it.reason, it.failure.as_deref())));

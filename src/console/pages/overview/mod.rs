@@ -71,9 +71,10 @@ fn statuses(visit: &Visit) -> RolloutStatuses {
 /// The revision that a rollout delivers: the subcluster's own, unless only `global` has changed.
 fn changed_revision(status: &RolloutStatus) -> Option<(&str, u64)> {
     let (release, stable) = status.release.zip(status.stable)?;
-    Some(match release.own == stable.own && release.global != stable.global {
-        true => (GLOBAL, release.global.revision),
-        false => (&status.subcluster, release.own.revision),
+    Some(if release.own == stable.own && release.global != stable.global {
+        (GLOBAL, release.global.revision)
+    } else {
+        (&status.subcluster, release.own.revision)
     })
 }
 

@@ -41,9 +41,10 @@ pub(crate) fn outcome(visit: &Visit, subcluster: &str, revision: u64) -> Phrase 
     if subcluster == GLOBAL || stable.is_some_and(|stable| revision > stable) {
         let status = rollouts::local_status(&visit.app, subcluster);
         if is_unsettled(&status) && Some(revision) > status.completed {
-            return match Some(revision) > status.revision {
-                true => Phrase::badge(Tone::Pending, "Queued"),
-                false => rollout_badge(&status),
+            return if Some(revision) > status.revision {
+                Phrase::badge(Tone::Pending, "Queued")
+            } else {
+                rollout_badge(&status)
             };
         }
     }

@@ -28,9 +28,10 @@ pub(super) fn add_results(shown: &ShownRollout, page: &mut Page) {
     let notes =
         notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| Phrase::muted(note));
     // A rollout that has ended keeps only its worst verdict, so `passed` holds for all waves.
-    let heading = match shown.record.is_some() && latest.verdict == GateVerdict::Passed {
-        true => "Gates".to_owned(),
-        false => format!("Gates in wave {}", latest.wave),
+    let heading = if shown.record.is_some() && latest.verdict == GateVerdict::Passed {
+        "Gates".to_owned()
+    } else {
+        format!("Gates in wave {}", latest.wave)
     };
     let mut card =
         Card::new(heading).action(verdict_badge(latest.verdict)).action(Phrase::join(", ", notes));
@@ -38,12 +39,13 @@ pub(super) fn add_results(shown: &ShownRollout, page: &mut Page) {
     if cause.is_none() && latest.verdict == GateVerdict::Failed {
         card = card.with(Notice::new(Tone::Bad, latest.causes().join("; ")));
     }
-    card = match latest.lacks_counters() {
-        true => card.with(Paragraph::of("The updated nodes have not reported any counters.")),
-        false => card.with(HtmlTable::new(
+    card = if latest.lacks_counters() {
+        card.with(Paragraph::of("The updated nodes have not reported any counters."))
+    } else {
+        card.with(HtmlTable::new(
             ["Gate", "Updated", "Others", "Before", "Result"],
             latest.results.iter().map(row),
-        )),
+        ))
     };
     let nodes = |of: fn(&GateResult) -> usize| latest.results.iter().map(of).max().unwrap_or(0);
     card = card.with(Paragraph::muted(match nodes(|it| it.updated.nodes) {

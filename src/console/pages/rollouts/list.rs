@@ -125,12 +125,12 @@ fn past_row(
 
 /// The subject and author of the release's own revision, or of its `global` one if only that is new.
 fn change(visit: &Visit, name: &str, release: Release, stable: Option<Release>) -> Phrase {
-    let (name, revision, prefix) = match name != GLOBAL
-        && stable.is_some_and(|it| it.own.revision == release.own.revision)
-    {
-        true => (GLOBAL, release.global.revision, format!("global r{}: ", release.global.revision)),
-        false => (name, release.own.revision, String::new()),
-    };
+    let (name, revision, prefix) =
+        if name != GLOBAL && stable.is_some_and(|it| it.own.revision == release.own.revision) {
+            (GLOBAL, release.global.revision, format!("global r{}: ", release.global.revision))
+        } else {
+            (name, release.own.revision, String::new())
+        };
     let info = visit
         .app
         .store

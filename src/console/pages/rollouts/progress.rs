@@ -118,9 +118,10 @@ fn wait_card(status: &RolloutStatus) -> Card {
     ];
     let [wait, deadline] = wait_and_deadline(status);
     let card = Card::new(wait).toned(tone).action(Paragraph::of(deadline));
-    match facts.iter().all(|(_, value)| value.is_empty()) {
-        true => card,
-        false => card.with(FactList::new(facts)),
+    if facts.iter().all(|(_, value)| value.is_empty()) {
+        card
+    } else {
+        card.with(FactList::new(facts))
     }
 }
 
@@ -162,22 +163,20 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
         }
     }
     if let more @ 1.. = stop.failed.saturating_sub(stop.nodes.len()) {
-        card = card.with(Paragraph::of(match stop.nodes.is_empty() {
-            true => stop.reason().into(),
-            false => {
-                Phrase::link(counted(more, "more node"), url("nodes", &[("s", &stop.subcluster)]))
-            }
+        card = card.with(Paragraph::of(if stop.nodes.is_empty() {
+            stop.reason().into()
+        } else {
+            Phrase::link(counted(more, "more node"), url("nodes", &[("s", &stop.subcluster)]))
         }));
     }
     let stable = status
         .completed
         .map(|revision| revision_link(&status.subcluster, revision))
         .unwrap_or_default();
-    let effect = match stop.reverts {
-        true => Phrase::from("Updated nodes revert to ") + stable + ".",
-        false => {
-            Phrase::from("Updated nodes keep the release, and the others stay on ") + stable + "."
-        }
+    let effect = if stop.reverts {
+        Phrase::from("Updated nodes revert to ") + stable + "."
+    } else {
+        Phrase::from("Updated nodes keep the release, and the others stay on ") + stable + "."
     };
     card.with(Paragraph::muted(
         effect + " Revert the change, or retry the rollout, with or without a fix.",
@@ -191,13 +190,12 @@ pub(super) fn add_waves(shown: &ShownRollout, page: &mut Page) {
     {
         return;
     }
-    page.add(match status.plan.is_empty() {
-        true => CardGrid::new(
+    page.add(if status.plan.is_empty() {
+        CardGrid::new(
             (1..=status.waves.unwrap_or(shown.wave_starts.len())).map(|it| outline(shown, it)),
-        ),
-        false => CardGrid::new(
-            (1..).zip(&status.plan).map(|(number, wave)| wave_card(status, number, wave)),
-        ),
+        )
+    } else {
+        CardGrid::new((1..).zip(&status.plan).map(|(number, wave)| wave_card(status, number, wave)))
     });
 }
 

@@ -104,9 +104,10 @@ pub(super) fn dry_run(
         let tried = try_preparing(args, plan, options, &mut failures);
         failures.extend(tried.err());
     }
-    print::line(match failures.is_empty() {
-        true => "Nothing was changed. To take over, run this command without --dry-run.",
-        false => "Nothing was changed. These errors would stop the takeover:",
+    print::line(if failures.is_empty() {
+        "Nothing was changed. To take over, run this command without --dry-run."
+    } else {
+        "Nothing was changed. These errors would stop the takeover:"
     });
     Failure::from_all(failures)
 }

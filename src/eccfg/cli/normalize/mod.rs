@@ -165,9 +165,10 @@ impl ArgumentReader<'_> {
         let options: Vec<&Arg> = self.command.get_arguments().collect();
         let option = long_options::find(&options, name)?;
         self.given.push(option);
-        self.next = match option.get_action().takes_values() && value.is_none() {
-            true => NextArgument::Value,
-            false => NextArgument::Any,
+        self.next = if option.get_action().takes_values() && value.is_none() {
+            NextArgument::Value
+        } else {
+            NextArgument::Any
         };
         let name = option.get_long()?.as_bytes();
         Some(vec![text(&[b"--", name, value.unwrap_or_default()].concat())])

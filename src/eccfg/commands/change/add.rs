@@ -25,9 +25,10 @@ pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
         let path = working_copy.path_of(change);
         print_file(session.output, FileStatus::Added, &path);
     }
-    session.output.info(match changes.is_empty() {
-        true => "Nothing to add. `eccfg commit` always includes changes to tracked files.",
-        false => "To commit the new files, run `eccfg commit`.",
+    session.output.info(if changes.is_empty() {
+        "Nothing to add. `eccfg commit` always includes changes to tracked files."
+    } else {
+        "To commit the new files, run `eccfg commit`."
     });
     Ok(())
 }

@@ -147,12 +147,13 @@ fn validate_changes(
 }
 
 fn ensure_not_updated(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<(), Error> {
-    match working_copy.heads()? == heads {
-        true => Ok(()),
-        false => Err(Error::refused(
+    if working_copy.heads()? == heads {
+        Ok(())
+    } else {
+        Err(Error::refused(
             "commit aborted: the working copy was updated while eccfg was waiting for your input",
             ["review the changes with `eccfg status`, and commit again with --message"],
-        )),
+        ))
     }
 }
 
@@ -379,9 +380,10 @@ pub fn changes_to_commit(
             accepted.push(change);
         }
     }
-    match prompter.undecided.is_empty() {
-        true => Ok(working_copy.secrets().ensure_no_plaintext(&accepted).map(|()| accepted)?),
-        false => Err(Error::Undecided(prompter.undecided)),
+    if prompter.undecided.is_empty() {
+        Ok(working_copy.secrets().ensure_no_plaintext(&accepted).map(|()| accepted)?)
+    } else {
+        Err(Error::Undecided(prompter.undecided))
     }
 }
 

@@ -86,11 +86,12 @@ pub fn run(
     if let [PushedCommit { revision: Some(revision), .. }] = pushed[..] {
         let destination = printable(&destination);
         let global = if checkout.prefix.is_empty() { "" } else { "--global " };
-        session.output.info(match is_replaced {
-            true => format!(
+        session.output.info(if is_replaced {
+            format!(
                 "Updated {destination}. To undo this, run `eccfg revert-revision {global}{revision}`."
-            ),
-            false => format!("Created {destination}. To get it on this node, run `eccfg pull`."),
+            )
+        } else {
+            format!("Created {destination}. To get it on this node, run `eccfg pull`.")
         });
     }
     finish(session, &options.submit.wait, &revisions_of(&pushed))

@@ -105,9 +105,10 @@ fn restore_version(
         let path = checkout.tree_path(file);
         print_file(session.output, status, &path);
     }
-    session.output.info(match files.is_empty() {
-        true => format!("{} already matches revision {found}.", printable(tree_path)),
-        false => format!("Restored from revision {found}. To deploy it, run `eccfg commit`."),
+    session.output.info(if files.is_empty() {
+        format!("{} already matches revision {found}.", printable(tree_path))
+    } else {
+        format!("Restored from revision {found}. To deploy it, run `eccfg commit`.")
     });
     if let Some(Revision { number, .. }) = history.deleted_before(path, &revision)? {
         session.output.note(format_args!(

@@ -32,10 +32,8 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     ensure_tracked(&working_copy, files)?;
     // Untracked files in a directory have no earlier version to revert to.
     changes.retain(|change| change.status != FileStatus::Unknown);
-    let plaintexts = match has_secret {
-        true => working_copy.editor(&lock).sync_secrets()?,
-        false => Vec::new(),
-    };
+    let plaintexts =
+        if has_secret { working_copy.editor(&lock).sync_secrets()? } else { Vec::new() };
     for path in &plaintexts {
         print_reverted(session.output, path);
     }

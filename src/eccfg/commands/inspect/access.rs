@@ -38,9 +38,10 @@ pub fn explain(session: &Session, options: &ExplainOptions) -> Result<(), Error>
 fn locate(session: &Session, options: &ExplainOptions) -> Result<(String, String), Error> {
     let is_elsewhere = options.subcluster.is_some()
         || session.user.as_ref().is_some_and(|user| user.checkout.is_none());
-    let path = match is_elsewhere && options.path.is_relative() {
-        true => options.path.to_string_lossy().into_owned(),
-        false => String::from_utf8_lossy(&resolve(&session.working_copy()?, &options.path)?).into(),
+    let path = if is_elsewhere && options.path.is_relative() {
+        options.path.to_string_lossy().into_owned()
+    } else {
+        String::from_utf8_lossy(&resolve(&session.working_copy()?, &options.path)?).into()
     };
     let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
     match parts[..] {

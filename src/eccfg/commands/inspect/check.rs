@@ -140,10 +140,7 @@ fn check(
         let count = checked.filter(|path| selection.has(path)).count();
         session.output.info(success_message(count + selection.external.len(), changed_only));
     }
-    match report.has_errors() {
-        false => Ok(()),
-        true => Err(Error::InvalidFiles),
-    }
+    if report.has_errors() { Err(Error::InvalidFiles) } else { Ok(()) }
 }
 
 fn success_message(count: usize, changed_only: bool) -> String {

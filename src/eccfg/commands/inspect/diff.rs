@@ -61,9 +61,10 @@ fn diff_working_copy(session: &Session, options: DiffOptions) -> Result<(), Erro
     {
         session.output.warn(format_args!("using the latest local revision as HEAD: {error}"));
     }
-    let patch = match is_against_server {
-        true => diff_with_server(session, &options.files, format)?,
-        false => diff_local(session, options, format)?,
+    let patch = if is_against_server {
+        diff_with_server(session, &options.files, format)?
+    } else {
+        diff_local(session, options, format)?
     };
     session.start_paging()?;
     session.output.print_painted(&patch)
@@ -83,9 +84,10 @@ fn diff_local(
 ) -> Result<PaintedText, Error> {
     let working_copy = session.working_copy()?;
     let mut files = options.files;
-    let range = match options.revision.is_empty() {
-        true => take_revisions(&working_copy, &mut files),
-        false => Some(options.revision.join(":")),
+    let range = if options.revision.is_empty() {
+        take_revisions(&working_copy, &mut files)
+    } else {
+        Some(options.revision.join(":"))
     };
     if let Some(range) = &range
         && options.change.is_some()
@@ -194,12 +196,13 @@ impl<'w> Selection<'w> {
     /// The checkout that contains all selected files.
     fn only_checkout(&self) -> Result<usize, Error> {
         let number = self.working_copy.locate_index(&self.paths[0]).0;
-        match self.paths.iter().all(|path| self.working_copy.locate_index(path).0 == number) {
-            true => Ok(number),
-            false => Err(Error::usage(
+        if self.paths.iter().all(|path| self.working_copy.locate_index(path).0 == number) {
+            Ok(number)
+        } else {
+            Err(Error::usage(
                 "cannot mix files from global and the subcluster, which have separate revisions",
                 ["compare the files in global separately"],
-            )),
+            ))
         }
     }
 

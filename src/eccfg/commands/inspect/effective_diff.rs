@@ -128,9 +128,10 @@ fn write(diff: &EffectiveDiff, text: &mut PaintedText) {
         ));
     }
     if !diff.has_changes() {
-        text.push(match diff.notes.is_empty() {
-            true => "No effective changes.\n",
-            false => "No effective changes in what could be compared.\n",
+        text.push(if diff.notes.is_empty() {
+            "No effective changes.\n"
+        } else {
+            "No effective changes in what could be compared.\n"
         });
     }
     // These are part of the result, so `--quiet` and redirection must not lose them.

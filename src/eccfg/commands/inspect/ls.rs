@@ -31,11 +31,10 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
             [],
         ));
     }
-    match json::is_requested() {
-        true => {
-            json::print(&Vec::from_iter(names.iter().map(|name| String::from_utf8_lossy(name))))
-        }
-        false => names.iter().for_each(|name| session.output.print(printable(name))),
+    if json::is_requested() {
+        json::print(&Vec::from_iter(names.iter().map(|name| String::from_utf8_lossy(name))))
+    } else {
+        names.iter().for_each(|name| session.output.print(printable(name)))
     }
     Ok(())
 }

@@ -47,12 +47,13 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
             );
             text += &format!("{heading}\n{}", or_explanation(files.options(row))?);
         }
-        match json::is_requested() {
-            true => entries.push(serde_json::json!({
+        if json::is_requested() {
+            entries.push(serde_json::json!({
                 "node": row.node, "subcluster": row.subcluster, "uncommitted": row.uncommitted, "drift": row.drift,
                 "details": text,
-            })),
-            false => session.output.print_painted(&remote_patch(&text))?,
+            }))
+        } else {
+            session.output.print_painted(&remote_patch(&text))?
         }
     }
     json::print(&entries);

@@ -63,11 +63,10 @@ pub fn revoke(session: &Session, node: &str) -> Result<(), Error> {
     let path = format!("/nodes/{}/key", percent_encode(node));
     let NodeRevocation { only_tokens } = remote.call(Method::DELETE, &path)?;
     json::changed(true);
-    session.output.info(match only_tokens {
-        true => format!("Revoked the unused tokens for node {node}, which has no key."),
-        false => format!(
-            "Revoked the key of node {node}. To create a new one, run `eccfg register` there."
-        ),
+    session.output.info(if only_tokens {
+        format!("Revoked the unused tokens for node {node}, which has no key.")
+    } else {
+        format!("Revoked the key of node {node}. To create a new one, run `eccfg register` there.")
     });
     Ok(())
 }

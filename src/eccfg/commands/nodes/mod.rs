@@ -74,9 +74,10 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
         _ => format!("{} of {} nodes", selected.len(), all.len()),
     };
     let message = format!("{subject} {problem}");
-    Err(match is_one_node {
-        true => Error::refused(message, []),
-        false => Error::refused(message, [&details_hint(worst)]),
+    Err(if is_one_node {
+        Error::refused(message, [])
+    } else {
+        Error::refused(message, [&details_hint(worst)])
     })
 }
 
@@ -149,12 +150,13 @@ pub fn remove(session: &Session, node: &str, is_confirmed: bool) -> Result<(), E
     } else if missed.is_empty() {
         return Err(unknown_node(node));
     }
-    match missed.is_empty() {
-        true => Ok(()),
-        false => Err(Error::refused(
+    if missed.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::refused(
             format!("cannot reach {}, which may still list node {node}", missed.join(", ")),
             [&format!("when all servers are back, run `eccfg nodes remove {node}` again")],
-        )),
+        ))
     }
 }
 

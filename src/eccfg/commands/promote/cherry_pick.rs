@@ -346,11 +346,10 @@ fn conflict(
     let paths: String =
         paths.iter().map(|it| format!(" {}", shell_quoted(it.as_bytes()))).collect();
     let manual = format!("`eccfg cherry-pick --manual {origin}{paths}`");
-    let manual = match is_temporary {
-        true => {
-            format!("to resolve them manually, run `eccfg checkout {target}`, and there {manual}")
-        }
-        false => format!("to resolve the conflicts manually, run {manual}"),
+    let manual = if is_temporary {
+        format!("to resolve them manually, run `eccfg checkout {target}`, and there {manual}")
+    } else {
+        format!("to resolve the conflicts manually, run {manual}")
     };
     Error::refused(
         format!(

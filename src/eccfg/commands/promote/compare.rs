@@ -196,9 +196,10 @@ pub fn run(
     };
     session.start_paging()?;
     let [old, new] = [from, to].map(|it| format!("{}:{}", it.subcluster, it.number));
-    session.output.note(match text.is_empty() && !json::is_requested() {
-        true => format!("no differences between {old} and {new}"),
-        false => format!("showing the changes from {old} to {new}"),
+    session.output.note(if text.is_empty() && !json::is_requested() {
+        format!("no differences between {old} and {new}")
+    } else {
+        format!("showing the changes from {old} to {new}")
     });
     if !omitted.is_empty() {
         session.output.note(format_args!(

@@ -135,12 +135,13 @@ fn warn_if_stopped(remote: &mut Remote, source: &str, revision: u64) -> Result<(
 
 /// `global` has the same paths as a subcluster, but nodes put its files elsewhere.
 fn ensure_same_kind(one: &str, other: &str) -> Result<(), Error> {
-    match (one == GLOBAL) == (other == GLOBAL) {
-        true => Ok(()),
-        false => Err(Error::usage(
+    if (one == GLOBAL) == (other == GLOBAL) {
+        Ok(())
+    } else {
+        Err(Error::usage(
             "cannot combine global with another subcluster\nnote: all subclusters already share the files of global",
             [],
-        )),
+        ))
     }
 }
 

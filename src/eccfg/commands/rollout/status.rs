@@ -100,9 +100,10 @@ pub fn progress(status: &RolloutStatus) -> String {
 fn release_name(status: &RolloutStatus, release: Release) -> String {
     let changes_global =
         status.stable.is_some_and(|stable| release.global.revision > stable.global.revision);
-    match changes_global || status.subcluster == GLOBAL {
-        true => release.to_string(),
-        false => format!("revision {}", release.own.revision),
+    if changes_global || status.subcluster == GLOBAL {
+        release.to_string()
+    } else {
+        format!("revision {}", release.own.revision)
     }
 }
 
@@ -234,9 +235,10 @@ fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
 fn windows(status: &RolloutStatus, window: &WindowStatus) -> String {
     let times = format!("{} ({})", window.times.join("; "), window.time_zone);
     // The cause already has the rest.
-    match awaits_window(status) {
-        true => clean(&times),
-        false => clean(&format!("{times}. The window {}", window.summary())),
+    if awaits_window(status) {
+        clean(&times)
+    } else {
+        clean(&format!("{times}. The window {}", window.summary()))
     }
 }
 
@@ -357,9 +359,10 @@ pub fn names(nodes: &NodeSample) -> String {
 }
 
 fn moment(time: u64, now: u64) -> String {
-    let relative = match time > now {
-        true => format!("in {}", duration(time - now)),
-        false => format!("{} ago", duration(now - time)),
+    let relative = if time > now {
+        format!("in {}", duration(time - now))
+    } else {
+        format!("{} ago", duration(now - time))
     };
     format!("{} ({relative})", utc(i64::try_from(time).unwrap_or(i64::MAX)))
 }

@@ -62,9 +62,10 @@ impl AwaitedChange {
         named: Option<&str>,
     ) -> Result<Self, Error> {
         let revision = awaited_revision(remote, &subcluster, named)?;
-        let global = match named.is_none() && subcluster != GLOBAL {
-            true => Some(awaited_revision(remote, GLOBAL, None)?),
-            false => None,
+        let global = if named.is_none() && subcluster != GLOBAL {
+            Some(awaited_revision(remote, GLOBAL, None)?)
+        } else {
+            None
         };
         Ok(Self { subcluster, revision, global })
     }

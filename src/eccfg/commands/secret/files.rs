@@ -170,12 +170,13 @@ fn existing_ciphertext(
 /// Reads a regular file. A symbolic link could make the service user publish any file that it can read.
 fn read_plaintext(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<u8>, Error> {
     let file = working_copy.paths.tree.join(OsStr::from_bytes(path));
-    match file.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
-        true => fs::read(&file).map_err(Error::file(&file)),
-        false => Err(Error::refused(
+    if file.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
+        fs::read(&file).map_err(Error::file(&file))
+    } else {
+        Err(Error::refused(
             format!("{} is not a regular file in the working copy", printable(path)),
             ["to read the contents from elsewhere, add `--from SOURCE`"],
-        )),
+        ))
     }
 }
 

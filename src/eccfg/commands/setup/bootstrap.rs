@@ -110,9 +110,10 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     // Edits often follow a bootstrap, so the next report must scan for them again.
     AgentState::update_if_possible(&paths.state, |record| record.clean_scan = None);
     session.learn_members(&mut enrollment.remote);
-    match options.singlenode || enrollment.has_token {
-        true => Ok(()),
-        false => join::after_bootstrap(session, &mut enrollment.remote),
+    if options.singlenode || enrollment.has_token {
+        Ok(())
+    } else {
+        join::after_bootstrap(session, &mut enrollment.remote)
     }
 }
 

@@ -114,9 +114,10 @@ fn create(
 fn ensure_free(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let tree = paths.tree.display();
     if let Some(outer) = checkout::containing(&paths.tree) {
-        let message = match outer.tree == paths.tree {
-            true => format!("{tree} is already a checkout"),
-            false => format!("{tree} is inside the checkout {}", outer.tree.display()),
+        let message = if outer.tree == paths.tree {
+            format!("{tree} is already a checkout")
+        } else {
+            format!("{tree} is inside the checkout {}", outer.tree.display())
         };
         let outer = shell_quoted(outer.tree.as_os_str().as_encoded_bytes());
         return Err(Error::refused(
@@ -128,12 +129,13 @@ fn ensure_free(paths: &WorkingCopyPaths) -> Result<(), Error> {
         ));
     }
     let is_empty = fs::read_dir(&paths.tree).is_ok_and(|mut entries| entries.next().is_none());
-    match is_empty || !paths.tree.exists() {
-        true => Ok(()),
-        false => Err(Error::refused(
+    if is_empty || !paths.tree.exists() {
+        Ok(())
+    } else {
+        Err(Error::refused(
             format!("{tree} already exists and is not an empty directory"),
             ["to use another directory, run `eccfg checkout SUBCLUSTER DIR`"],
-        )),
+        ))
     }
 }
 

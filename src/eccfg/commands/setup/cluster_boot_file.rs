@@ -12,11 +12,10 @@ pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
     let before = if_present(fs::read_to_string(file)).map_err(Error::file(file))?;
     let before = before.unwrap_or_default();
     let after = with_key(&before, key, value);
-    match after == before {
-        true => Ok(()),
-        false => {
-            ecconfigd_base::files::replace(file, &after, 0o644, None).map_err(Error::file(file))
-        }
+    if after == before {
+        Ok(())
+    } else {
+        ecconfigd_base::files::replace(file, &after, 0o644, None).map_err(Error::file(file))
     }
 }
 

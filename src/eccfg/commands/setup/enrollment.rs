@@ -91,12 +91,13 @@ fn registration<'a>(
     let token = token(options.token.as_deref())?;
     let is_wanted = token.is_some() || options.node_name.is_some();
     if paths.tree != WorkingCopyPaths::of(&session.layout.working_copy())?.tree {
-        return match is_wanted {
-            true => Err(Error::usage(
+        return if is_wanted {
+            Err(Error::usage(
                 "--token and --node-name apply only to the node's own working copy",
                 [],
-            )),
-            false => Ok(None),
+            ))
+        } else {
+            Ok(None)
         };
     }
     match Registration::prepare(session, options.node_name.as_deref(), false) {

@@ -52,15 +52,14 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
 fn ensure_not_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(), Error> {
     let key = key.to_string();
     let MemberList { members, .. } = remote.get("/members")?;
-    match members
-        .iter()
-        .any(|member| member.name == name && member.key == key && member.own.is_some())
+    if members.iter().any(|member| member.name == name && member.key == key && member.own.is_some())
     {
-        true => Err(Error::refused(
+        Err(Error::refused(
             format!("{name} is already an active member of that cluster"),
             ["to list the members, run `ecconfigd members` on a server"],
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -99,9 +98,10 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
 /// The key of this machine's ecconfigd, or `None` if it has no certificate yet.
 fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
     let directory = session.layout.certificates();
-    match directory.join("server.crt").exists() {
-        false => Ok(None),
-        true => tls::key_of(&directory).map(Some).map_err(|e| Error::refused(e, [])),
+    if directory.join("server.crt").exists() {
+        tls::key_of(&directory).map(Some).map_err(|e| Error::refused(e, []))
+    } else {
+        Ok(None)
     }
 }
 

@@ -56,9 +56,12 @@ pub fn is_open(windows: &[WindowTimes], time: Millis) -> bool {
     let local = utc + 21 * 60 + if is_summer { 15 } else { 10 };
     let today = local / DAY;
     let minute = local % DAY;
-    windows.iter().any(|&(day, from, to)| match from < to {
-        true => today == day && from <= minute && minute < to,
-        false => today == day && from <= minute || today == day + 1 && minute < to,
+    windows.iter().any(|&(day, from, to)| {
+        if from < to {
+            today == day && from <= minute && minute < to
+        } else {
+            today == day && from <= minute || today == day + 1 && minute < to
+        }
     })
 }
 

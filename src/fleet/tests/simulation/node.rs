@@ -227,9 +227,10 @@ impl Node {
             let release = self.current;
             let previous = self.previous.take();
             let is_healthy = self.is_healthy(history, around.now);
-            let result = match is_healthy {
-                true => ActionResult::Installed { needs_reload: false },
-                false => ActionResult::Failed,
+            let result = if is_healthy {
+                ActionResult::Installed { needs_reload: false }
+            } else {
+                ActionResult::Failed
             };
             self.current = previous.filter(|_| !is_healthy).unwrap_or(release);
             if self.crashes() {

@@ -383,9 +383,10 @@ impl Scenario {
         let weights = WEIGHTS.map(|weight| weight * draw.random.pick(&[0, 1, 1, 3]));
         let steps = (0..3 + draw.random.below(22)).map(|index| {
             let delay = draw.random.pick(&[0, 0, 1, 1, 3, 3, 3, 8, 8, 8, 20, 20, 45, 45, 100, 200]);
-            match index == 0 || draw.random.percent(25) {
-                true => (delay, draw.commit()),
-                false => (delay, draw.step(&weights)),
+            if index == 0 || draw.random.percent(25) {
+                (delay, draw.commit())
+            } else {
+                (delay, draw.step(&weights))
             }
         });
         let steps = steps.collect();

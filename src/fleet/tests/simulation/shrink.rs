@@ -14,9 +14,10 @@ pub fn shrink(mut scenario: Scenario, rule: Rule) -> Scenario {
         let mut position = 0;
         let mut has_shrunk = false;
         while let Some(simpler) = simplifications(&scenario).into_iter().nth(position) {
-            match fails(&simpler) {
-                true => (scenario, has_shrunk) = (simpler, true),
-                false => position += 1,
+            if fails(&simpler) {
+                (scenario, has_shrunk) = (simpler, true);
+            } else {
+                position += 1;
             }
         }
         if !has_shrunk {

@@ -217,10 +217,11 @@ pub(super) fn expect_line_end<'t>(
         Value::Text(word) if !is_quoted(word) => {
             let span = word.span.to(last.span);
             let text = span.text(parser.text).replace(['"', '\''], "");
-            let help = match text.split_ascii_whitespace().all(|word| word.contains(['.', ':'])) {
+            let help = if text.split_ascii_whitespace().all(|word| word.contains(['.', ':'])) {
                 // These look like addresses, networks or host names.
-                true => format!("enclose a list in parentheses: `( {text} )`"),
-                false => format!("quote the value: \"{text}\""),
+                format!("enclose a list in parentheses: `( {text} )`")
+            } else {
+                format!("quote the value: \"{text}\"")
             };
             let message = format!("unquoted value of {name} contains spaces");
             error(parser, span, Code::UnquotedValue, message, help)
@@ -274,9 +275,10 @@ pub(super) fn text_value<'t>(parser: &mut Parser<'t>, token: Token) -> Parsed<Va
         return Ok(Value::Text(word));
     };
     let span = Span { start: token.span.end - 1, ..token.span };
-    let (code, mark) = match word.text.ends_with(',') {
-        true => (Code::Comma, "comma"),
-        false => (Code::Semicolon, "semicolon"),
+    let (code, mark) = if word.text.ends_with(',') {
+        (Code::Comma, "comma")
+    } else {
+        (Code::Semicolon, "semicolon")
     };
     let message = format!("trailing {mark} would become part of the value");
     let help =

@@ -150,9 +150,10 @@ impl<'t> Parser<'t> {
     }
 
     fn file(&mut self) -> Parsed<Scope<'t>> {
-        match self.layout == LexerLayout::Ignored && !self.diagnostics.is_empty() {
-            true => Err(Stop),
-            false => self.scope(None),
+        if self.layout == LexerLayout::Ignored && !self.diagnostics.is_empty() {
+            Err(Stop)
+        } else {
+            self.scope(None)
         }
     }
 
@@ -187,9 +188,10 @@ impl<'t> Parser<'t> {
 
     fn report(&mut self, diagnostic: Diagnostic) -> Parsed<()> {
         self.diagnostics.push(diagnostic);
-        match self.layout == LexerLayout::Ignored || self.diagnostics.len() >= MAX_ERRORS {
-            true => Err(Stop),
-            false => Ok(()),
+        if self.layout == LexerLayout::Ignored || self.diagnostics.len() >= MAX_ERRORS {
+            Err(Stop)
+        } else {
+            Ok(())
         }
     }
 

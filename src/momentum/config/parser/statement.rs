@@ -120,9 +120,10 @@ impl<'t> Parser<'t> {
             return self.body(name, Some(argument), argument);
         }
         if next.kind == Kind::Mark('=') && !next.starts_line {
-            match argument.text(self.text) == ":" {
-                true => errors::colon_for_equals(self, name)?,
-                false => errors::name_with_space(self, name, argument)?,
+            if argument.text(self.text) == ":" {
+                errors::colon_for_equals(self, name)?
+            } else {
+                errors::name_with_space(self, name, argument)?
             }
             return self.assignment(name);
         }
@@ -184,9 +185,10 @@ impl<'t> Parser<'t> {
             errors::missing_opening_brace(self, name, name)?;
             return self.body(name, None, name);
         }
-        match name.text(self.text).trim_end_matches(':').contains(':') {
-            true => errors::colon_for_equals(self, name)?,
-            false => errors::bare_name(self, name, Code::IncompleteStatement)?,
+        if name.text(self.text).trim_end_matches(':').contains(':') {
+            errors::colon_for_equals(self, name)?
+        } else {
+            errors::bare_name(self, name, Code::IncompleteStatement)?
         }
         Ok(None)
     }

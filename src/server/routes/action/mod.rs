@@ -194,8 +194,9 @@ fn only<'a>(
     method: &Method,
     action: Action<'a>,
 ) -> Result<Action<'a>, Error> {
-    match allowed.split(',').any(|name| name.trim_ascii_start() == method.as_str()) {
-        true => Ok(action),
-        false => Err(Error::BadMethod(allowed)),
+    if allowed.split(',').any(|name| name.trim_ascii_start() == method.as_str()) {
+        Ok(action)
+    } else {
+        Err(Error::BadMethod(allowed))
     }
 }

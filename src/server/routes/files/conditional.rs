@@ -170,9 +170,10 @@ impl TaggedContent {
 
     /// Responds with 304 if `is_known`, and otherwise with the content.
     pub(crate) fn respond(self, is_known: bool, content_type: &str) -> Response<Body> {
-        let mut response = match is_known {
-            true => new_response(StatusCode::NOT_MODIFIED, content_type, empty()),
-            false => new_response(StatusCode::OK, content_type, full(self.content)),
+        let mut response = if is_known {
+            new_response(StatusCode::NOT_MODIFIED, content_type, empty())
+        } else {
+            new_response(StatusCode::OK, content_type, full(self.content))
         };
         response.headers_mut().typed_insert(self.etag);
         response

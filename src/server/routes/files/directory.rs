@@ -38,11 +38,10 @@ pub(crate) struct DirectoryIndex<'a> {
 impl DirectoryIndex<'_> {
     /// Responds with JSON if the client explicitly accepts it, and otherwise with HTML.
     pub(crate) fn respond(&self, headers: &HeaderMap) -> Response<Body> {
-        let mut response = match accepts(headers, JSON) {
-            true => {
-                new_response(StatusCode::OK, "application/json", full(json::line(&self.entries)))
-            }
-            false => new_response(StatusCode::OK, "text/html; charset=utf-8", full(self.html())),
+        let mut response = if accepts(headers, JSON) {
+            new_response(StatusCode::OK, "application/json", full(json::line(&self.entries)))
+        } else {
+            new_response(StatusCode::OK, "text/html; charset=utf-8", full(self.html()))
         };
         response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
         response

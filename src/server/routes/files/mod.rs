@@ -64,9 +64,10 @@ pub(crate) async fn get(
     request: FileRequest<'_>,
 ) -> Result<Response<Body>, Error> {
     if request.path.is_empty() {
-        return match request.slash {
-            true => Ok(branches(&subcluster, request.headers)),
-            false => Ok(add_slash(request.uri)),
+        return if request.slash {
+            Ok(branches(&subcluster, request.headers))
+        } else {
+            Ok(add_slash(request.uri))
         };
     }
     let snapshot = subcluster.snapshot();

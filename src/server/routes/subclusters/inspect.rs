@@ -25,9 +25,10 @@ pub(super) fn values(query: Option<&str>) -> Result<SiteQuery, Error> {
 
 /// Parses `unused`.
 pub(super) fn files(query: Option<&str>) -> SiteQuery {
-    match query.unwrap_or_default().split('&').any(|it| matches!(it, "unused" | "unused=1")) {
-        true => SiteQuery::Unused,
-        false => SiteQuery::Files,
+    if query.unwrap_or_default().split('&').any(|it| matches!(it, "unused" | "unused=1")) {
+        SiteQuery::Unused
+    } else {
+        SiteQuery::Files
     }
 }
 

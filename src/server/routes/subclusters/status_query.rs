@@ -140,12 +140,13 @@ async fn require_planned(app: &App, names: &[String]) -> Result<(), Error> {
 fn distinct(mut names: Vec<String>) -> Result<Vec<String>, Error> {
     names.sort_unstable();
     names.dedup();
-    match names.len() > MAX_QUERY_SUBCLUSTERS {
-        true => Err(Error::BadRequest(format!(
+    if names.len() > MAX_QUERY_SUBCLUSTERS {
+        Err(Error::BadRequest(format!(
             "too many subclusters in one request (the limit is {MAX_QUERY_SUBCLUSTERS}); omit name= to \
              request all of them"
-        ))),
-        false => Ok(names),
+        )))
+    } else {
+        Ok(names)
     }
 }
 

@@ -16,9 +16,10 @@ pub fn apply(mut properties: Properties, mut block: &[u8]) -> Result<Properties,
         let is_deleted = block.starts_with(b"D ");
         let name = field(&mut block, if is_deleted { "D " } else { "K " }).ok_or_else(corrupt)?;
         let name = String::from_utf8_lossy(name).into_owned();
-        match is_deleted {
-            true => properties.remove(&name),
-            false => properties.insert(name, field(&mut block, "V ").ok_or_else(corrupt)?.to_vec()),
+        if is_deleted {
+            properties.remove(&name)
+        } else {
+            properties.insert(name, field(&mut block, "V ").ok_or_else(corrupt)?.to_vec())
         };
     }
     Ok(properties)

@@ -38,9 +38,10 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
 /// Reports the main files whose removal leaves nodes without one.
 fn lost_main_files(change: &Change<'_>) -> Vec<FileDiagnostic> {
     let after = &change.after;
-    let (old, new) = match after.is_manager {
-        true => (change.old_site.manager_configuration(), after.configuration),
-        false => (change.old_site.configuration(), after.configuration),
+    let (old, new) = if after.is_manager {
+        (change.old_site.manager_configuration(), after.configuration)
+    } else {
+        (change.old_site.configuration(), after.configuration)
     };
     let is_any_left = new.nodes().all().iter().any(|node| new.main_file(node).is_some());
     if after.is_manager && is_any_left {

@@ -178,9 +178,10 @@ impl<'s> Survey<'s> {
 
     /// Adds the nodes to a help text, unless all are affected.
     fn help(&self, nodes: &NodeSet, help: &str) -> String {
-        match self.is_manager || nodes == self.configuration.nodes().all() {
-            true => help.to_owned(),
-            false => format!("this affects {}; {help}", self.configuration.nodes().describe(nodes)),
+        if self.is_manager || nodes == self.configuration.nodes().all() {
+            help.to_owned()
+        } else {
+            format!("this affects {}; {help}", self.configuration.nodes().describe(nodes))
         }
     }
 }

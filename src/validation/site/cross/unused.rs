@@ -135,9 +135,10 @@ pub(super) fn check<'s>(server: &Change<'s>, manager: &Change<'s>) -> Vec<FileDi
     let hidden = new.iter().filter_map(|file| {
         let by = file.unexpectedly_hidden_by()?;
         let message = format!("file is never read, because {by} is found first");
-        let help = match is_global(by) {
-            true => "`global` is searched before the node's directory and `default`; rename or remove one of the two",
-            false => "the directory of the including file is searched first; include this file from an ecelerity.conf in its own directory, or remove it",
+        let help = if is_global(by) {
+            "`global` is searched before the node's directory and `default`; rename or remove one of the two"
+        } else {
+            "the directory of the including file is searched first; include this file from an ecelerity.conf in its own directory, or remove it"
         };
         Some(Origin::whole(file.path).warn(Code::HiddenFile, &message, help))
     });

@@ -77,10 +77,8 @@ pub(super) struct Endpoint<'c> {
 impl<'c> Endpoint<'c> {
     fn new(listener: MergedStanza<'c>, listen: MergedStanza<'c>) -> Option<Self> {
         let text = listen.argument()?;
-        let (host, port) = match text.starts_with('/') {
-            true => (text, text),
-            false => text.rsplit_once(':')?,
-        };
+        let (host, port) =
+            if text.starts_with('/') { (text, text) } else { text.rsplit_once(':')? };
         let address = match host {
             "" | "*" => Some(Ipv4Addr::UNSPECIFIED.into()),
             "[*]" => Some(Ipv6Addr::UNSPECIFIED.into()),

@@ -210,9 +210,10 @@ impl Risk<'_> {
     }
 
     fn help(&self, affected: &str) -> String {
-        let place = match self.is_removal {
-            true => "to any configuration file in the same commit",
-            false => "on or above this line",
+        let place = if self.is_removal {
+            "to any configuration file in the same commit"
+        } else {
+            "on or above this line"
         };
         format!(
             "affects {affected}; if this is intended, add `# eccfg: allow {}` {place}",
@@ -255,9 +256,10 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
     // One line can cause a risk on many endpoints, and in both programs.
     let mut merged = BTreeMap::new();
     for (risk, is_manager) in risks.chain(of_manager).filter(|(risk, _)| !risk.nodes.is_empty()) {
-        let is_acknowledged = match risk.is_removal {
-            true => adds_acknowledgment(before, after, risk.code),
-            false => risk.is_acknowledged(after),
+        let is_acknowledged = if risk.is_removal {
+            adds_acknowledgment(before, after, risk.code)
+        } else {
+            risk.is_acknowledged(after)
         };
         let is_changed = |place: &&Location<'_>| {
             let files = before.files.get(place.file).zip(after.files.get(place.file));
@@ -280,9 +282,10 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
         let count = counts.entry(code).or_default();
         *count += 1;
         if *count <= MAX_REPORTED {
-            let help = match is_manager {
-                true => risk.help("the cluster manager"),
-                false => risk.help(&server.after.nodes().describe(&risk.nodes)),
+            let help = if is_manager {
+                risk.help("the cluster manager")
+            } else {
+                risk.help(&server.after.nodes().describe(&risk.nodes))
             };
             let diagnostic = Diagnostic::warning(place.span, code, risk.message).with_help(help);
             found.push(FileDiagnostic { file: place.file.to_owned(), diagnostic });

@@ -66,13 +66,12 @@ impl Oracle {
         });
         let release = running.unwrap_or(status.queued.or(status.release).unwrap().id());
         let windows = self.windows_for(rules, index, release);
-        let is_right = match policy.zone == calendar::ZONE {
-            true => {
-                let opens = calendar::next_opening(windows, self.now).map(|time| time / SECOND);
-                !calendar::is_open(windows, self.now)
-                    && (status.state, wait.until) == (RolloutPhase::Running, opens)
-            }
-            false => status.state == RolloutPhase::Blocked && status.reason.is_some(),
+        let is_right = if policy.zone == calendar::ZONE {
+            let opens = calendar::next_opening(windows, self.now).map(|time| time / SECOND);
+            !calendar::is_open(windows, self.now)
+                && (status.state, wait.until) == (RolloutPhase::Running, opens)
+        } else {
+            status.state == RolloutPhase::Blocked && status.reason.is_some()
         };
         self.require(Rule::WindowsHold, is_right && !windows.is_empty(), || {
             format!("{} is {:?} and shows {wait:?}", REPOSITORIES[index], status.state)
