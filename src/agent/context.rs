@@ -34,7 +34,6 @@ pub enum Login {
 }
 
 /// What the agent leaves to the program that runs it: the output, and the choice of working copy, server and account.
-#[expect(clippy::missing_errors_doc, reason = "each implementation has its own failures")]
 pub trait AgentHost {
     /// Shows an event to the user.
     fn emit(&self, event: AgentEvent<'_>);

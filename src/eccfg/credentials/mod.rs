@@ -32,7 +32,6 @@ pub struct ServerIdentity {
 }
 
 /// Carries out the requests of the commands. Each method is one request of the HTTP API, which documents its errors.
-#[expect(clippy::missing_errors_doc, reason = "docs/http.md lists the errors")]
 pub trait CredentialService {
     /// A failure of the service, or of the command itself.
     type Error: From<Error>;

@@ -12,7 +12,6 @@ const MAX_NESTING: usize = 4 * ecconfigd_momentum::MAX_DEPTH;
 const MAX_BASES: usize = 2;
 
 /// Visits new trees and blobs.
-#[expect(clippy::missing_errors_doc, reason = "any error of the visitor ends the walk")]
 pub trait TreeVisitor {
     /// Visits a directory before its entries. `path` does not end with a slash, and is empty for
     /// the root.
