@@ -4,6 +4,7 @@ use std::fmt;
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{ProbeRules, is_default};
@@ -12,8 +13,7 @@ use crate::{ProbeRules, is_default};
 /// subcluster `global`, both are the same.
 ///
 /// Displays as `revision 14 with global revision 3`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Release {
     /// The revision of the node's own subcluster.
     pub own: NumberedCommit,
@@ -22,25 +22,23 @@ pub struct Release {
 }
 
 /// A commit on `boot`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NumberedCommit {
     /// The commit ID.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub commit: Id,
     /// The revision number.
     pub revision: u64,
 }
 
 /// The commits of a [`Release`], which identify it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct ReleaseId {
     /// The commit of the node's own subcluster.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub own: Id,
     /// The commit of `global`.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub global: Id,
 }
 
@@ -73,8 +71,7 @@ impl fmt::Display for Release {
 }
 
 /// The release that the servers want one node to run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Assignment {
     /// Identifies the replicated log. It changes when the servers are restored from a backup.
     pub epoch: u64,
@@ -112,8 +109,7 @@ pub struct Assignment {
 }
 
 /// Why a node is assigned a release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum AssignmentKind {
     /// The site has no waves, freeze or window and nothing has stopped, so every node runs the newest release.
@@ -130,8 +126,7 @@ pub enum AssignmentKind {
 }
 
 /// The settings that a node receives with its assignment. Times are in seconds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AssignedSettings {
     /// How long the mail server has to become healthy.
     pub confirm: u32,
@@ -146,8 +141,7 @@ pub struct AssignedSettings {
 }
 
 /// The part of a node's report that rollouts use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AgentReport {
     /// The last assignment that the node has acted on. `health` was determined after the node received it.
     pub handled: Option<HandledAssignment>,
@@ -208,8 +202,7 @@ impl Default for AgentReport {
 }
 
 /// An assignment and what the node did about it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HandledAssignment {
     /// See [`Assignment::epoch`].
     pub epoch: u64,
@@ -223,8 +216,7 @@ pub struct HandledAssignment {
 }
 
 /// Why a node has not installed its assigned release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Obstacle {
     /// The node has a newer release, from a local commit or `eccfg pull --now`.
@@ -235,8 +227,7 @@ pub enum Obstacle {
 }
 
 /// The health of a node's mail server. A node without one is healthy once it has the files.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeHealth {
     /// The mail server has loaded the files and passed its last health check.
@@ -250,8 +241,7 @@ pub enum NodeHealth {
 }
 
 /// A release that failed on a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailedRelease {
     /// The release.
     pub release: ReleaseId,
@@ -262,8 +252,7 @@ pub struct FailedRelease {
 }
 
 /// How a node learns about new assignments.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UpdateMethod {
     /// `eccfg watch` holds a long poll.

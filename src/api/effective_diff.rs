@@ -1,5 +1,6 @@
 //! The effective values that a change alters: the result of `eccfg diff --effective`, and its short form.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of changes, and of notes, in the short form.
@@ -7,8 +8,7 @@ const MAX_SHORT_CHANGES: usize = 5;
 const MAX_SHORT_NOTES: usize = 3;
 
 /// What a change means to the mail servers. Passwords and private keys are masked.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EffectiveDiff {
     /// The changed values, ordered by option.
     pub changes: Vec<ValueChange>,
@@ -21,8 +21,7 @@ pub struct EffectiveDiff {
 }
 
 /// One value that replaces another, wherever that happens.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ValueChange {
     /// The option's name in lower case.
     pub option: String,
@@ -43,8 +42,7 @@ pub struct ValueChange {
 }
 
 /// One side of a [`ValueChange`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ComparedValue {
     /// The value, shortened if it is long. `None` if the option is not set and has no known default.
     pub value: Option<String>,
@@ -55,8 +53,7 @@ pub struct ComparedValue {
 }
 
 /// A set of bindings, domains, nodes or the like.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AffectedNames {
     /// A short phrase, such as `998 bindings` or `all nodes`.
     pub text: String,
@@ -67,8 +64,7 @@ pub struct AffectedNames {
 }
 
 /// A stanza that some nodes gain or lose, or a binding or pathway that changes its group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StanzaChange {
     /// `added`, `removed` or `moved`.
     pub change: String,
@@ -83,8 +79,7 @@ pub struct StanzaChange {
 }
 
 /// A reason why the mail server may behave differently in ways that are not listed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DiffNote {
     /// `limit`, `unreadable`, `node`, `file`, `uncertain` or `unchanged_unreadable`.
     pub code: String,

@@ -1,10 +1,10 @@
 //! The effective values of options in one scope, as `eccfg eval` reports them.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The effective value of one option, or of all options that are set, in one scope.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Evaluation {
     /// The scope in the words of a query, such as `binding_group bulk binding b1`. Empty for the global scope.
     pub scope: String,
@@ -20,8 +20,7 @@ pub struct Evaluation {
 }
 
 /// The value of one option on some nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct EffectiveValue {
     /// The option's name, in lower case.
     pub option: String,
@@ -46,8 +45,7 @@ pub struct EffectiveValue {
 }
 
 /// A statement that sets an option.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct ValueOrigin {
     /// The value, with passwords masked.
     pub value: String,
@@ -66,8 +64,7 @@ pub struct ValueOrigin {
 }
 
 /// What a throttle or limit counts together.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct LimitSharing {
     /// Whether several bindings, domains or hosts count against the one limit.
     pub is_shared: bool,
@@ -80,8 +77,7 @@ pub struct LimitSharing {
 }
 
 /// A qualification of an answer.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct EvaluationNote {
     /// The subject of the note.
     pub kind: EvaluationNoteKind,
@@ -94,8 +90,9 @@ pub struct EvaluationNote {
 }
 
 /// The subject of an [`EvaluationNote`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum EvaluationNoteKind {
     /// The vendor's manuals are silent or disagree.

@@ -6,6 +6,7 @@ use ecconfigd_base::message::shorten;
 use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 // Size limits for a stored or reported failure. Text is measured in bytes.
@@ -22,8 +23,7 @@ const MAX_EXCERPT_LINES: usize = 10;
 const ELLIPSIS: &str = "...";
 
 /// The step of an update that failed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum FailureStage {
     /// `ECCFG_CHECK`, which runs before the mail server reads the files.
@@ -43,8 +43,7 @@ pub enum FailureStage {
 }
 
 /// One revision of a release. Displays as `revision 14` or `global revision 3`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SubclusterRevision {
     /// The node's subcluster, or `global`.
     pub subcluster: String,
@@ -68,8 +67,7 @@ impl fmt::Display for SubclusterRevision {
 }
 
 /// A command that failed during a node's last update.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NodeFailure {
     /// The step that ran the command.

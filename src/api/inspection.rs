@@ -1,12 +1,12 @@
 //! The responses that `eccfg eval`, `eccfg files` and `eccfg grep` print.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Evaluation;
 
 /// The result of a query, with the revisions that it applies to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Inspection {
     /// The subcluster's revision, if known.
     pub revision: Option<u64>,
@@ -22,8 +22,7 @@ pub struct Inspection {
 }
 
 /// The result of each kind of query.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum InspectionResult {
     /// The effective values in a scope.
@@ -38,8 +37,7 @@ pub enum InspectionResult {
 }
 
 /// The configuration files that one node's mail server reads.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FileList {
     /// The node's name. Empty for any node without a directory.
     pub node: String,
@@ -52,8 +50,7 @@ pub struct FileList {
 }
 
 /// One reading of a file, or an attempt at it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListedFile {
     /// The path in the working copy or, if the file is not there, the path as written.
     pub path: String,
@@ -66,8 +63,7 @@ pub struct ListedFile {
 }
 
 /// A file that no node reads or refers to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UnusedPath {
     /// The path in the working copy.
     pub path: String,
@@ -76,8 +72,7 @@ pub struct UnusedPath {
 }
 
 /// The result of a search of committed files.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SearchResults {
     /// The subclusters that the search applies to.
     pub subclusters: Vec<String>,
@@ -88,8 +83,7 @@ pub struct SearchResults {
 }
 
 /// A line or a file that matches a search.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SearchMatch {
     /// The subcluster, or `global`.
     pub subcluster: String,

@@ -30,6 +30,10 @@ mod subclusters;
 mod tests;
 mod traffic;
 
+use std::borrow::Cow;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+
 pub use accounts::{AccessExplanation, AccessVerdict, DecidingRule};
 pub use accounts::{AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest};
 pub use accounts::{AuditAction, AuditPage, AuditQuery, AuditRecord, MAX_AUDIT_PAGE};
@@ -92,9 +96,21 @@ pub use traffic::{
 };
 
 /// The empty `{}` body of a successful response.
-#[derive(Debug, serde::Serialize, serde::Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, serde::Serialize, serde::Deserialize, JsonSchema)]
 pub struct Done {}
+
+/// The schema of [`ecconfigd_git::protocol::Id`], whose crate does not depend on schemars.
+pub struct ObjectIdSchema;
+
+impl JsonSchema for ObjectIdSchema {
+    fn schema_name() -> Cow<'static, str> {
+        "ObjectId".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "description": "A git object ID.", "type": "string", "pattern": "^[0-9a-f]{40}$" })
+    }
+}
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()

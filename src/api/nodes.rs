@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -24,8 +25,8 @@ use crate::{NodeFailure, NodeHealth, TrafficReport};
     Serialize,
     Deserialize,
     IntoStaticStr,
+    JsonSchema,
 )]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum NodeState {
@@ -83,8 +84,7 @@ impl NodeState {
 }
 
 /// Who has held a node, why, and until when.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeHold {
     /// The account that held the node.
     pub by: String,
@@ -114,8 +114,7 @@ impl fmt::Display for NodeHold {
 }
 
 /// A node's status: an element of `GET /nodes`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeStatus {
     /// The node's name, in lower case.
     pub node: String,
@@ -203,8 +202,7 @@ impl NodeStatus {
 }
 
 /// One of several machines that report under one name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeMachine {
     /// The address that the machine polls from, or its network for IPv6.
     pub from: Option<IpAddr>,
@@ -215,11 +213,10 @@ pub struct NodeMachine {
 }
 
 /// One half of a node's release.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeRevision {
     /// The checked-out commit.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub commit: Option<Id>,
     /// The revision number of `commit`; `None` if it is not a revision on this server.
     pub revision: Option<u64>,
@@ -244,8 +241,7 @@ pub struct NodeRevision {
 }
 
 /// The response to `DELETE /nodes/NAME`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NodeRemoval {
     /// Whether the node had a key or a token, or had reported to this server.
     pub known: bool,
@@ -254,8 +250,7 @@ pub struct NodeRemoval {
 }
 
 /// The response to `DELETE /nodes/NAME/key`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NodeRevocation {
     /// Whether the node had join tokens but no key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -263,8 +258,7 @@ pub struct NodeRevocation {
 }
 
 /// An element of `GET /node-keys`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RegisteredKey {
     /// The node's name, in lower case.
     pub node: String,

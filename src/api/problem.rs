@@ -3,6 +3,7 @@
 use std::fmt;
 
 use ecconfigd_base::message::{Label, Message, shorten};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
@@ -18,7 +19,7 @@ macro_rules! error_codes {
         /// The kind of error. The kebab-case names are stable, and docs/http.md lists them all.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[derive(EnumString, IntoStaticStr, VariantArray)]
-        #[cfg_attr(test, derive(schemars::JsonSchema))]
+        #[derive(JsonSchema)]
         #[serde(rename_all = "kebab-case")]
         #[strum(serialize_all = "kebab-case")]
         pub enum ErrorCode {
@@ -100,8 +101,7 @@ impl fmt::Display for ErrorCode {
 }
 
 /// Why a request or a push failed. It displays as a [`Message`]: the detail, then one line per hint.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Problem {
     /// The stable identifier that programs match on.

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_momentum::{GLOBAL, is_node_name};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{printable_line, shorten_to_bytes};
@@ -17,8 +18,7 @@ const MAX_SEARCH_PATH: usize = 512;
 const MAX_MAIN_FILE: usize = 128;
 
 /// One node's report.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeReport {
     /// The node's name. Servers convert it to lower case.
     pub node: String,

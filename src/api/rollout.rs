@@ -1,6 +1,7 @@
 //! `/subclusters/NAME/rollout`: the status of a rollout, its history, and the commands that control it. Times are Unix
 //! seconds.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -14,8 +15,7 @@ use crate::{
 };
 
 /// The response to `GET` and `POST /subclusters/NAME/rollout`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RolloutStatus {
     /// The name of the subcluster.
@@ -27,7 +27,7 @@ pub struct RolloutStatus {
     /// The subcluster's revision in `release`.
     pub revision: Option<u64>,
     /// The commit of `revision`.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub commit: Option<Id>,
     /// The last release whose rollout completed. In the state `none`, the newest one.
     pub stable: Option<Release>,
@@ -40,7 +40,7 @@ pub struct RolloutStatus {
     #[serde(skip_serializing_if = "is_default")]
     pub includes: Vec<IncludedRevision>,
     /// The ID of the newest change that is not assigned to all nodes yet. A commit with `now` has to include it.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     #[serde(skip_serializing_if = "is_default")]
     pub newest_waiting: Option<Id>,
     /// Why the rollout is stopped, paused, blocked, restarted too often or waiting for a maintenance window, on one line.
@@ -84,8 +84,7 @@ pub struct RolloutStatus {
 }
 
 /// The maintenance windows of a subcluster. Windows that overlap or adjoin count as one.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct WindowStatus {
     /// The windows as they are written in the settings, such as `Mon-Fri 22:00-02:00`.
@@ -117,15 +116,14 @@ impl WindowStatus {
 }
 
 /// A revision that is not stable yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IncludedRevision {
     /// The subcluster whose repository has the revision, which may be `global`.
     pub subcluster: String,
     /// The revision number.
     pub revision: u64,
     /// The ID of the change that has the revision: the last commit of its first part.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub change: Id,
     /// The author's name.
     pub author: String,
@@ -134,8 +132,9 @@ pub struct IncludedRevision {
 }
 
 /// The state of a release.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutPhase {
@@ -160,8 +159,7 @@ pub enum RolloutPhase {
 }
 
 /// One wave of a rollout. The nodes of a wave that has not started are an estimate.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct WaveStatus {
     /// A group name, or a percentage such as `10%`.
@@ -181,8 +179,9 @@ pub struct WaveStatus {
 }
 
 /// How far a wave has advanced.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum WaveState {
@@ -201,8 +200,7 @@ pub enum WaveState {
 }
 
 /// What the gates have concluded about one wave.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WaveVerdict {
     /// The wave, starting at 1.
     pub wave: usize,
@@ -219,8 +217,7 @@ pub struct WaveVerdict {
 }
 
 /// A set of nodes that may be too large to list.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NodeSample {
     /// The number of nodes.
@@ -256,8 +253,7 @@ impl NodeSample {
 }
 
 /// What a rollout is waiting for.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RolloutWait {
     /// The event.
@@ -272,8 +268,7 @@ pub struct RolloutWait {
 }
 
 /// The event that a rollout is waiting for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitReason {
     /// Nodes have to install and confirm the release.
@@ -303,13 +298,12 @@ pub enum WaitReason {
 }
 
 /// Why a rollout stopped.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RolloutStop {
     /// The subcluster whose rollout stopped. If its release changed `global`, the stop applies to all subclusters.
     pub subcluster: String,
     /// The ID of the newest stopped change, by which a commit names this stop to retry it.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub change: Id,
     /// The number of stopped changes.
     #[serde(default)]
@@ -337,8 +331,7 @@ pub struct RolloutStop {
 }
 
 /// A node that failed a rollout.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailedNode {
     /// The node's name.
     pub node: String,
@@ -350,8 +343,7 @@ pub struct FailedNode {
 }
 
 /// A finished rollout: an element of `GET /subclusters/NAME/rollout/history`, which is sorted newest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RolloutRecord {
     /// The release that was rolled out.
     pub release: Release,
@@ -373,8 +365,7 @@ pub struct RolloutRecord {
 }
 
 /// One wave of a finished rollout.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WaveRecord {
     /// A group name, or a percentage such as `10%`.
     pub name: String,
@@ -385,8 +376,7 @@ pub struct WaveRecord {
 }
 
 /// How a rollout ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutOutcome {
@@ -410,8 +400,7 @@ pub enum RolloutOutcome {
 }
 
 /// The body of `POST /subclusters/NAME/rollout`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RolloutRequest {
     /// The action to take.
@@ -435,8 +424,7 @@ pub struct RolloutRequest {
 }
 
 /// An administrator's action on a rollout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutAction {

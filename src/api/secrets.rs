@@ -3,11 +3,11 @@
 use std::fmt;
 
 use ecconfigd_git::protocol::Id;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The public half of a subcluster's key. `GET /subclusters/NAME/secret-keys` lists them, the current one first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretKeyStatus {
     /// The age recipient, `age1…`.
     pub recipient: String,
@@ -21,8 +21,7 @@ pub struct SecretKeyStatus {
 }
 
 /// The body of `POST /subclusters/NAME/secret-keys`, which creates a new current key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SecretKeyRequest {
     /// The recipient of the current key; `None` for the first key.
@@ -30,43 +29,39 @@ pub struct SecretKeyRequest {
 }
 
 /// The body of `POST /subclusters/NAME/secrets`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SecretsRequest {
     /// A revision of the subcluster.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub commit: Id,
     /// The paths in the subcluster's repository, without `.age`.
     pub paths: Vec<String>,
 }
 
 /// The body of `POST /subclusters/NAME/secrets/compare`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SecretComparisonRequest {
     /// A revision of the subcluster.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub commit: Id,
     /// The subcluster to compare with, which may be the same one.
     pub other: String,
     /// A revision of `other`.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub other_commit: Id,
 }
 
 /// The response to a [`SecretComparisonRequest`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretComparison {
     /// The paths, without `.age`, of the secrets that have the same plaintext in both revisions.
     pub same: Vec<String>,
 }
 
 /// The response to a [`SecretsRequest`].
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretsResponse {
     /// The plaintexts of the first paths in base64, in order. If they are large, the client must request the rest.
     pub plaintexts: Vec<String>,

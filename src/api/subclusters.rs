@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 
 use ecconfigd_git::diff::{Diff, PatchNote};
 use ecconfigd_git::protocol::Id;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use crate::{Assignment, is_default};
 
 /// The latest revision of a subcluster, or the revision assigned to the polling node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SubclusterHead {
     /// The name of the subcluster.
     pub name: String,
     /// The revision number; `None` in an empty repository.
     pub revision: Option<u64>,
     /// The commit of `revision`.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub commit: Option<Id>,
     /// The newest commit of the branch `running`.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub running: Option<Id>,
     /// Whether the subcluster is in CONFLICT.
     #[serde(default)]
@@ -31,15 +31,15 @@ pub struct SubclusterHead {
     pub assignment: Option<Assignment>,
     /// For the commits in the query: the account that pushed each, if that is not the author or it needed approval.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[cfg_attr(test, schemars(with = "Option<BTreeMap<crate::openapi::ObjectId, String>>"))]
+    #[schemars(with = "Option<BTreeMap<crate::ObjectIdSchema, String>>")]
     pub pushed_by: Option<BTreeMap<Id, String>>,
     /// For the commits in the query: the accounts that approved each.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[cfg_attr(test, schemars(with = "BTreeMap<crate::openapi::ObjectId, Vec<String>>"))]
+    #[schemars(with = "BTreeMap<crate::ObjectIdSchema, Vec<String>>")]
     pub approved_by: BTreeMap<Id, Vec<String>>,
     /// For the commits in the query: the reason given for `force-invalid`.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[cfg_attr(test, schemars(with = "Option<BTreeMap<crate::openapi::ObjectId, String>>"))]
+    #[schemars(with = "Option<BTreeMap<crate::ObjectIdSchema, String>>")]
     pub forced: Option<BTreeMap<Id, String>>,
     /// Why the repository cannot be read. If set, the other fields are empty.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,16 +61,14 @@ pub fn attribution(author: &str, pushed_by: Option<&str>, approved_by: &[String]
 }
 
 /// The response to `DELETE /subclusters/NAME`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SubclusterDeletion {
     /// The number of days during which the subcluster can be undeleted.
     pub days_kept: u64,
 }
 
 /// The body of `POST /subclusters/NAME/copy`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with \"to\" and \"history\"")]
 pub struct CopyRequest {
     /// The destination subcluster.
@@ -80,8 +78,7 @@ pub struct CopyRequest {
 }
 
 /// The body of `PUT` and `DELETE /subclusters/NAME/override`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with \"node\"")]
 pub struct OverrideRequest {
     /// The host name of a member.
@@ -89,8 +86,7 @@ pub struct OverrideRequest {
 }
 
 /// The response to `GET /subclusters/NAME/leader`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Leader {
     /// The host name of the member that accepts commits. A standalone server returns its own name.
     pub leader: String,
@@ -99,8 +95,7 @@ pub struct Leader {
 }
 
 /// The response to `GET /subclusters/NAME/followers`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Followers {
     /// The host names of the other reachable members.
     pub followers: Vec<String>,
@@ -110,19 +105,18 @@ pub struct Followers {
 }
 
 /// A change that awaits approval: an element of `GET /subclusters/NAME/proposals`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ProposalStatus {
     /// The target subcluster.
     pub subcluster: String,
     /// The branch name, without `proposals/`.
     pub name: String,
     /// The newest commit on the branch.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub commit: Id,
     /// The newest commit on the branch in `global`, if the proposal changes `global` too.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub global_commit: Option<Id>,
     /// Identifies what the proposal would change now.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -184,8 +178,7 @@ pub struct ProposalStatus {
 pub const SCHEDULED_NOTICE: &str = "Scheduled change ";
 
 /// When and how a scheduled change is deployed.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ScheduleStatus {
     /// When the change is due, in Unix seconds.
     pub at: i64,
@@ -197,8 +190,7 @@ pub struct ScheduleStatus {
 }
 
 /// When and why a scheduled change was cancelled, or a proposal rejected.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ScheduleCancellation {
     /// The time in Unix seconds.
     pub time: i64,
@@ -219,8 +211,7 @@ impl ProposalStatus {
 }
 
 /// The response to `GET /changes`.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeList {
     /// The committed changes, oldest first. Then the proposals, the scheduled changes with the next one first, and
     /// the rejected and cancelled ones with the newest first.
@@ -230,8 +221,7 @@ pub struct ChangeList {
 }
 
 /// A change that has not reached all nodes.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListedChange {
     /// The name of a proposal or scheduled change. For a committed change, the first 7 digits of its last commit.
     pub id: String,
@@ -255,8 +245,7 @@ pub struct ListedChange {
 }
 
 /// The revisions that one change has added to a repository.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RevisionSpan {
     /// The subcluster whose repository has them, which may be `global`.
     pub subcluster: String,
@@ -267,8 +256,7 @@ pub struct RevisionSpan {
 }
 
 /// What a change waits for, or why it has ended.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeWait {
     /// The state, for programs.
     pub state: ChangeState,
@@ -284,9 +272,18 @@ pub struct ChangeWait {
 
 /// The state of a change. If a change to `global` has different states in the subclusters, the first one counts.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    JsonSchema,
 )]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum ChangeState {
@@ -332,8 +329,7 @@ impl ListedChange {
 }
 
 /// An approval that no longer counts.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LapsedApproval {
     /// The approver.
     pub account: String,
@@ -342,8 +338,7 @@ pub struct LapsedApproval {
 }
 
 /// A warning to the reviewers of a proposal.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PatchWarning {
     /// The kind of warning, for programs. docs/json.md lists the codes.
     pub code: String,
@@ -367,12 +362,11 @@ impl PatchWarning {
 }
 
 /// The body of `POST /subclusters/NAME/proposals/PROPOSAL`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalRequest {
     /// The commit that the administrator has reviewed.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub commit: Id,
     /// The [digest](ProposalStatus::digest) that came with the reviewed patch.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -383,17 +377,15 @@ pub struct ApprovalRequest {
 }
 
 /// The response to `PUT /config/NAME/running/NODE/FILE`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SavedCommit {
     /// The new commit; `None` if the content was unchanged.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub commit: Option<Id>,
 }
 
 /// An element of a directory listing below `/config/`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct IndexEntry {
     /// The entry's name, relative to the directory.
     pub name: String,
@@ -402,13 +394,12 @@ pub struct IndexEntry {
     /// The size in bytes; `None` for a directory.
     pub size: Option<u64>,
     /// The git object ID, if any.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub id: Option<Id>,
 }
 
 /// The type of an [`IndexEntry`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum IndexKind {
     /// Mode 040000.

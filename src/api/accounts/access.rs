@@ -1,10 +1,10 @@
 //! The response to `GET /subclusters/NAME/access`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Whether an account may change a file, and which rules decide that.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AccessExplanation {
     /// The account that the request asked about.
     pub account: String,
@@ -31,8 +31,7 @@ pub struct AccessExplanation {
 }
 
 /// What happens to a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum AccessVerdict {
     /// It is committed.
@@ -47,8 +46,7 @@ pub enum AccessVerdict {
 }
 
 /// A stanza that decides about a file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DecidingRule {
     /// The settings file, as a path in the working copy.
     pub file: String,

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use ecconfigd_base::time::utc;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
@@ -16,9 +17,17 @@ const DEFAULT_COUNT: usize = 100;
 
 /// What an audit record is about.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, VariantArray,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    VariantArray,
+    JsonSchema,
 )]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum AuditAction {
@@ -70,8 +79,7 @@ impl FromStr for AuditAction {
 }
 
 /// A record of the audit log. Its JSON is also a line in the files in `/var/ecconfigd/audit`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditRecord {
     /// Counts the records from 1, without gaps. It is the same on every member.
     pub serial: u64,
@@ -185,8 +193,7 @@ impl AuditQuery {
 }
 
 /// The response to `GET /audit`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditPage {
     /// The records, oldest first.
     pub records: Vec<AuditRecord>,

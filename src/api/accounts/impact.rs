@@ -1,5 +1,6 @@
 //! `/accounts/NAME/impact` and `/tokens/ID/impact`: what depends on a credential.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::RegisteredKey;
@@ -10,8 +11,7 @@ pub const REVOKE_NODES: &str = "revoke_nodes";
 const MAX_NAMED_NODES: usize = 100;
 
 /// What ends with an account, a password or a token, and what does not.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RevocationImpact {
     /// The API tokens and logins that end, as `ACCOUNT/NAME`.
     pub tokens: Vec<String>,
@@ -81,8 +81,7 @@ impl ReadableSecrets {
 }
 
 /// The secrets in the newest revision of one subcluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReadableSecrets {
     /// The name of the subcluster.
     pub subcluster: String,

@@ -2,13 +2,13 @@
 
 use std::net::IpAddr;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::RevocationImpact;
 
 /// An element of the response to `GET /accounts`, which is sorted by name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AccountStatus {
     /// The account name.
     pub name: String,
@@ -54,8 +54,7 @@ fn describe_rights(role: &str, subclusters: Option<&[String]>) -> String {
 }
 
 /// The body of `POST /accounts`. It has no `Debug`, so that the password cannot be logged.
-#[derive(Clone, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewAccountRequest {
     /// 1 to 64 letters, digits or the characters `.`, `_`, `@` and `-`.
@@ -75,8 +74,7 @@ pub struct NewAccountRequest {
 }
 
 /// The body of `PUT /accounts/NAME/password`. It has no `Debug`, so that the password cannot be logged.
-#[derive(Clone, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PasswordResetRequest {
     /// The new password. It is rejected if it is easy to guess.
@@ -87,8 +85,7 @@ pub struct PasswordResetRequest {
 }
 
 /// The body of `PUT /accounts/NAME/role`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AccountRoleRequest {
     /// The new role.
@@ -102,8 +99,7 @@ pub struct AccountRoleRequest {
 }
 
 /// The response to a request that creates, changes or removes an account.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AccountUpdate {
     /// The account name.
     pub name: String,

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use ecconfigd_base::time::format_utc;
 use ecconfigd_momentum::masking::API_TOKEN_PREFIX;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::RevocationImpact;
@@ -24,8 +25,9 @@ pub fn is_api_token(text: &str) -> bool {
 }
 
 /// What a token may do only if it is granted explicitly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum TokenPermission {
     /// Register and remove nodes, and manage join tokens. A node can read the secrets of its subcluster and of
@@ -64,8 +66,7 @@ impl FromStr for TokenPermission {
 }
 
 /// The body of `POST /tokens`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TokenRequest {
     /// Up to 64 letters, digits, `.`, `-`, `_` and `@`. It must be unique among the account's tokens.
@@ -92,8 +93,7 @@ pub struct TokenRequest {
 }
 
 /// An element of `GET /tokens`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TokenStatus {
     /// Identifies the token in URLs. It is not secret.
     pub id: String,
@@ -132,8 +132,7 @@ impl TokenStatus {
 }
 
 /// The response to `POST /tokens`. It has no `Debug`, because it holds the secret.
-#[derive(Clone, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedToken {
     /// The secret. The servers store only its hash, so it cannot be shown again.
     pub token: String,
@@ -143,8 +142,7 @@ pub struct CreatedToken {
 }
 
 /// The response to `DELETE /tokens/ID`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TokenRevocation {
     /// The token that was revoked.
     #[serde(flatten)]
@@ -156,8 +154,7 @@ pub struct TokenRevocation {
 }
 
 /// The body of `POST /join-tokens`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JoinTokenRequest {
     /// The node that may use the token.
@@ -171,8 +168,7 @@ pub struct JoinTokenRequest {
 }
 
 /// An element of `GET /join-tokens`: a join token that has not been used.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JoinTokenStatus {
     /// The node that may use the token.
     pub node: String,
@@ -185,8 +181,7 @@ pub struct JoinTokenStatus {
 }
 
 /// The response to `POST /join-tokens`. It has no `Debug`, because it holds the secret.
-#[derive(Clone, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedJoinToken {
     /// The secret, which can be used once.
     pub token: String,

@@ -1,6 +1,7 @@
 //! When a server's certificate changes, and how that is announced.
 
 use ecconfigd_base::time::format_utc;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A renewal or an expiry is announced this many days ahead.
@@ -8,8 +9,7 @@ const NOTICE_DAYS: i64 = 30;
 const DAY: i64 = 86_400;
 
 /// The dates of a server's certificate, in Unix seconds.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct CertificateDates {
     /// The end of its validity.
     pub expires: i64,

@@ -5,6 +5,7 @@ mod certificate;
 use std::fmt;
 
 use ecconfigd_base::time::duration;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -18,8 +19,7 @@ type TableRow = [String; COLUMNS.len()];
 
 /// The response to `GET /members`. `Display` formats it as the table for `ecconfigd members`. Both lists are empty on
 /// a standalone server.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct MemberList {
     /// The current members, sorted by name.
     pub members: Vec<MemberStatus>,
@@ -33,8 +33,7 @@ pub const MAX_CLOCK_SKEW: u64 = 30;
 const CLOCK_SKEW: &str = "clock-skew";
 
 /// The status of one member, as seen from another.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct MemberStatus {
     /// The member's host name.
     pub name: String,
@@ -59,8 +58,7 @@ pub struct MemberStatus {
 }
 
 /// A member's raft role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum MemberRole {
@@ -76,8 +74,7 @@ pub enum MemberRole {
 }
 
 /// A member's self-reported status.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct SelfReportedStatus {
     /// The ecconfigd version, such as `1.0.0+7db2718`.
     pub version: String,
@@ -212,8 +209,7 @@ fn column_widths(rows: &[TableRow]) -> [usize; COLUMNS.len()] {
 }
 
 /// A server that has been admitted but is not a member yet.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Admitted {
     /// The server's host name.
     pub name: String,
@@ -247,8 +243,7 @@ impl Admitted {
 }
 
 /// Why a server is unhealthy. Displays as `word: description`. The word is stable, because monitoring matches on it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Impairment {
     /// The server has been admitted but has no repositories yet.
@@ -320,8 +315,7 @@ impl fmt::Display for Impairment {
 }
 
 /// The body of `POST /members`.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with \"name\" and \"key\"")]
 pub struct AdmitRequest {
     /// The host name under which `msgc_server.conf` lists the server.
@@ -331,8 +325,7 @@ pub struct AdmitRequest {
 }
 
 /// The body of `PUT /password`. It is not `Debug`, so that it cannot be logged.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PasswordRequest {
     /// The new password, in plain text.

@@ -1,14 +1,13 @@
-//! Generates docs/openapi.json, which the server embeds. It is a test, so that the programs do not link schemars.
+//! Generates docs/openapi.json, which the server embeds. It is a test, so that the programs do not contain the schemas' code.
 //!
 //! The schemas and their descriptions come from this crate's types, and the URLs from [`operations`].
 
 mod operations;
 
-use std::borrow::Cow;
 use std::fs;
 
 use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use strum::VariantArray;
 
@@ -21,19 +20,6 @@ const TEXT: &str = "text/plain";
 const INTRODUCTION: &str = "The API of the configuration server. docs/http.md explains it. Later versions may add \
     fields and enum values to any response. An absent field means the same as `null`. A request body with an unknown \
     field is rejected. With the query `?consistent`, a response includes every change that any member has acknowledged.";
-
-/// The schema of [`ecconfigd_git::protocol::Id`], whose crate does not depend on schemars.
-pub(crate) struct ObjectId;
-
-impl JsonSchema for ObjectId {
-    fn schema_name() -> Cow<'static, str> {
-        "ObjectId".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "description": "A git object ID.", "type": "string", "pattern": "^[0-9a-f]{40}$" })
-    }
-}
 
 /// The document while operations are being added.
 struct Document {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Document, ObjectId, TEXT};
+use super::{Document, TEXT};
 use crate::*;
 
 const COMMIT: &str = "0123456789abcdef0123456789abcdef01234567";
@@ -107,7 +107,7 @@ fn subclusters(api: &mut Document) {
         .returns::<Vec<SubclusterHead>>(200, "The subclusters.")
         .returns_other(304, "Nothing has changed.", &[]);
     api.add("getSubcluster", "GET /subclusters/{subcluster}", "Show a subcluster's newest revision")
-        .query::<Vec<ObjectId>>("commit", "The commits for `pushed_by`, `approved_by` and `forced`.")
+        .query::<Vec<ObjectIdSchema>>("commit", "The commits for `pushed_by`, `approved_by` and `forced`.")
         .returns::<SubclusterHead>(200, "The subcluster.");
     for (id, request, summary) in [
         ("createSubcluster", "PUT /subclusters/{subcluster}", "Create a subcluster from the templates"),

@@ -7,6 +7,7 @@ use std::fmt;
 
 use ecconfigd_git::diff::Diff;
 use ecconfigd_git::protocol::Id;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{ChangeSelector, EffectiveDiff, ErrorCode, PatchWarning, Problem, SubclusterRevision};
@@ -91,8 +92,7 @@ impl fmt::Display for PushNotice {
 }
 
 /// The body of `POST /subclusters/NAME/commits`.
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommitRequest {
     /// The revision that the changes are based on; 0 if the subcluster has none. It must still be the newest.
@@ -123,8 +123,7 @@ pub struct CommitRequest {
 }
 
 /// A change to one file. Paths are relative to the subcluster's repository.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
 pub enum FileOperation {
     /// Creates a file and its directories, or replaces its content.
@@ -162,8 +161,7 @@ pub enum FileOperation {
 }
 
 /// How the content of a file is written in JSON.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ContentEncoding {
     /// The text itself, which is stored as UTF-8.
@@ -174,8 +172,7 @@ pub enum ContentEncoding {
 }
 
 /// The response to `POST /subclusters/NAME/commits`.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct CommitResponse {
     /// What has happened to the change or, in a dry run, what would happen.
     pub outcome: CommitOutcome,
@@ -191,7 +188,7 @@ pub struct CommitResponse {
     /// Whether `revision` waits behind a stop, and reaches no node until somebody ends that.
     pub held_back: bool,
     /// The commit that has the change, if the server has stored one.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::ObjectId>"))]
+    #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub commit: Option<Id>,
     /// The name of the proposal or scheduled change, if there is one.
     pub proposal: Option<String>,
@@ -210,8 +207,7 @@ pub struct CommitResponse {
 }
 
 /// The result of a commit request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CommitOutcome {
     /// The change is a revision.
@@ -231,8 +227,7 @@ pub enum CommitOutcome {
 }
 
 /// A problem in a configuration file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CommitDiagnostic {
     /// The path as in a working copy, so a file of `global` starts with `global/`.
     pub file: String,
@@ -254,8 +249,7 @@ pub struct CommitDiagnostic {
 }
 
 /// What a commit would change. Passwords and private keys are masked.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct CommitPreview {
     /// A unified diff.
     pub patch: String,
@@ -271,8 +265,7 @@ pub struct CommitPreview {
 }
 
 /// What a commit would mean to the mail servers of one subcluster.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PreviewedSubcluster {
     /// The subcluster.
     pub subcluster: String,

@@ -3,13 +3,13 @@
 use std::fmt;
 
 use ecconfigd_git::protocol::Id;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{ErrorCode, NumberedCommit, Problem};
 
 /// Names changes of one subcluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ChangeSelector {
     /// The change that has this revision. Undoing it is a revert.
@@ -52,8 +52,7 @@ impl fmt::Display for ChangeSelector {
 }
 
 /// The revisions of the selected changes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SelectedChanges {
     /// One part for each repository, with that of `global` last.
     pub parts: Vec<SelectedPart>,
@@ -62,8 +61,7 @@ pub struct SelectedChanges {
 }
 
 /// The selected revisions of one repository.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SelectedPart {
     /// The subcluster whose repository has the revisions, which may be `global`.
     pub subcluster: String,
@@ -80,18 +78,17 @@ pub struct SelectedPart {
 }
 
 /// Consecutive revisions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SelectedSpan {
     /// The number of the oldest.
     pub first: u64,
     /// The number of the newest.
     pub last: u64,
     /// The commit that they are based on; zero if there is none.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub parent: Id,
     /// The commit of the newest.
-    #[cfg_attr(test, schemars(with = "crate::openapi::ObjectId"))]
+    #[schemars(with = "crate::ObjectIdSchema")]
     pub commit: Id,
 }
 
