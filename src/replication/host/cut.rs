@@ -14,7 +14,7 @@ use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::AuditFiles;
-use crate::log::{APPLIED, read_checkpoint};
+use crate::log::{APPLIED, RAFT_STATE, read_checkpoint};
 use crate::member::Member;
 use crate::raft::{LogId, RaftEntry};
 use crate::repair::retained;
@@ -131,7 +131,7 @@ impl Cut {
             Vec::from_iter(rows.filter_map(|row| Some((row.key.clone(), row.value.clone()?))))
         };
         let mut state = State::from_rows(rows_of)?;
-        let applied = rows_of(APPLIED.0).into_iter().find(|(key, _)| key == APPLIED.1);
+        let applied = rows_of(RAFT_STATE).into_iter().find(|(key, _)| key == APPLIED);
         let (_, applied) = applied.ok_or_else(|| io::Error::other("it has no state yet"))?;
         let mut last: Option<LogId> = serde_json::from_slice(&applied)?;
         self.adopts_repositories = !is_clustered(layout);

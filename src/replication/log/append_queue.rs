@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, watch};
 use super::database::Database;
 use super::wal::OnDurable;
 
+/// How far openraft may get ahead of the disk. Without a bound, entries would pile up in memory while it hangs.
 const MAX_QUEUED_ENTRIES: usize = 32;
 
 /// The index and JSON of an entry.
@@ -20,24 +21,31 @@ struct Batch {
     on_durable: OnDurable,
 }
 
+/// The indexes of the entries that are not durable yet. The range is never empty.
+#[derive(Clone, Copy)]
+struct Unwritten {
+    first: u64,
+    /// The index after the last entry.
+    end: u64,
+}
+
 /// The queue of entries that are not durable yet.
 pub(crate) struct AppendQueue {
     queue: mpsc::Sender<Batch>,
-    /// The half-open range of indexes that are not durable yet.
-    range: watch::Sender<Option<(u64, u64)>>,
+    unwritten: watch::Sender<Option<Unwritten>>,
 }
 
 impl AppendQueue {
     /// Starts the writer thread, which exits when the returned handle is dropped.
     pub(crate) fn start(database: Arc<Database>) -> io::Result<Arc<Self>> {
-        let (queue, entries) = mpsc::channel(MAX_QUEUED_ENTRIES);
-        let this = Arc::new(Self { queue, range: watch::Sender::new(None) });
-        let range = this.range.clone();
+        let (queue, batches) = mpsc::channel(MAX_QUEUED_ENTRIES);
+        let this = Arc::new(Self { queue, unwritten: watch::Sender::new(None) });
+        let unwritten = this.unwritten.clone();
         thread::Builder::new().name("log".into()).spawn(supervisor::finite_thread(
             "log writer",
             move || {
                 let _failure = FailOnPanic(&database);
-                write_all(entries, &database, &range);
+                write_all(batches, &database, &unwritten);
             },
         ))?;
         Ok(this)
@@ -50,15 +58,23 @@ impl AppendQueue {
         on_durable: OnDurable,
     ) -> io::Result<()> {
         let (Some(&(first, _)), Some(&(last, _))) = (entries.first(), entries.last()) else {
+            // openraft takes the callback to mean that all earlier entries are durable too.
             self.wait_all().await;
             on_durable();
             return Ok(());
         };
         let end = last + 1;
-        if (*self.range.borrow()).is_some_and(|(from, _)| end - from > MAX_QUEUED_ENTRIES as u64) {
+
+        let queued = *self.unwritten.borrow();
+        if queued.is_some_and(|queued| end - queued.first > MAX_QUEUED_ENTRIES as u64) {
             self.wait_all().await;
         }
-        self.range.send_modify(|range| *range = Some((range.map_or(first, |(from, _)| from), end)));
+
+        // Extend the range before sending. The writer could otherwise finish first, and nothing would clear the range.
+        self.unwritten.send_modify(|unwritten| match unwritten {
+            Some(range) => range.end = end,
+            None => *unwritten = Some(Unwritten { first, end }),
+        });
         self.queue.send(Batch { entries, on_durable }).await.map_err(|_| {
             io::Error::other(
                 "internal error: the thread that writes the replication log has exited",
@@ -68,19 +84,16 @@ impl AppendQueue {
 
     /// Waits until the entry at this index is durable, if it is in the log.
     pub(crate) async fn written(&self, index: u64) {
+        let mut unwritten = self.unwritten.subscribe();
         // The sender lives as long as `self`.
-        let _ = self
-            .range
-            .subscribe()
-            .wait_for(|range| range.is_none_or(|(from, _)| from > index))
-            .await;
+        let _ = unwritten.wait_for(|range| range.is_none_or(|range| range.first > index)).await;
     }
 
     /// Waits until the currently queued entries are durable. It ignores later ones, because the queue may never empty.
     pub(super) async fn wait_all(&self) {
-        let range = *self.range.borrow();
-        if let Some((_, end)) = range {
-            self.written(end - 1).await;
+        let unwritten = *self.unwritten.borrow();
+        if let Some(range) = unwritten {
+            self.written(range.end - 1).await;
         }
     }
 }
@@ -97,10 +110,11 @@ impl Drop for FailOnPanic<'_> {
     }
 }
 
+/// Writes until the queue is closed. All waiting batches become one write, so that they share its fsync.
 fn write_all(
     mut queue: mpsc::Receiver<Batch>,
     database: &Database,
-    range: &watch::Sender<Option<(u64, u64)>>,
+    unwritten: &watch::Sender<Option<Unwritten>>,
 ) {
     let mut batches = Vec::new();
     while queue.blocking_recv_many(&mut batches, MAX_QUEUED_ENTRIES) > 0 {
@@ -110,11 +124,15 @@ fn write_all(
             entries.extend(batch.entries);
             callbacks.push(batch.on_durable);
         }
-        let Some(end) = entries.last().map(|(last, _)| last + 1) else { continue };
-        let range = range.clone();
+        let Some(&(last, _)) = entries.last() else { continue };
+        let written_end = last + 1;
+
+        let unwritten = unwritten.clone();
         database.append(&entries, move || {
-            range.send_modify(|range| {
-                *range = range.filter(|&(_, to)| to > end).map(|(_, to)| (end, to));
+            unwritten.send_modify(|unwritten| match unwritten {
+                // More entries were queued during the write.
+                Some(range) if range.end > written_end => range.first = written_end,
+                _ => *unwritten = None,
             });
             for on_durable in callbacks {
                 on_durable();
@@ -170,13 +188,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let append_queue = AppendQueue::start(database).unwrap();
-        append_queue.range.send_replace(Some((5, 7)));
+        append_queue.unwritten.send_replace(Some(Unwritten { first: 5, end: 7 }));
         let all = append_queue.wait_all();
         tokio::pin!(all);
         assert!(!is_ready(&mut all).await);
-        append_queue.range.send_replace(Some((6, 9)));
+        append_queue.unwritten.send_replace(Some(Unwritten { first: 6, end: 9 }));
         assert!(!is_ready(&mut all).await);
-        append_queue.range.send_replace(Some((7, 9)));
+        append_queue.unwritten.send_replace(Some(Unwritten { first: 7, end: 9 }));
         assert!(is_ready(&mut all).await);
     }
 

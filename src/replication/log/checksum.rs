@@ -12,9 +12,9 @@ const LENGTH: usize = BEGIN.len() + DIGITS + END.len();
 
 /// Returns the entry with its checksum appended.
 pub(super) fn add(entry: &[u8]) -> Vec<u8> {
-    let Some(open) = entry.strip_suffix(b"}") else { return entry.to_vec() };
-    let sum = format!("{:08x}", crc32(open));
-    [open, BEGIN, sum.as_bytes(), END].concat()
+    let Some(fields) = entry.strip_suffix(b"}") else { return entry.to_vec() };
+    let sum = format!("{:08x}", crc32(fields));
+    [fields, BEGIN, sum.as_bytes(), END].concat()
 }
 
 /// Compares an entry with its checksum.
@@ -22,9 +22,9 @@ pub(super) fn add(entry: &[u8]) -> Vec<u8> {
 /// # Errors
 /// `InvalidData` if they differ, or it has none.
 pub(super) fn check(entry: &[u8]) -> io::Result<()> {
-    let (open, end) = entry.split_at(entry.len().saturating_sub(LENGTH));
-    let written = end.strip_prefix(BEGIN).and_then(|end| end.strip_suffix(END));
-    if written == Some(format!("{:08x}", crc32(open)).as_bytes()) {
+    let (fields, trailer) = entry.split_at(entry.len().saturating_sub(LENGTH));
+    let written = trailer.strip_prefix(BEGIN).and_then(|rest| rest.strip_suffix(END));
+    if written == Some(format!("{:08x}", crc32(fields)).as_bytes()) {
         return Ok(());
     }
     let message = "corrupt replication log entry: checksum mismatch";

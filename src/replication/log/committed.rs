@@ -30,6 +30,7 @@ impl CommittedEntries {
     /// Delays a new entry while a backlog exists after the index `applied`. The delayed entries then proceed together
     /// and share their disk writes and messages.
     pub(crate) async fn wait_for_backlog(&self, applied: u64) {
+        // Subscribe before the check, or a notification in between would be missed.
         let drained = self.drained.notified();
         if self.has_backlog(applied) {
             let _ = timeout(MAX_HOLD, drained).await;

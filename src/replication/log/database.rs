@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
+use super::append_queue::EncodedEntry;
 use super::space_reserve::SpaceReserve;
 use super::tables::{self, METADATA, Row};
 use super::wal::{OnDurable, Wal, WalContent};
@@ -35,9 +36,9 @@ pub(crate) struct Database {
     path: PathBuf,
     /// `None` while the file cannot be reopened after a failure.
     open: RwLock<Option<redb::Database>>,
-    /// Held during a write.
+    /// Held until a write is in both files. The WAL overwrites old records, so the redb file must not fall behind.
     writer: Mutex<LogWriter>,
-    /// When the current write began.
+    /// When the current write began. It has its own lock, so that it can be read while a write hangs.
     write_started: Mutex<Option<Instant>>,
     /// The sequence number of the last durable write.
     written: AtomicU64,
@@ -49,7 +50,9 @@ pub(crate) struct Database {
 /// The state that the next write continues from.
 struct LogWriter {
     wal: Wal,
+    /// The sequence number of the last write that has begun.
     number: u64,
+    /// The last entry that this log has ever had. Removing entries does not lower it.
     last: Option<LogId>,
     member_metadata: Vec<NamedValue>,
 }
@@ -67,7 +70,7 @@ pub(crate) fn metadata_row(name: &str, value: &impl Serialize) -> io::Result<Row
 pub(super) enum LogChange<'a> {
     None,
     /// Appends entries, given as index and JSON.
-    Append(&'a [(u64, Vec<u8>)]),
+    Append(&'a [EncodedEntry]),
     /// Removes an inclusive range of indexes.
     Remove(u64, u64),
 }
@@ -83,15 +86,19 @@ impl Database {
 
     /// Wraps an open redb file. `found` is the content of its WAL.
     pub(super) fn new(path: &Path, open: redb::Database, found: &WalContent) -> io::Result<Self> {
-        let member_metadata = MEMBER_METADATA.iter().filter_map(|name| {
-            let value = tables::row(&open, METADATA, name).transpose()?;
-            Some(value.map(|value| ((*name).to_owned(), value)))
-        });
-        let member_metadata =
-            member_metadata.collect::<Result<_, Error>>().map_err(io::Error::other)?;
-        let number = replay::number(&open).map_err(io::Error::other)?;
-        let number = found.records.last().map_or(0, |record| record.number).max(number);
+        let mut member_metadata = Vec::new();
+        for name in MEMBER_METADATA {
+            if let Some(value) = tables::row(&open, METADATA, name).map_err(io::Error::other)? {
+                member_metadata.push((name.to_owned(), value));
+            }
+        }
+
+        // The WAL is ahead if the database has lost writes. Reusing their numbers would make old records look newest.
+        let in_database = replay::last_write_number(&open).map_err(io::Error::other)?;
+        let in_wal = found.records.last().map_or(0, |record| record.number);
+        let number = in_database.max(in_wal);
         let last = last_entry::of_database(&open).map_err(io::Error::other)?;
+
         let reserve = Arc::new(SpaceReserve::beside(path));
         // An existing log can continue with the space that it already has.
         let _ = reserve.fill();
@@ -142,17 +149,14 @@ impl Database {
     /// # Errors
     /// If the value cannot be deserialized as `T`.
     pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
-        self.row((METADATA, name))
+        self.row(METADATA, name)
     }
 
     /// The value of the row with this table and key.
     ///
     /// # Errors
     /// If the value cannot be deserialized as `T`.
-    pub(crate) fn row<T: DeserializeOwned>(
-        &self,
-        (table, key): (&str, &str),
-    ) -> io::Result<Option<T>> {
+    pub(crate) fn row<T: DeserializeOwned>(&self, table: &str, key: &str) -> io::Result<Option<T>> {
         let value = self.retry(|database| tables::row(database, table, key));
         value.map(|value| Ok(serde_json::from_slice(&value)?)).transpose()
     }
@@ -171,7 +175,7 @@ impl Database {
     /// enough to survive a power failure.
     pub(super) fn append(
         &self,
-        entries: &[(u64, Vec<u8>)],
+        entries: &[EncodedEntry],
         on_durable: impl FnOnce() + Send + 'static,
     ) {
         self.write(LogChange::Append(entries), &[], Box::new(on_durable));
@@ -181,11 +185,15 @@ impl Database {
     fn write(&self, change: LogChange<'_>, rows: &[Row], on_durable: OnDurable) {
         let mut writer = self.writer.lock();
         *self.write_started.lock() = Some(Instant::now());
+
+        // The WAL's thread writes its record while this thread writes the redb file.
         let mut rows = rows.to_vec();
         let number = writer.begin(change, &rows, on_durable);
-        rows.push(replay::written(number));
+        // The number is in the same transaction, so that a replay knows exactly which records the file has.
+        rows.push(replay::write_number_row(number));
         self.retry(|database| tables::write(database, change, &rows));
         writer.wal.wait(number);
+
         self.written.store(number, Ordering::Relaxed);
         self.reserve.refill();
         *self.write_started.lock() = None;
@@ -261,9 +269,11 @@ impl Database {
         });
     }
 
+    /// Runs `work` until it succeeds, and reopens the file after each failure.
     fn retry<T>(&self, work: impl Fn(&redb::Database) -> Result<T, Error>) -> T {
         let mut is_logged = false;
         loop {
+            // The read lock must end with this statement, because `reopen` takes the write lock.
             let error = match &*self.open.read() {
                 Some(database) => match work(database) {
                     Ok(done) => return done,
@@ -291,6 +301,7 @@ impl Database {
     /// recovered by a restart, from the WAL or from other members.
     fn reopen(&self) {
         let mut open = self.open.write();
+        // Close the old handle first, because it holds the lock on the file.
         *open = None;
         let reopen = || open::reopen(&self.path, self.written.load(Ordering::Relaxed));
         let mut reopened = reopen();
@@ -303,6 +314,7 @@ impl Database {
             Err(error) if open::is_damage(&error) => {
                 self.fail(format!("{} is damaged: {error}", self.path.display()));
             }
+            // The file stays closed, so `retry` tries again.
             Err(_) => {}
         }
     }
@@ -318,13 +330,15 @@ impl LogWriter {
         self.number += 1;
         self.last = self.last.max(last_entry::of_write(change, rows));
         for row in rows.iter().filter(|row| row.table == METADATA) {
-            if let (true, Some(value)) = (MEMBER_METADATA.contains(&row.key.as_str()), &row.value) {
+            if MEMBER_METADATA.contains(&row.key.as_str())
+                && let Some(value) = &row.value
+            {
                 self.member_metadata.retain(|(name, _)| *name != row.key);
                 self.member_metadata.push((row.key.clone(), value.clone()));
             }
         }
-        let head = (self.number, self.last);
-        self.wal.begin(Record::new(head, change, rows, &self.member_metadata), on_durable);
+        let record = Record::new(self.number, self.last, change, rows, &self.member_metadata);
+        self.wal.begin(record, on_durable);
         self.number
     }
 }
@@ -378,8 +392,8 @@ mod tests {
         assert!(database.rows("some").is_empty());
         database.put(&[row("a", Some(1)), row("b", Some(1)), row("c", Some(1))]);
         database.put(&[row("a", None), row("b", Some(2))]);
-        assert_eq!(database.row::<u8>(("some", "a")).unwrap(), None);
-        assert_eq!(database.row(("some", "b")).unwrap(), Some(2_u8));
+        assert_eq!(database.row::<u8>("some", "a").unwrap(), None);
+        assert_eq!(database.row("some", "b").unwrap(), Some(2_u8));
         assert_eq!(database.rows("some"), [("b".into(), b"2".into()), ("c".into(), b"1".into())]);
         drop(database);
         let database = Database::open(&path).unwrap();

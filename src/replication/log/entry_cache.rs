@@ -39,6 +39,7 @@ impl EntryCache {
             Bound::Excluded(&start) => start + 1,
             Bound::Unbounded => return None,
         };
+        // The cache reaches to the end of the log, so only the start of the range can be missing.
         let first = self.entries.front().filter(|first| first.log_id.index <= start)?;
         let skipped = usize::try_from(start - first.log_id.index).ok()?;
         let wanted = self.entries.iter().skip(skipped);

@@ -25,7 +25,7 @@ pub(super) use append_queue::AppendQueue;
 pub(super) use committed::CommittedEntries;
 pub(super) use database::{Database, IDENTITY, metadata_row};
 pub(super) use file_identity::FileIdentity;
-pub(super) use last_entry::{APPLIED, LOST};
+pub(super) use last_entry::{APPLIED, LOST, RAFT_STATE};
 pub(super) use open::{IfDamaged, discard, open_or};
 pub(super) use read_only::{read_checkpoint, read_intact};
 pub(super) use store::{LogStore, last_log_id, packs};

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_state::State;
 
-use crate::log::{APPLIED, Row, read_intact};
+use crate::log::{APPLIED, RAFT_STATE, Row, read_intact};
 use crate::raft::{LogId, Membership, RaftEntry};
 use crate::state_machine::state::MEMBERSHIP;
 
@@ -53,11 +53,17 @@ fn check_rows(rows: Vec<Row>) -> io::Result<()> {
     for Row { table, key, value } in rows {
         let Some(value) = value else { continue };
         match (table.as_str(), key.as_str()) {
-            APPLIED => _ = serde_json::from_slice::<Option<LogId>>(&value)?,
-            MEMBERSHIP => _ = serde_json::from_slice::<Membership>(&value)?,
+            (RAFT_STATE, APPLIED) => {
+                serde_json::from_slice::<Option<LogId>>(&value)?;
+            }
+            (RAFT_STATE, MEMBERSHIP) => {
+                serde_json::from_slice::<Membership>(&value)?;
+            }
             _ => tables.entry(table).or_default().push((key, value)),
         }
     }
+
+    // The state takes out each table that it knows, which leaves the unknown ones.
     let unread = RefCell::new(tables);
     State::from_rows(|table| unread.borrow_mut().remove(table).unwrap_or_default())?;
     // The next snapshot would silently lack such a table.

@@ -8,7 +8,7 @@ use ecconfigd_base::files::rename_aside;
 use redb::Error;
 
 use super::database::{Database, is_disk_full};
-use super::replay::{number, record_loss, replay};
+use super::replay::{last_write_number, record_loss, replay};
 use super::space_reserve::SpaceReserve;
 use super::tables;
 use super::wal::{self, WalContent};
@@ -64,6 +64,7 @@ fn try_open(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
             Database::new(path, database, &found)
         }
         LogFile::Missing => {
+            // Fail now if the disk is full. Once the log is open, its first write would be retried indefinitely.
             SpaceReserve::beside(path).fill()?;
             Database::new(path, create(path)?, &found)
         }
@@ -82,13 +83,16 @@ pub(super) fn reopen(path: &Path, written: u64) -> Result<redb::Database, Error>
     let database = tables::open(path)?;
     let found = WalContent::read(path).map_err(Error::Io)?;
     replay(&database, &found.records)?;
-    match number(&database)? {
-        number if number >= written => Ok(database),
-        _ => Err(Error::Corrupted("entries that were already written to disk are missing".into())),
+    if last_write_number(&database)? < written {
+        return Err(Error::Corrupted(
+            "entries that were already written to disk are missing".into(),
+        ));
     }
+    Ok(database)
 }
 
 fn inspect(path: &Path, found: &WalContent) -> io::Result<LogFile> {
+    // Records in the WAL prove that a database has existed, so its absence is a loss and not a first start.
     let is_used = found.is_valid();
     match fs::metadata(path) {
         // A server that stopped right after creating the file leaves it empty.
@@ -134,7 +138,7 @@ fn warn_if_wal_is_damaged(path: &Path, found: &WalContent) {
 
 /// Replays the WAL into the database. If writes are missing from both, records the ID of the last lost entry.
 fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io::Result<()> {
-    let before = number(database).map_err(io::Error::other)?;
+    let before = last_write_number(database).map_err(io::Error::other)?;
     if before == 0 && !found.is_own {
         // This is a new log next to a copy of another log's WAL.
         return Ok(());
@@ -146,8 +150,10 @@ fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io:
             path.display(),
         );
     }
-    let Some(newest) = found.records.last().filter(|_| found.is_own) else { return Ok(()) };
-    if number(database).map_err(io::Error::other)? < newest.number {
+
+    // The replay stops at a gap, if the database has lost more writes than the WAL still has.
+    let Some(newest) = found.newest_own_record() else { return Ok(()) };
+    if last_write_number(database).map_err(io::Error::other)? < newest.number {
         tracing::error!(
             "replication log {} is missing entries that this server acknowledged; it will not vote until it \
              has received them from the other members",
@@ -161,11 +167,12 @@ fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io:
 /// Moves a damaged log aside and creates an empty one. If the WAL is usable, the new log keeps this member's identity,
 /// vote and last position. Otherwise it belongs to a new member that has never voted.
 fn recreate(path: &Path, found: &WalContent, reason: &str) -> io::Result<Database> {
-    let aside = rename_aside(path, "damaged")?;
-    let moved = aside.map(|aside| format!(" and was moved to {}", aside.display()));
-    let moved = moved.unwrap_or_default();
+    let moved = match rename_aside(path, "damaged")? {
+        Some(aside) => format!(" and was moved to {}", aside.display()),
+        None => String::new(),
+    };
     let database = create(path)?;
-    if let Some(newest) = found.records.last().filter(|_| found.is_own) {
+    if let Some(newest) = found.newest_own_record() {
         tracing::error!(
             "replication log {} {reason}{moved}; this server will not vote until it has received the log from \
              the other members",
@@ -179,9 +186,7 @@ fn recreate(path: &Path, found: &WalContent, reason: &str) -> io::Result<Databas
          an empty log and vote once it has caught up",
         path.display(),
     );
-    for path in wal::paths(path) {
-        rename_aside(&path, "damaged")?;
-    }
+    discard_wal(path)?;
     Database::new(path, database, &WalContent::default())
 }
 
@@ -191,7 +196,14 @@ fn recreate(path: &Path, found: &WalContent, reason: &str) -> io::Result<Databas
 /// If a file cannot be renamed.
 pub(crate) fn discard(path: &Path) -> io::Result<()> {
     rename_aside(path, "damaged")?;
-    wal::paths(path).iter().try_for_each(|path| rename_aside(path, "damaged").map(drop))
+    discard_wal(path)
+}
+
+fn discard_wal(log: &Path) -> io::Result<()> {
+    for path in wal::paths(log) {
+        rename_aside(&path, "damaged")?;
+    }
+    Ok(())
 }
 
 fn create(path: &Path) -> io::Result<redb::Database> {

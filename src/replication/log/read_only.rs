@@ -17,11 +17,11 @@ use super::wal::WalContent;
 pub(crate) fn read_intact(path: &Path, mut on_entry: impl FnMut(&[u8])) -> Vec<Row> {
     let mut rows = read_database(path, &mut on_entry).unwrap_or_default();
     for record in WalContent::read(path).unwrap_or_default().records {
-        let (change, written, _) = record.parts();
-        for (_, entry) in &change.entries {
+        let write = record.unpack();
+        for (_, entry) in &write.entries {
             on_entry(entry);
         }
-        rows.extend(written);
+        rows.extend(write.rows);
     }
     rows.retain(|row| row.table != METADATA);
     rows
@@ -38,7 +38,9 @@ pub(crate) fn read_checkpoint(
 ) -> io::Result<Vec<Row>> {
     let rows = read_database(path, &mut on_entry).map_err(io::Error::other)?;
     for record in WalContent::read(path)?.records {
-        record.parts().0.entries.iter().for_each(|(_, entry)| on_entry(entry));
+        for (_, entry) in &record.unpack().entries {
+            on_entry(entry);
+        }
     }
     Ok(rows)
 }
@@ -95,9 +97,13 @@ impl StorageBackend for Overlay {
         if end > changes.length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
+        // What was truncated, or lies beyond the real file, reads as zeros.
         let in_file = end.min(changes.length_in_file).saturating_sub(offset) as usize;
         self.file.read_exact_at(&mut out[..in_file], offset)?;
         out[in_file..].fill(0);
+
+        // Oldest first, so that the last write to each byte wins.
         for (start, data) in &changes.writes {
             let from = offset.max(*start);
             let to = end.min(start + data.len() as u64);

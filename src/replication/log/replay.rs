@@ -8,20 +8,20 @@ use super::database::{LogChange, VOTE, metadata_row};
 use super::last_entry::{self, LOST};
 use super::store::PURGED;
 use super::tables::{self, METADATA, Row};
-use super::wal_record::{NamedValue, Record};
+use super::wal_record::Record;
 use crate::raft::{LogId, Vote};
 
 /// The metadata key for the sequence number of the last [`Record`] in the database.
 const WRITTEN: &str = "written";
 
 /// The row that records the sequence number of a write.
-pub(super) fn written(number: u64) -> Row {
+pub(super) fn write_number_row(number: u64) -> Row {
     let value = Some(number.to_string().into_bytes());
     Row { table: METADATA.to_owned(), key: WRITTEN.to_owned(), value }
 }
 
 /// The sequence number of the database's last write; 0 if it is new.
-pub(super) fn number(database: &Database) -> Result<u64, Error> {
+pub(super) fn last_write_number(database: &Database) -> Result<u64, Error> {
     let number = tables::row(database, METADATA, WRITTEN)?;
     Ok(number.and_then(|number| serde_json::from_slice(&number).ok()).unwrap_or_default())
 }
@@ -30,23 +30,26 @@ pub(super) fn number(database: &Database) -> Result<u64, Error> {
 pub(super) fn replay(database: &Database, records: &[Record]) -> Result<usize, Error> {
     let mut count = 0;
     for record in records {
-        if record.number == number(database)? + 1 {
-            if !replay_record(database, record)? {
-                break;
-            }
-            count += 1;
+        // The database already has an earlier record, and a later one would hide a gap.
+        if record.number != last_write_number(database)? + 1 {
+            continue;
         }
+        if !replay_record(database, record)? {
+            break;
+        }
+        count += 1;
     }
     Ok(count)
 }
 
 /// Returns false if the record's entries do not continue the log.
 fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
-    let (recorded, mut rows, _) = record.parts();
+    let mut recorded = record.unpack();
+    let mut rows = std::mem::take(&mut recorded.rows);
     let mut change = recorded.change();
     match change {
         LogChange::Append([(first, _), ..])
-            if next(database)?.is_some_and(|next| next != *first) =>
+            if next_index(database)?.is_some_and(|next| next != *first) =>
         {
             return Ok(false);
         }
@@ -59,13 +62,13 @@ fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
         }
         _ => {}
     }
-    rows.push(written(record.number));
+    rows.push(write_number_row(record.number));
     tables::write(database, change, &rows)?;
     Ok(true)
 }
 
 /// The index of the next entry; `None` if any index is acceptable.
-fn next(database: &Database) -> Result<Option<u64>, Error> {
+fn next_index(database: &Database) -> Result<Option<u64>, Error> {
     if let Some((last, _)) = tables::last(database)? {
         return Ok(Some(last + 1));
     }
@@ -80,15 +83,15 @@ pub(super) fn record_loss(
     newest: &Record,
     last: Option<LogId>,
 ) -> io::Result<()> {
-    let (_, _, mut member_metadata) = newest.parts();
-    let stored = tables::row(database, METADATA, VOTE).map_err(io::Error::other)?;
-    member_metadata.retain(|(name, value)| name != VOTE || is_later(value, stored.as_deref()));
-    let to_row = |(name, value): NamedValue| Row {
-        table: METADATA.to_owned(),
-        key: name,
-        value: Some(value),
-    };
-    let mut rows: Vec<Row> = member_metadata.into_iter().map(to_row).collect();
+    let stored_vote = tables::row(database, METADATA, VOTE).map_err(io::Error::other)?;
+    let mut rows = Vec::new();
+    for (key, value) in newest.unpack().member_metadata {
+        // A member whose vote went backward could vote twice in one term.
+        if key == VOTE && !is_later(&value, stored_vote.as_deref()) {
+            continue;
+        }
+        rows.push(Row { table: METADATA.to_owned(), key, value: Some(value) });
+    }
     rows.push(metadata_row(LOST, &last)?);
     tables::write(database, LogChange::None, &rows).map_err(io::Error::other)
 }

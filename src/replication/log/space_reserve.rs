@@ -37,6 +37,7 @@ impl SpaceReserve {
         if self.is_filled.load(Ordering::Relaxed) {
             return Ok(());
         }
+        // Only setting the length would create a sparse file, which reserves nothing.
         let filled = fs::write(&self.path, vec![0; SIZE as usize]);
         self.is_filled.store(filled.is_ok(), Ordering::Relaxed);
         filled
@@ -44,17 +45,20 @@ impl SpaceReserve {
 
     /// Whether the disk has free space beyond the reserve, which the repositories need.
     pub(super) fn has_free_space(&self) -> bool {
-        let disk = self.path.parent().and_then(|dir| statvfs(dir).ok());
-        // If the query fails, the next write will report the problem.
-        disk.is_none_or(|disk| {
-            disk.blocks_available() > 0 && (disk.files() == 0 || disk.files_available() > 0)
-        })
+        let Some(disk) = self.path.parent().and_then(|dir| statvfs(dir).ok()) else {
+            // The next write will report the problem.
+            return true;
+        };
+        // A file system without a fixed number of inodes reports a total of zero.
+        let has_inodes = disk.files() == 0 || disk.files_available() > 0;
+        disk.blocks_available() > 0 && has_inodes
     }
 
     /// Frees the reserved space for the log. Returns whether there was any.
     pub(super) fn release(&self) -> bool {
         self.is_filled.store(false, Ordering::Relaxed);
         self.is_released.store(true, Ordering::Relaxed);
+        // Callers retry at once if this returns true, so an empty file must not count.
         let has_some = fs::metadata(&self.path).is_ok_and(|file| file.len() > 0);
         has_some && fs::remove_file(&self.path).is_ok()
     }

@@ -48,15 +48,32 @@ impl LogStore {
         CommittedEntries::new(self.cache.clone())
     }
 
+    /// Runs `work` on a thread that may block, once the queued entries are written.
     async fn blocking<T: Send + 'static>(
         &self,
-
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        // Preserve the order of operations.
+        // Otherwise a read would miss them, and they would be written after a truncation that should remove them.
         self.append_queue.wait_all().await;
         let this = self.clone();
         task::spawn_blocking(move || work(&this)).await?
+    }
+
+    /// Deletes the packs that only these purged entries have referred to. Blocks.
+    fn remove_packs_of(&self, purged: &[RaftEntry]) -> io::Result<()> {
+        let candidates = packs(purged);
+        if candidates.is_empty() {
+            return Ok(());
+        }
+
+        // The same pack may have been pushed again.
+        let remaining: Vec<RaftEntry> = self.database.entries(..)?;
+        let referenced = packs(&remaining);
+        // A leftover pack only wastes space.
+        let _ = self
+            .inbox
+            .remove_unreferenced(|pack| candidates.contains(pack) && !referenced.contains(pack));
+        Ok(())
     }
 }
 
@@ -85,12 +102,15 @@ impl RaftLogReader<Types> for LogStore {
     ) -> io::Result<Vec<RaftEntry>> {
         let mut entries = self.try_get_log_entries(start..end).await?;
         let mut bytes = 0;
-        let is_within_limit = |entry: &&RaftEntry| {
+        let mut fitting = 0;
+        for entry in &entries {
             bytes += payload_bytes(entry);
-            bytes <= MAX_SENT_BYTES
-        };
-        let sent = entries.iter().take_while(is_within_limit).count();
-        entries.truncate(sent.max(1));
+            if bytes > MAX_SENT_BYTES {
+                break;
+            }
+            fitting += 1;
+        }
+        entries.truncate(fitting.max(1));
         Ok(entries)
     }
 }
@@ -117,6 +137,7 @@ impl RaftLogStorage<Types> for LogStore {
             Ok(())
         })
         .await?;
+        // The copy changes last, so that no reader sees a vote that a crash could undo.
         *self.vote.lock() = Some(vote);
         Ok(())
     }
@@ -135,6 +156,7 @@ impl RaftLogStorage<Types> for LogStore {
         let entries: Vec<RaftEntry> = entries.into_iter().collect();
         let on_durable = Box::new(move || flushed.io_completed(Ok(())));
         self.append_queue.write(encode(&entries)?, on_durable).await?;
+        // The cache lets openraft read and replicate the entries while they are still being written.
         self.cache.lock().append(entries);
         Ok(())
     }
@@ -159,22 +181,14 @@ impl RaftLogStorage<Types> for LogStore {
                 this.database.entries(..=log_id.index)?
             };
             this.database.remove(..=log_id.index, &[metadata_row(PURGED, &Some(log_id))?]);
-            if packs(&purged).is_empty() {
-                return Ok(());
-            }
-            // The same pack may have been pushed again.
-            let remaining: Vec<RaftEntry> = this.database.entries(..)?;
-            let referenced = packs(&remaining);
-            let unreferenced: HashSet<&str> =
-                packs(&purged).difference(&referenced).copied().collect();
-            // A leftover pack only wastes space.
-            let _ = this.inbox.remove_unreferenced(|pack| unreferenced.contains(pack));
-            Ok(())
+            // The packs go last, so that a crash leaves no entry without its pack.
+            this.remove_packs_of(&purged)
         })
         .await
     }
 }
 
+/// The ID of the last entry, even if it has been purged. Blocks.
 pub(crate) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
     let last: Option<RaftEntry> = database.last()?;
     match last {

@@ -32,9 +32,10 @@ pub(super) const CACHE_BYTES: usize = 2 << 20;
 /// `Error::Corrupted` if the file is damaged. If only the last write is damaged, redb silently rolls it back.
 pub(super) fn open(path: &Path) -> Result<Database, Error> {
     let database = open_when_free(path)?;
+    // Opening a table for writing creates it, which a read cannot do.
     let write = database.begin_write()?;
     write.open_table(LOG)?;
-    write.open_table(rows_of(METADATA))?;
+    write.open_table(definition(METADATA))?;
     write.commit()?;
     check(&database)?;
     Ok(database)
@@ -56,18 +57,19 @@ fn open_when_free(path: &Path) -> Result<Database, DatabaseError> {
     }
 }
 
-fn rows_of(table: &str) -> TableDefinition<'_, &'static str, &'static [u8]> {
+fn definition(table: &str) -> TableDefinition<'_, &'static str, &'static [u8]> {
     TableDefinition::new(table)
 }
 
 /// Checks that the entries are contiguous and match their checksums.
 fn check(database: &Database) -> Result<(), Error> {
     let log = database.begin_read()?.open_table(LOG)?;
-    let mut next = None;
+    let mut expected = None;
     for entry in log.iter()? {
         let (index, entry) = entry?;
         let index = index.value();
-        let follows = next.replace(index + 1).is_none_or(|next| next == index);
+        let follows = expected.is_none_or(|expected| expected == index);
+        expected = Some(index + 1);
         if !follows || checksum::check(entry.value()).is_err() {
             return Err(Error::Corrupted(format!("entry {index} is corrupt or out of sequence")));
         }
@@ -89,20 +91,21 @@ pub(super) fn write(database: &Database, change: LogChange<'_>, rows: &[Row]) ->
         LogChange::Remove(from, to) => log.retain_in::<u64, _>(from..=to, |_, _| false)?,
     }
     drop(log);
-    for rows in rows.chunk_by(|one, next| one.table == next.table) {
-        let mut table = write.open_table(rows_of(&rows[0].table))?;
-        for Row { key, value, .. } in rows {
+
+    for same_table in rows.chunk_by(|row, next| row.table == next.table) {
+        let mut table = write.open_table(definition(&same_table[0].table))?;
+        for Row { key, value, .. } in same_table {
             match value {
-                Some(value) => drop(table.insert(key.as_str(), value.as_slice())?),
-                None => drop(table.remove(key.as_str())?),
-            }
+                Some(value) => table.insert(key.as_str(), value.as_slice())?,
+                None => table.remove(key.as_str())?,
+            };
         }
     }
     Ok(write.commit()?)
 }
 
 pub(super) fn row(database: &Database, table: &str, key: &str) -> Result<Option<Vec<u8>>, Error> {
-    match database.begin_read()?.open_table(rows_of(table)) {
+    match database.begin_read()?.open_table(definition(table)) {
         Ok(rows) => Ok(rows.get(key)?.map(|value| value.value().to_vec())),
         Err(TableError::TableDoesNotExist(_)) => Ok(None),
         Err(error) => Err(error.into()),
@@ -111,16 +114,17 @@ pub(super) fn row(database: &Database, table: &str, key: &str) -> Result<Option<
 
 /// The keys and values of all rows of a table.
 pub(super) fn rows(database: &Database, table: &str) -> Result<Vec<(String, Vec<u8>)>, Error> {
-    let rows = match database.begin_read()?.open_table(rows_of(table)) {
+    let rows = match database.begin_read()?.open_table(definition(table)) {
         Ok(rows) => rows,
         Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
         Err(error) => return Err(error.into()),
     };
-    let owned = |row: Result<(redb::AccessGuard<'_, &str>, redb::AccessGuard<'_, &[u8]>), _>| {
+    let mut found = Vec::new();
+    for row in rows.iter()? {
         let (key, value) = row?;
-        Ok((key.value().to_owned(), value.value().to_vec()))
-    };
-    rows.iter()?.map(owned).collect()
+        found.push((key.value().to_owned(), value.value().to_vec()));
+    }
+    Ok(found)
 }
 
 /// The entries of a range, in order.

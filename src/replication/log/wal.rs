@@ -28,6 +28,14 @@ pub(crate) fn paths(log: &Path) -> [PathBuf; 2] {
     [1, 2].map(|number| log.with_file_name(format!("journal-{number}")))
 }
 
+/// Where a record begins.
+#[derive(Clone, Copy, Default)]
+struct Position {
+    /// The index into [`paths`].
+    file: usize,
+    offset: u64,
+}
+
 /// The content of the WAL at startup.
 #[derive(Default)]
 pub(crate) struct WalContent {
@@ -38,8 +46,8 @@ pub(crate) struct WalContent {
     pub(super) is_damaged: bool,
     /// Whether these are the original files rather than copies.
     pub(super) is_own: bool,
-    /// The file index and offset for the next record.
-    end: (usize, u64),
+    /// Where the next record goes: after the newest one.
+    end: Position,
 }
 
 impl WalContent {
@@ -57,36 +65,48 @@ impl WalContent {
                 Err(error) => return Err(error),
             }
         }
+
+        // Either file may be the newer one, and a reused file still has old records after its new ones.
         found.records.sort_by_key(|record| record.number);
-        let follow = |pair: &[Record]| pair[0].number + 1 == pair[1].number;
-        found.is_damaged |= missing == 1 || !found.records.windows(2).all(follow);
+        let has_gap = found.records.windows(2).any(|pair| pair[0].number + 1 != pair[1].number);
+        // A new log has neither file, so only the absence of one is damage.
+        found.is_damaged |= missing == 1 || has_gap;
         Ok(found)
     }
 
     fn scan_file(&mut self, file: usize, identity: &FileIdentity, content: &[u8]) {
-        let mut first = None;
-        let mut at = 0;
-        while at < content.len() {
-            let Some((record, length)) = Record::read(&content[at..]) else {
-                at += SECTOR;
+        let mut begins_with_record = false;
+        let mut offset = 0;
+        while offset < content.len() {
+            let Some((record, length)) = Record::read(&content[offset..]) else {
+                // Intact records may follow a damaged one, and each begins at a sector.
+                offset += SECTOR;
                 continue;
             };
-            first.get_or_insert(at);
-            at += length;
+            begins_with_record |= offset == 0;
+            offset += length;
             self.is_own &= record.file == *identity;
-            if self.records.iter().all(|other| other.number < record.number) {
-                self.end = (file, at as u64);
+            let is_newest = self.records.iter().all(|other| other.number < record.number);
+            if is_newest {
+                self.end = Position { file, offset: offset as u64 };
             }
             self.records.push(record);
         }
+
+        // A file is created with its full length in zeros, and is always written from its start.
         let is_used = content.iter().any(|byte| *byte != 0);
-        let begins = first == Some(0) || !is_used;
-        self.is_damaged |= !begins || (content.len() as u64) < FILE_LENGTH;
+        let is_truncated = (content.len() as u64) < FILE_LENGTH;
+        self.is_damaged |= (is_used && !begins_with_record) || is_truncated;
     }
 
     /// Whether records exist and belong to the adjacent database.
     pub(crate) fn is_valid(&self) -> bool {
         self.is_own && !self.records.is_empty()
+    }
+
+    /// The newest record, unless the files are copies, whose vote and position may be outdated.
+    pub(super) fn newest_own_record(&self) -> Option<&Record> {
+        if self.is_own { self.records.last() } else { None }
     }
 
     /// The last entry that the log has ever had, according to the records.
@@ -117,11 +137,13 @@ impl Wal {
         let paths = paths(log);
         let files = [open(&paths[0], keep_content)?, open(&paths[1], keep_content)?];
         let identities = [FileIdentity::of(&paths[0])?, FileIdentity::of(&paths[1])?];
+        // Syncing a new file does not make its name durable, so a power failure could lose it with all its records.
         if let Some(directory) = log.parent() {
             File::open(directory)?.sync_all()?;
         }
-        let (current, at) = if keep_content { found.end } else { (0, 0) };
-        let mut files = WalFiles { files, paths, identities, current, at, reserve };
+        let next = if keep_content { found.end } else { Position::default() };
+        let mut files = WalFiles { files, paths, identities, next, reserve };
+
         let (queue, records) = mpsc::channel::<(Record, OnDurable)>();
         let (durable, done) = mpsc::channel();
         thread::Builder::new().name("wal".into()).spawn(supervisor::finite_thread(
@@ -157,6 +179,7 @@ impl Wal {
     }
 }
 
+/// Opens or creates a file, and pads it with zeros to [`FILE_LENGTH`].
 fn open(path: &Path, keep_content: bool) -> io::Result<File> {
     let mut options = File::options();
     let file = options.read(true).write(true).create(true).truncate(!keep_content).open(path)?;
@@ -174,20 +197,19 @@ struct WalFiles {
     files: [File; 2],
     paths: [PathBuf; 2],
     identities: [FileIdentity; 2],
-    /// The index of the active file.
-    current: usize,
-    /// The offset of the next record.
-    at: u64,
+    next: Position,
     reserve: Arc<SpaceReserve>,
 }
 
 impl WalFiles {
     /// Retries until the disk accepts the record.
     fn write(&mut self, mut record: Record) {
-        if self.at >= FILE_LENGTH {
-            (self.current, self.at) = (1 - self.current, 0);
+        // A record is never split, so the last one in a file may extend it.
+        if self.next.offset >= FILE_LENGTH {
+            let other_file = 1 - self.next.file;
+            self.next = Position { file: other_file, offset: 0 };
         }
-        record.file = self.identities[self.current].clone();
+        record.file = self.identities[self.next.file].clone();
         let mut is_logged = false;
         while let Err(error) = self.try_write(&record) {
             if error.kind() == io::ErrorKind::StorageFull && self.reserve.release() {
@@ -197,7 +219,7 @@ impl WalFiles {
                 tracing::error!(
                     "cannot write to write-ahead log {}: {error}; this server cannot take part in the \
                      cluster until this is fixed; retrying; check whether the disk is full",
-                    self.paths[self.current].display(),
+                    self.paths[self.next.file].display(),
                 );
             }
             thread::sleep(RETRY_INTERVAL);
@@ -206,12 +228,13 @@ impl WalFiles {
 
     fn try_write(&mut self, record: &Record) -> io::Result<()> {
         let bytes = record.bytes()?;
-        let file = &self.files[self.current];
-        file.write_all_at(&bytes, self.at)?;
+        let file = &self.files[self.next.file];
+        file.write_all_at(&bytes, self.next.offset)?;
         let started = std::time::Instant::now();
         file.sync_data()?;
         METRICS.log_fsync.observe(started.elapsed().as_secs_f64());
-        self.at += bytes.len() as u64;
+        // Advance only now. A failed fsync may drop the data, so a retry must write it again in the same place.
+        self.next.offset += bytes.len() as u64;
         Ok(())
     }
 }

@@ -6,6 +6,7 @@ use std::io;
 use flate2::Crc;
 use serde::{Deserialize, Serialize};
 
+use super::append_queue::EncodedEntry;
 use super::database::LogChange;
 use super::file_identity::FileIdentity;
 use super::tables::{METADATA, Row};
@@ -15,8 +16,13 @@ use crate::raft::LogId;
 pub(super) const SECTOR: usize = 512;
 /// The first bytes of a record.
 const MAGIC: &[u8; 8] = b"ecclog1\n";
-/// The size of the magic, the checksum, the header length and the record length.
-const PREFIX: usize = 20;
+/// The offsets of the little-endian `u32` fields after the magic. The checksum covers all that follows it, except the
+/// padding.
+const CHECKSUM_AT: usize = 8;
+const HEADER_LENGTH_AT: usize = 12;
+const RECORD_LENGTH_AT: usize = 16;
+/// The offset of the header, which is the JSON of a [`Record`]. The content follows it.
+const HEADER_AT: usize = 20;
 
 /// One write, plus the metadata needed to identify this member if everything else is lost.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -47,41 +53,54 @@ pub(super) type NamedValue = (String, Vec<u8>);
 
 impl Record {
     pub(super) fn new(
-        (number, last): (u64, Option<LogId>),
+        number: u64,
+        last: Option<LogId>,
         change: LogChange<'_>,
         written: &[Row],
         member_metadata: &[NamedValue],
     ) -> Self {
-        let (removed, appended) = match change {
-            LogChange::None => (None, &[][..]),
-            LogChange::Append(entries) => (None, entries),
-            LogChange::Remove(from, to) => (Some((from, to)), &[][..]),
-        };
+        // The header has only the lengths, so `unpack` must take the values in the order in which they are added here.
         let mut content = Vec::new();
         let mut add = |value: &[u8]| {
             content.extend_from_slice(value);
             value.len()
         };
-        let entries = appended.iter().map(|(index, entry)| (*index, add(entry))).collect();
+
+        let mut removed = None;
+        let mut entries = Vec::new();
+        match change {
+            LogChange::None => {}
+            LogChange::Append(appended) => {
+                entries = appended.iter().map(|(index, entry)| (*index, add(entry))).collect();
+            }
+            LogChange::Remove(from, to) => removed = Some((from, to)),
+        }
+
         let mut metadata = Vec::new();
-        let mut rows = Vec::new();
-        let (metadata_rows, others): (Vec<&Row>, Vec<&Row>) =
-            written.iter().partition(|row| row.table == METADATA && row.value.is_some());
-        for row in metadata_rows {
-            metadata.push((row.key.clone(), row.value.as_deref().map_or(0, &mut add)));
+        let mut other_rows = Vec::new();
+        for row in written {
+            match &row.value {
+                Some(value) if row.table == METADATA => {
+                    metadata.push((row.key.clone(), add(value)))
+                }
+                _ => other_rows.push(row),
+            }
         }
         let member_metadata =
-            member_metadata.iter().map(|(name, value)| (name.clone(), add(value)));
-        let member_metadata = member_metadata.collect();
-        for row in others {
-            rows.push((row.table.clone(), row.key.clone(), row.value.as_deref().map(&mut add)));
+            member_metadata.iter().map(|(name, value)| (name.clone(), add(value))).collect();
+        let mut rows = Vec::new();
+        for row in other_rows {
+            let length = row.value.as_deref().map(&mut add);
+            rows.push((row.table.clone(), row.key.clone(), length));
         }
+
+        // The WAL's thread sets this, once it has chosen the file.
         let file = FileIdentity::default();
         Self { number, file, last, removed, entries, metadata, rows, member_metadata, content }
     }
 
-    /// The change to the entries, the rows written with it, and the metadata that defines this member.
-    pub(super) fn parts(&self) -> (RecordedChange, Vec<Row>, Vec<NamedValue>) {
+    /// Splits the content by the lengths in the header, in the order in which [`Self::new`] has joined it.
+    pub(super) fn unpack(&self) -> RecordedWrite {
         let mut rest = self.content.as_slice();
         let mut take = |length: &usize| {
             let (taken, left) = rest.split_at((*length).min(rest.len()));
@@ -91,65 +110,81 @@ impl Record {
         let entries = self.entries.iter().map(|(index, length)| (*index, take(length))).collect();
         let mut rows = Vec::new();
         for (name, length) in &self.metadata {
-            let table = METADATA.to_owned();
-            let key = name.clone();
-            rows.push(Row { table, key, value: Some(take(length)) });
+            let value = Some(take(length));
+            rows.push(Row { table: METADATA.to_owned(), key: name.clone(), value });
         }
-        let member_metadata =
-            self.member_metadata.iter().map(|(name, length)| (name.clone(), take(length)));
-        let member_metadata = member_metadata.collect();
+        let mut member_metadata = Vec::new();
+        for (name, length) in &self.member_metadata {
+            member_metadata.push((name.clone(), take(length)));
+        }
         for (table, key, length) in &self.rows {
-            let table = table.clone();
-            let key = key.clone();
-            rows.push(Row { table, key, value: length.as_ref().map(&mut take) });
+            let value = length.as_ref().map(&mut take);
+            rows.push(Row { table: table.clone(), key: key.clone(), value });
         }
-        (RecordedChange { removed: self.removed, entries }, rows, member_metadata)
+        RecordedWrite { removed: self.removed, entries, rows, member_metadata }
     }
 
     /// Encodes the record, padded to a multiple of the sector size.
     pub(super) fn bytes(&self) -> io::Result<Vec<u8>> {
-        let head = serde_json::to_vec(self)?;
-        let length = PREFIX + head.len() + self.content.len();
-        let mut bytes = Vec::with_capacity(length.next_multiple_of(SECTOR));
+        let header = serde_json::to_vec(self)?;
+        let length = HEADER_AT + header.len() + self.content.len();
+        // If records shared a sector, a torn write could damage one that is already acknowledged.
+        let padded_length = length.next_multiple_of(SECTOR);
+
+        let mut bytes = Vec::with_capacity(padded_length);
         bytes.extend_from_slice(MAGIC);
-        bytes.extend_from_slice(&[0; 4]);
-        for length in [head.len(), length] {
-            let length = u32::try_from(length).map_err(io::Error::other)?;
-            bytes.extend_from_slice(&length.to_le_bytes());
-        }
-        bytes.extend_from_slice(&head);
+        bytes.resize(HEADER_AT, 0);
+        bytes.extend_from_slice(&header);
         bytes.extend_from_slice(&self.content);
-        let sum = crc32(&bytes[12..]);
-        bytes[8..12].copy_from_slice(&sum.to_le_bytes());
-        bytes.resize(length.next_multiple_of(SECTOR), 0);
+
+        write_u32(&mut bytes, HEADER_LENGTH_AT, header.len().try_into().map_err(io::Error::other)?);
+        write_u32(&mut bytes, RECORD_LENGTH_AT, length.try_into().map_err(io::Error::other)?);
+        let checksum = crc32(&bytes[HEADER_LENGTH_AT..]);
+        write_u32(&mut bytes, CHECKSUM_AT, checksum);
+        bytes.resize(padded_length, 0);
         Ok(bytes)
     }
 
     /// Decodes the record at the start of `bytes`, if it is intact. Also returns its padded length.
     pub(super) fn read(bytes: &[u8]) -> Option<(Self, usize)> {
-        let rest = bytes.strip_prefix(MAGIC)?;
-        let number = |at: usize| Some(u32::from_le_bytes(*rest.get(at..)?.first_chunk()?));
-        let sum = number(0)?;
-        let head = number(4)? as usize;
-        let length = number(8)? as usize;
-        let all = bytes.get(12..length)?;
-        let content = PREFIX.checked_add(head)?;
-        if crc32(all) != sum || content > length {
+        if !bytes.starts_with(MAGIC) {
             return None;
         }
-        let mut record: Self = serde_json::from_slice(&bytes[PREFIX..content]).ok()?;
-        record.content = bytes[content..length].to_vec();
+        let checksum = read_u32(bytes, CHECKSUM_AT)?;
+        let header_length = read_u32(bytes, HEADER_LENGTH_AT)? as usize;
+        let length = read_u32(bytes, RECORD_LENGTH_AT)? as usize;
+
+        // The lengths may be damaged too, so they are checked before they are used as indexes.
+        let covered = bytes.get(HEADER_LENGTH_AT..length)?;
+        let content_at = HEADER_AT.checked_add(header_length)?;
+        if crc32(covered) != checksum || content_at > length {
+            return None;
+        }
+
+        let mut record: Self = serde_json::from_slice(&bytes[HEADER_AT..content_at]).ok()?;
+        record.content = bytes[content_at..length].to_vec();
         Some((record, length.next_multiple_of(SECTOR)))
     }
 }
 
-/// An owned [`LogChange`], read from a record.
-pub(super) struct RecordedChange {
-    pub(super) removed: Option<(u64, u64)>,
-    pub(super) entries: Vec<(u64, Vec<u8>)>,
+fn read_u32(bytes: &[u8], offset: usize) -> Option<u32> {
+    Some(u32::from_le_bytes(*bytes.get(offset..)?.first_chunk()?))
 }
 
-impl RecordedChange {
+fn write_u32(bytes: &mut [u8], offset: usize, value: u32) {
+    bytes[offset..offset + size_of::<u32>()].copy_from_slice(&value.to_le_bytes());
+}
+
+/// The content of a [`Record`].
+pub(super) struct RecordedWrite {
+    removed: Option<(u64, u64)>,
+    pub(super) entries: Vec<EncodedEntry>,
+    pub(super) rows: Vec<Row>,
+    /// The identity and the vote as of this write, whether or not it has changed them.
+    pub(super) member_metadata: Vec<NamedValue>,
+}
+
+impl RecordedWrite {
     pub(super) fn change(&self) -> LogChange<'_> {
         match self.removed {
             Some((from, to)) => LogChange::Remove(from, to),
@@ -183,7 +218,7 @@ mod tests {
             row("some", "a", Some("1")),
             row("some", "b", None),
         ];
-        Record::new((4, None), LogChange::Append(&entries), &rows, &member_metadata)
+        Record::new(4, None, LogChange::Append(&entries), &rows, &member_metadata)
     }
 
     #[test]
@@ -192,8 +227,8 @@ mod tests {
         assert_eq!(bytes.len() % SECTOR, 0);
         let (read, length) = Record::read(&bytes).unwrap();
         assert_eq!((&read, length), (&record(), bytes.len()));
-        let (done, rows, member_metadata) = read.parts();
-        assert_eq!(done.entries, [(7, vec![b'a'; 600]), (8, vec![b'b'; 3])]);
+        let RecordedWrite { entries, rows, member_metadata, .. } = read.unpack();
+        assert_eq!(entries, [(7, vec![b'a'; 600]), (8, vec![b'b'; 3])]);
         let written = [row("facts", "vote", Some("you")), row("some", "a", Some("1"))];
         assert_eq!(rows, [&written[..], &[row("some", "b", None)]].concat());
         assert_eq!(member_metadata[0], ("self".to_owned(), b"me".to_vec()));

@@ -6,11 +6,11 @@ use std::ops::Deref;
 use ecconfigd_state::State;
 use serde::{Deserialize, Serialize};
 
-use crate::log::{APPLIED, Database, Row};
+use crate::log::{APPLIED, Database, RAFT_STATE, Row};
 use crate::raft::{LogId, Membership};
 
-/// The table and key of the membership row.
-pub(crate) const MEMBERSHIP: (&str, &str) = ("state", "membership");
+/// The key in [`RAFT_STATE`] for the applied membership.
+pub(crate) const MEMBERSHIP: &str = "membership";
 
 /// The state as of one log entry.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -53,17 +53,17 @@ impl AppliedState {
     /// If this version cannot deserialize a row.
     pub(crate) fn load(database: &Database) -> io::Result<Self> {
         Ok(Self {
-            applied: database.row(APPLIED)?.flatten(),
-            membership: database.row(MEMBERSHIP)?.unwrap_or_default(),
+            applied: database.row(RAFT_STATE, APPLIED)?.flatten(),
+            membership: database.row(RAFT_STATE, MEMBERSHIP)?.unwrap_or_default(),
             state: State::from_rows(|table| database.rows(table))?,
         })
     }
 
     /// The rows that differ from `before`, from which this state was derived.
     pub(super) fn take_changed(&mut self, before: &Self) -> io::Result<Vec<Row>> {
-        let mut rows = vec![Row::new(APPLIED.0, APPLIED.1, Some(&self.applied))?];
+        let mut rows = vec![Row::new(RAFT_STATE, APPLIED, Some(&self.applied))?];
         if self.membership != before.membership {
-            rows.push(Row::new(MEMBERSHIP.0, MEMBERSHIP.1, Some(&self.membership))?);
+            rows.push(Row::new(RAFT_STATE, MEMBERSHIP, Some(&self.membership))?);
         }
         rows.extend(self.state.take_changed_rows()?);
         Ok(rows)
