@@ -295,7 +295,9 @@ impl Log {
     /// # Errors
     /// If there is no quorum.
     pub async fn require_quorum(&self) -> Result<(), Error> {
-        self.catch_up().await.map_err(|_| submit::no_quorum(&self.member, false))
+        self.catch_up()
+            .await
+            .map_err(|_| submit::no_quorum(&self.member, submit::Delivery::NotSent))
     }
 
     /// The TLS configuration for connections from members and from local subcommands.

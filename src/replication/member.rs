@@ -179,7 +179,7 @@ impl Member {
     }
 
     pub(super) fn applied_index(&self) -> u64 {
-        self.machine.state.current().applied.map_or(0, |id| id.index)
+        self.machine.state.current().applied_index()
     }
 
     pub(super) fn impairment(&self) -> Option<Impairment> {

@@ -106,6 +106,14 @@ impl SubclusterChange {
         }
     }
 
+    /// The updates of [`Self::transaction`]; empty for other operations.
+    pub fn updates(&self) -> &[RefUpdate] {
+        match self.transaction() {
+            Some(transaction) => &transaction.updates,
+            None => &[],
+        }
+    }
+
     /// The name of the pack with the change's new objects, if there are any.
     pub fn pack(&self) -> Option<&str> {
         self.transaction()?.pack.as_deref()

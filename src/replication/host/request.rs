@@ -140,7 +140,7 @@ async fn change(
 }
 
 async fn require_quorum(local: &Member) -> Result<(), Error> {
-    local.catch_up().await.map_err(|_| submit::no_quorum(local, false))
+    local.catch_up().await.map_err(|_| submit::no_quorum(local, submit::Delivery::NotSent))
 }
 
 fn encode(result: Result<impl Serialize, Error>) -> io::Result<Vec<u8>> {

@@ -51,7 +51,10 @@ pub(crate) fn new_proposal(
     command: Command,
 ) -> io::Result<Proposal> {
     let Submission { authority, intent, id, .. } = submission;
-    let id = id.map_or_else(|| new_request_id(local), Ok)?;
+    let id = match id {
+        Some(id) => id,
+        None => new_request_id(local)?,
+    };
     let events = describe(&local.machine.state.current(), &command, intent);
     Ok(Proposal::new(LogRequest { id, authority, events, command }))
 }
@@ -60,6 +63,7 @@ pub(crate) fn new_proposal(
 fn log_events(Authority { who, from, .. }: &Authority, events: &[AuditEvent]) {
     // A line for each file that a node saves would flood the journal.
     for event in events.iter().filter(|event| event.sender.is_none()) {
+        // Clients choose parts of the text, and a line feed would let them forge a log line.
         let text = format!("{who} {} from {from}", event.what).replace(char::is_control, " ");
         tracing::info!(account = who, client = from, "{text}");
     }
@@ -72,9 +76,13 @@ pub(crate) fn propose(
     changes: &[(&SubclusterChange, Option<&Quarantine>)],
 ) -> Result<Vec<Applied>, Error> {
     if local.is_standalone() {
-        changes.iter().try_for_each(|(change, _)| check_for_manual_changes(local, change))?;
+        for (change, _) in changes {
+            check_for_manual_changes(local, change)?;
+        }
     }
+    // Reject the change now if the disk is full. Once it is appended, its write can only be retried.
     local.machine.state.reserve_space()?;
+
     let store = &local.machine.store;
     let command = Command::ChangeSubclusters {
         changes: changes.iter().map(|(change, _)| (*change).clone()).collect(),
@@ -86,19 +94,12 @@ pub(crate) fn propose(
         transitions: submission.transitions.clone(),
     };
     let mut proposal = new_proposal(local, submission.clone(), command)?;
-    let mut large = Vec::new();
-    for quarantine in changes.iter().filter_map(|(_, quarantine)| *quarantine) {
-        let Some(name) = quarantine.pack() else { continue };
-        match InlinePack::of(quarantine)? {
-            Some(pack) => _ = proposal.packs.insert(name.to_owned(), pack),
-            None => {
-                local.machine.inbox.store(quarantine)?;
-                large.push(name);
-            }
-        }
-    }
+    let quarantines = changes.iter().filter_map(|(_, quarantine)| *quarantine);
+    let large_packs = attach_packs(local, &mut proposal, quarantines)?;
+
     let committed = async {
-        for pack in large {
+        // The packs go first. A committed entry whose pack is lost with this member would block all later entries.
+        for pack in large_packs {
             send_pack(local, pack).await?;
         }
         match pinned_elsewhere(local, &proposal.request.command) {
@@ -107,6 +108,7 @@ pub(crate) fn propose(
         }
     };
     let result = local.runtime.block_on(local.until_stopped(committed));
+
     // The use cases log what happens to references and overrides, in more detail.
     if result.is_ok() {
         log_events(&submission.authority, &submission.intent);
@@ -120,6 +122,25 @@ pub(crate) fn propose(
         adopt_blocking(local);
     }
     result
+}
+
+/// Puts small packs into the proposal, and large ones into the inbox. Returns the names of the large ones. Blocks.
+fn attach_packs<'a>(
+    local: &Member,
+    proposal: &mut Proposal,
+    quarantines: impl Iterator<Item = &'a Quarantine>,
+) -> Result<Vec<&'a str>, Error> {
+    let mut large = Vec::new();
+    for quarantine in quarantines {
+        let Some(name) = quarantine.pack() else { continue };
+        if let Some(pack) = InlinePack::of(quarantine)? {
+            proposal.packs.insert(name.to_owned(), pack);
+        } else {
+            local.machine.inbox.store(quarantine)?;
+            large.push(name);
+        }
+    }
+    Ok(large)
 }
 
 /// The other member that a subcluster in a command is pinned to, if any.
@@ -147,7 +168,7 @@ async fn forward(
     let Ok(response) = response.inspect_err(log_failure) else {
         // Only the response may be lost. The log returns that outcome, or else rejects the request permanently.
         return submit_and_wait(local, proposal).await.map_err(|error| match error {
-            Error::Unreplicated(_) => no_quorum(local, true),
+            Error::Unreplicated(_) => no_quorum(local, Delivery::MaybeSent),
             other => other,
         });
     };
@@ -184,6 +205,7 @@ pub(crate) async fn submit(
 
 /// Returns as soon as readers on this member see the change.
 async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Applied>, Error> {
+    // Register first, because the entry may be applied here before the leader responds.
     let pending = local.machine.pending.register(proposal.request.id.nonce);
     let committed = async { commit(local, proposal).await.map(|(result, _index)| result) };
     pending.outcome(committed).await?.into_result()
@@ -193,10 +215,13 @@ async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Appli
 async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u64), Error> {
     tracing::trace!("submitting a request by {}", proposal.request.authority.who);
     let _pending = METRICS.pending_proposal();
-    let mut is_sent = false;
-    let committed = async {
+    let mut delivery = Delivery::NotSent;
+    // Every attempt has the same request ID, so the command takes effect at most once.
+    let attempts = async {
         loop {
-            is_sent |= local.leader().is_some();
+            if local.leader().is_some() {
+                delivery = Delivery::MaybeSent;
+            }
             match submit_once(local, &proposal).await {
                 Some(committed) => return committed,
                 None => sleep(RETRY_INTERVAL).await,
@@ -204,13 +229,15 @@ async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u6
         }
     };
     let committed = tokio::select! {
-        committed = timeout(COMMIT_TIMEOUT, committed) => committed.ok(),
+        committed = timeout(COMMIT_TIMEOUT, attempts) => committed.ok(),
         () = leader_timeout(local) => None,
     };
-    let (outcome, index) = committed.ok_or_else(|| {
+    let Some((outcome, index)) = committed else {
         METRICS.proposals_failed.inc();
-        no_quorum(local, is_sent)
-    })?;
+        return Err(no_quorum(local, delivery));
+    };
+
+    // Otherwise the client's next read from this member could miss its own change.
     wait_applied_within(local, index, APPLY_TIMEOUT).await;
     Ok((outcome, index))
 }
@@ -226,6 +253,7 @@ async fn leader_timeout(local: &Member) {
     }
 }
 
+/// Returns the entry's result and index. After `None`, the entry may or may not be in the log.
 async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResult, u64)> {
     let response = match local.leader()? {
         (id, _) if id == local.id => append(local, proposal.clone()).await.ok()?,
@@ -251,10 +279,13 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
         return Ok(Proposed::NotLeader(None));
     };
     proposal.time = time;
+
+    // The gate is held only until the entry is queued. Whoever closes it waits for the queued entries to be applied.
     let gate = local.leadership.append_gate.read().await;
     let (responder, appended) = ProgressResponder::complete_only();
     local.raft.client_write_ff(proposal, Some(responder)).await.map_err(|e| closed(&e))?;
     drop(gate);
+
     let applied = tokio::select! {
         biased;
         applied = appended => applied.map_err(|e| closed(&e))?,
@@ -334,11 +365,13 @@ async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
             (is_voter, stored)
         });
     }
-    let mut have = 0;
-    while 2 * have <= voters {
+
+    // Learners get the pack too, but only a majority of the voters overlaps with every later quorum.
+    let mut voters_with_pack = 0;
+    while 2 * voters_with_pack <= voters {
         match storing.join_next().await {
-            None => return Err(no_quorum(local, false)),
-            Some(Ok((is_voter, Ok(())))) => have += is_voter as usize,
+            None => return Err(no_quorum(local, Delivery::NotSent)),
+            Some(Ok((is_voter, Ok(())))) => voters_with_pack += usize::from(is_voter),
             Some(Ok((_, Err(error)))) => log_failure(&error),
             Some(Err(_)) => {}
         }
@@ -352,15 +385,24 @@ fn log_failure(error: &PeerError) {
     tracing::debug!("cannot send a change to a member: {error}");
 }
 
-/// `is_sent` indicates whether the change may have reached another member. Scripts match the words "may or may not".
-pub(crate) fn no_quorum(local: &Member, is_sent: bool) -> Error {
-    let (error, outcome): (fn(String) -> Error, _) = if is_sent {
-        (
-            Error::OutcomeUnknown,
-            "the change may or may not have been committed; check before you retry",
-        )
-    } else {
-        (Error::Unreplicated, "nothing was changed")
+/// Whether a change may have reached a leader, which could still commit it.
+#[derive(Clone, Copy)]
+pub(crate) enum Delivery {
+    NotSent,
+    MaybeSent,
+}
+
+/// The error for a change that no quorum has confirmed. Scripts match the words "may or may not".
+pub(crate) fn no_quorum(local: &Member, delivery: Delivery) -> Error {
+    let outcome = match delivery {
+        Delivery::NotSent => "nothing was changed",
+        Delivery::MaybeSent => {
+            "the change may or may not have been committed; check before you retry"
+        }
+    };
+    let error = match delivery {
+        Delivery::NotSent => Error::Unreplicated,
+        Delivery::MaybeSent => Error::OutcomeUnknown,
     };
     // The other members may well have a quorum.
     if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck | Impairment::CutOff)) =
@@ -380,6 +422,7 @@ pub(crate) fn import(
     mut submission: Submission,
     history: ImportedHistory,
 ) -> Result<(), Error> {
+    // Read the generation before the rules, so that the entry is rejected if they change in between.
     submission.authority.rules = Some(local.machine.state.current().rules_generation());
     history.authorize(&local.machine.store)?;
     let (change, quarantine) = prepare::import(&local.machine.store, history)?;

@@ -62,24 +62,24 @@ impl StateMachine {
             Outcome::Applied => {}
             Outcome::AlreadyApplied => return self.result_of_retry(proposal).await,
             Outcome::Rejected(rejection) => {
+                // The state stores the rejection, so that a retry gets the same outcome.
                 *state = next;
                 return CommandResult::Rejected(rejection);
             }
         }
+
         // No repository may change while the pack for another is still being fetched.
         for change in proposal.request.command.subcluster_changes().iter().skip(1) {
             self.fetch_pack(proposal, change).await;
         }
-        let changed = effects.iter().filter_map(|effect| match effect {
-            Effect::ChangeRepository(change) => Some(change.subcluster.as_str()),
-            _ => None,
-        });
-        let changed: Vec<&str> = changed.collect();
-        let _hold = (changed.len() > 1).then(|| SnapshotHold::new(&self.store, changed));
+        let _hold = self.hold_snapshots_if_joint(&effects);
+
         let mut applied = Vec::new();
         let mut abandoned = None;
         for effect in effects {
             if let Effect::RemoveRepository(_) = effect {
+                // Record the deletion first, or a grant for the subcluster would briefly apply to directories with
+                // its name.
                 self.store.set_deleted(&next);
             }
             match self.perform_effect(effect, proposal, attempt).await {
@@ -88,8 +88,10 @@ impl StateMachine {
                 // This repository is missing or beyond repair, but the others may already have the change.
                 Err(result) => abandoned = Some(result),
             }
+            // Giving up after the first effect would leave half of the command in place.
             attempt.may_abort = false;
         }
+
         let result = match abandoned {
             None => CommandResult::Applied(applied),
             Some(result) if applied.is_empty() => result,
@@ -99,6 +101,18 @@ impl StateMachine {
         // joint commit would otherwise be stale, and with it every later commit to the intact repository.
         *state = next;
         result
+    }
+
+    /// If several repositories change, readers keep their earlier snapshots until the hold is dropped. They would
+    /// otherwise see half of a joint commit.
+    fn hold_snapshots_if_joint(&self, effects: &[Effect]) -> Option<SnapshotHold<'_>> {
+        let mut changed = Vec::new();
+        for effect in effects {
+            if let Effect::ChangeRepository(change) = effect {
+                changed.push(change.subcluster.as_str());
+            }
+        }
+        (changed.len() > 1).then(|| SnapshotHold::new(&self.store, changed))
     }
 
     /// Looks up the revisions that an earlier entry for this request has created.
@@ -122,20 +136,19 @@ impl StateMachine {
                 let inline = proposal.inline_pack(&change).cloned();
                 let work =
                     move |this: &Self| this.change_repository(&own, inline.as_ref(), attempt);
-                let name = Some(change.subcluster.as_str());
-                self.retry(name, Some((proposal, &change)), attempt, work).await.map(Some)
+                self.retry(proposal, Some(&change), attempt, work).await.map(Some)
             }
             Effect::RemoveRepository(name) => {
                 let work = move |this: &Self| this.store.remove(&name);
-                self.retry(None, None, attempt, work).await.map(|()| None)
+                self.retry(proposal, None, attempt, work).await.map(|()| None)
             }
             Effect::AppendAudit(AuditAppend { file, offset, text }) => {
                 let work = move |this: &Self| {
-                    Ok(this
-                        .state
-                        .with_reserve(|| this.audit.write(&file, offset, text.as_bytes()))?)
+                    // A revocation must get its record even if the disk is full.
+                    let write = || this.audit.write(&file, offset, text.as_bytes());
+                    Ok(this.state.with_reserve(write)?)
                 };
-                self.retry(None, None, attempt, work).await.map(|()| None)
+                self.retry(proposal, None, attempt, work).await.map(|()| None)
             }
             Effect::ReportDropped(notification) => {
                 tracing::error!(
@@ -148,24 +161,26 @@ impl StateMachine {
         }
     }
 
-    /// Runs blocking work until it succeeds. Between attempts it repairs the repository of `subcluster` and fetches
-    /// the pack of `needs_pack`. The error is the result of an abandoned command.
+    /// Runs blocking work until it succeeds, because a member that skipped a committed entry would differ from the
+    /// others. If the work applies a `change`, its pack is fetched and its repository repaired between attempts. The
+    /// error is the result of an abandoned command.
     async fn retry<T: Send + 'static>(
         &self,
-        subcluster: Option<&str>,
-        needs_pack: Option<(&Proposal, &SubclusterChange)>,
+        proposal: &Proposal,
+        change: Option<&SubclusterChange>,
         attempt: Attempt,
         work: impl FnOnce(&Self) -> Result<T, Error> + Clone + Send + 'static,
     ) -> Result<T, CommandResult> {
         let mut is_logged = false;
         let mut retries = RetrySchedule::default();
         let result = loop {
-            if let Some((proposal, change)) = needs_pack {
+            if let Some(change) = change {
                 self.fetch_pack(proposal, change).await;
             }
             let this = self.clone();
             let work = work.clone();
             let done = task::spawn_blocking(move || work(&this)).await;
+
             // A repair cannot fix a full disk. It would also undo what readers have seen, because after a restart
             // the references may be ahead of the state.
             let is_disk_full = matches!(done, Ok(Err(Error::DiskFull | Error::DiskReadOnly)));
@@ -184,29 +199,29 @@ impl StateMachine {
                 Ok(Err(error)) => chain(&error),
                 Err(panicked) => panicked.to_string(),
             };
+
             self.state.set_stuck(true);
-            if let Some(name) = subcluster.filter(|_| !is_disk_full && retries.is_due()) {
-                if let Some((_, change)) = needs_pack.filter(|_| !self.is_only_member()) {
+            if let Some(change) = change
+                && !is_disk_full
+                && retries.start_if_due()
+            {
+                let name = change.subcluster.as_str();
+                // Without other members, the pack could not be fetched again.
+                if !self.is_only_member() {
                     self.discard_damaged_pack(change).await;
                 }
                 match self.repair(name).await {
+                    // The first repair may well have fixed it, so retry before logging an error.
                     Ok(()) if retries.is_first() => continue,
                     Ok(()) => {}
-                    // An administrator must restore the repository. Do not block the other subclusters meanwhile.
-                    Err(other) if self.is_only_member() && other.is_broken() => {
-                        tracing::error!(
-                            subcluster = name,
-                            "cannot replay the latest changes of subcluster {name} from the replication log \
-                             because its repository is damaged: {}",
-                            chain(&other),
-                        );
-                        self.obstacles.send_replace(Some(ApplyObstacle::Local(chain(&other))));
-                        self.store.reopen(name);
+                    Err(damage) if self.is_only_member() && damage.is_broken() => {
+                        self.abandon_repository(name, &damage);
                         break Err(CommandResult::Failed);
                     }
-                    Err(other) => error = format!("{error}; {}", chain(&other)),
+                    Err(cause) => error = format!("{error}; {}", chain(&cause)),
                 }
             }
+
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
                     "cannot apply a committed change on this host, which blocks all later changes; retrying: \
@@ -222,6 +237,18 @@ impl StateMachine {
         };
         self.state.set_stuck(false);
         result
+    }
+
+    /// Gives up on a repository that an administrator must restore, so that it does not block the other subclusters.
+    fn abandon_repository(&self, name: &str, damage: &Error) {
+        tracing::error!(
+            subcluster = name,
+            "cannot replay the latest changes of subcluster {name} from the replication log \
+             because its repository is damaged: {}",
+            chain(damage),
+        );
+        self.obstacles.send_replace(Some(ApplyObstacle::Local(chain(damage))));
+        self.store.reopen(name);
     }
 
     /// Whether this server is the only member, so that no other can supply missing data.
@@ -245,6 +272,7 @@ impl StateMachine {
                 return Err(Error::Corrupt("some of its git objects are missing".into()));
             }
         }
+
         let quarantine = match (change.pack(), inline) {
             (Some(pack), Some(inline)) => Some(Quarantine::from_inline(inline, pack)?),
             (Some(pack), None) => self.inbox.find(pack),
@@ -283,7 +311,7 @@ impl StateMachine {
         change: &SubclusterChange,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let updates = change.transaction().into_iter().flat_map(|transaction| &transaction.updates);
+        let updates = change.updates().iter();
         let refs: Vec<_> = updates.map(|update| (update.name.clone(), update.new)).collect();
         let overrides = change.transaction().map(RefTransaction::initial_overrides);
         let overrides = overrides.unwrap_or_default();
@@ -312,7 +340,8 @@ impl StateMachine {
         let is_interrupted = |entry: &RaftEntry| {
             let EntryPayload::Normal(proposal) = &entry.payload else { return false };
             let changes = proposal.request.command.subcluster_changes();
-            changes.len() > 1 && changes.iter().any(|it| self.is_in_history(it).unwrap_or(false))
+            changes.len() > 1
+                && changes.iter().any(|change| self.is_in_history(change).unwrap_or(false))
         };
         let last = self.state.unapplied_entries()?.into_iter().rfind(is_interrupted);
         Ok(last.map_or(0, |entry| entry.log_id.index))
@@ -348,7 +377,8 @@ struct RetrySchedule {
 }
 
 impl RetrySchedule {
-    fn is_due(&mut self) -> bool {
+    /// Returns whether a check is due, and if so schedules the next one.
+    fn start_if_due(&mut self) -> bool {
         let now = Instant::now();
         if self.next.is_some_and(|next| now < next) {
             return false;

@@ -93,6 +93,7 @@ impl StateMachine {
         }
     }
 
+    /// Writes a checkpoint shortly after each change. Ends if one fails, because all later ones would fail too.
     pub(crate) async fn checkpoint_loop(self) {
         loop {
             self.state.advanced().await;
@@ -134,42 +135,45 @@ impl StateMachine {
         let _lock = self.apply_lock.lock().await;
         let mut state = (*self.state.current()).clone();
         state.applied = Some(log_id);
-        // Earlier entries cannot be replayed without the repository, and a replayed deletion must not hit a later
-        // subcluster of the same name. So a deletion gets a checkpoint before and after it.
-        let mut is_deletion = false;
-        // A replayed creation resets the references, so readers would lose sight of later commits.
-        let mut is_creation = false;
-        // After a restart, a new member that is missing from its saved membership would seem to be removed.
-        let is_membership = matches!(payload, EntryPayload::Membership(_));
+
         let mut result = CommandResult::Applied(Vec::new());
+        let mut needs_checkpoint = false;
         match payload {
             EntryPayload::Blank => {}
             EntryPayload::Membership(membership) => {
                 state.membership = StoredMembership::new(Some(log_id), membership);
+                // After a restart, a new member that is missing from its saved membership would seem to be removed.
+                needs_checkpoint = true;
             }
             EntryPayload::Normal(proposal) => {
-                is_deletion = matches!(proposal.request.command, Command::DeleteSubcluster { .. });
-                let changes = proposal.request.command.subcluster_changes();
-                is_creation =
-                    changes.iter().any(|change| matches!(change.change, Operation::Create(_)));
-                if is_deletion {
+                let command = &proposal.request.command;
+                if matches!(command, Command::DeleteSubcluster { .. }) {
+                    // Earlier entries cannot be replayed without the repository.
                     self.checkpoint().await?;
+                    // A replayed deletion could hit a later subcluster of the same name.
+                    needs_checkpoint = true;
                 }
+                // A replayed creation resets the references, so readers would lose sight of later commits.
+                needs_checkpoint |= creates_subcluster(command);
+
                 let is_replay = self.state.may_be_applied(&log_id);
                 result =
                     self.apply_entry(&mut state.state, log_id.index, &proposal, is_replay).await;
+                // An abandoned command must not take effect when the log is replayed.
+                needs_checkpoint |= result == CommandResult::Failed;
             }
         }
-        // An abandoned command must not take effect when the log is replayed.
-        let has_failed = result == CommandResult::Failed;
+
         self.store.set_deleted(&state);
         let changes_credentials = self.state.advance(state)?;
         self.committed.note_applied(log_id.index);
-        let is_due =
-            changes_credentials || has_failed || is_deletion || is_creation || is_membership;
-        if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
+
+        // After a crash, an old password would be valid again until the entry is replayed.
+        needs_checkpoint |= changes_credentials;
+        if needs_checkpoint || self.state.unsaved_entries() >= MAX_UNSAVED {
             self.checkpoint().await?;
         }
+        // If a checkpoint has failed in the background, this error stops the server.
         self.state.check_sync_failure()?;
         Ok(result)
     }
@@ -183,17 +187,20 @@ impl StateMachine {
     /// Installs a snapshot whose objects have already been fetched. Blocks.
     fn install(&self, meta: SnapshotMeta, state: State) -> io::Result<()> {
         let subclusters = state.subcluster_states();
-        let hold = SnapshotHold::new(&self.store, subclusters.iter().map(|s| s.name.as_str()));
+        // The repositories change one by one, and readers must not see half of a joint commit.
+        let names = subclusters.iter().map(|subcluster| subcluster.name.as_str());
+        let hold = SnapshotHold::new(&self.store, names);
         for SubclusterState { name, refs, overrides } in &subclusters {
-            let restored = repair::restore(&self.store, name, refs, &stored_overrides(overrides))
-                .or_else(|_| {
-                    repair::isolate_corrupt_files(&self.store, name)?;
-                    repair::bring_online(&self.store, name, refs, &stored_overrides(overrides))
-                        .map(drop)
-                });
-            restored.map_err(io::Error::other)?;
+            let overrides = stored_overrides(overrides);
+            if repair::restore(&self.store, name, refs, &overrides).is_err() {
+                // The repository may be damaged.
+                repair::isolate_corrupt_files(&self.store, name).map_err(io::Error::other)?;
+                repair::bring_online(&self.store, name, refs, &overrides)
+                    .map_err(io::Error::other)?;
+            }
         }
         drop(hold);
+
         self.store.set_deleted(&state);
         // Remove the subclusters that were deleted while this server was behind.
         for name in
@@ -201,11 +208,17 @@ impl StateMachine {
         {
             self.store.remove(name).map_err(io::Error::other)?;
         }
+
+        // Sync before the state is saved, because this log has no entries from which to replay these changes.
         self.store.sync().map_err(io::Error::other)?;
         let applied = meta.last_log_id;
         let membership = meta.last_membership;
         self.state.put(AppliedState { applied, membership, state })
     }
+}
+
+fn creates_subcluster(command: &Command) -> bool {
+    command.subcluster_changes().iter().any(|change| matches!(change.change, Operation::Create(_)))
 }
 
 impl RaftStateMachine<Types> for StateMachine {

@@ -11,9 +11,16 @@ use crate::raft::{LogId, MemberInfo, Membership};
 #[derive(Debug, Default)]
 pub(super) struct AnnouncedMembers {
     members: Vec<MemberInfo>,
-    /// When the list expires, and the local membership for which it is valid. `None` on a server that is not a member
-    /// yet, which trusts the latest list indefinitely.
-    until: Option<(Instant, Option<LogId>)>,
+    /// `None` on a server that is not a member yet, which trusts the latest list indefinitely.
+    until: Option<Validity>,
+}
+
+/// Limits a member's trust in a list, which would otherwise keep authorizing servers that have since been removed.
+#[derive(Clone, Copy, Debug)]
+struct Validity {
+    end: Instant,
+    /// The newest local membership when the list was requested.
+    membership: Option<LogId>,
 }
 
 impl StateStore {
@@ -42,7 +49,7 @@ impl StateStore {
         newest: Option<LogId>,
         members: Vec<MemberInfo>,
     ) {
-        let until = Some((end, newest));
+        let until = Some(Validity { end, membership: newest });
         self.announced.store(Arc::new(AnnouncedMembers { members, until }));
     }
 
@@ -51,9 +58,14 @@ impl StateStore {
         let announced = self.announced.load();
         let is_valid = match announced.until {
             None => !self.is_member(),
-            Some((end, at)) => at == *newest.log_id() && Instant::now() < end,
+            Some(Validity { end, membership }) => {
+                membership == *newest.log_id() && Instant::now() < end
+            }
         };
-        announced.members.iter().find(|member| is_valid && member.key == key).cloned()
+        if !is_valid {
+            return None;
+        }
+        announced.members.iter().find(|member| member.key == key).cloned()
     }
 
     /// Whether this server is in the applied membership.

@@ -15,7 +15,11 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 impl StateMachine {
     /// Waits until the pack of one of an entry's changes is available locally.
     pub(super) async fn fetch_pack(&self, proposal: &Proposal, change: &SubclusterChange) {
-        let (Some(pack), None) = (change.pack(), proposal.inline_pack(change)) else { return };
+        let Some(pack) = change.pack() else { return };
+        if proposal.inline_pack(change).is_some() {
+            return;
+        }
+
         let mut is_logged = false;
         while let Some(obstacle) = self.pack_obstacle(change).await {
             if self.peers.fetch_pack(&self.state.members(), pack, &self.inbox).await
@@ -44,7 +48,7 @@ impl StateMachine {
         if !matches!(self.store.get_if_open(&name), Some(Ok(_))) {
             return false;
         }
-        let updates = change.transaction().into_iter().flat_map(|transaction| &transaction.updates);
+        let updates = change.updates().iter();
         let refs = updates
             .filter(|update| !update.new.is_zero())
             .map(|update| (update.name.clone(), update.new))

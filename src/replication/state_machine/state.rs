@@ -59,6 +59,11 @@ impl AppliedState {
         })
     }
 
+    /// The index of the last applied entry; 0 if there is none.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.applied.map_or(0, |id| id.index)
+    }
+
     /// The rows that differ from `before`, from which this state was derived.
     pub(super) fn take_changed(&mut self, before: &Self) -> io::Result<Vec<Row>> {
         let mut rows = vec![Row::new(RAFT_STATE, APPLIED, Some(&self.applied))?];

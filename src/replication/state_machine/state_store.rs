@@ -23,9 +23,10 @@ pub(crate) struct StateStore {
     pub(super) id: u64,
     pub(super) announced: ArcSwap<AnnouncedMembers>,
     members_changed: watch::Sender<()>,
+    /// The end of the log when it was opened. The repositories may already have the entries up to it.
     pub(crate) last_index_at_start: u64,
     stuck: AtomicBool,
-    /// Rows that entries have changed since the last checkpoint.
+    /// Rows that entries have changed since the last checkpoint, by table and key.
     unsaved: Mutex<BTreeMap<(String, String), Row>>,
     /// Held while writing rows, so that older rows cannot overwrite newer ones.
     saving: Mutex<()>,
@@ -71,7 +72,7 @@ impl StateStore {
             database,
             unsaved: Mutex::default(),
             saving: Mutex::default(),
-            saved_index: state.applied.map_or(0, |id| id.index).into(),
+            saved_index: state.applied_index().into(),
             has_sync_failed: AtomicBool::default(),
             advanced: Notify::default(),
             current: ArcSwap::new(state),
@@ -113,10 +114,13 @@ impl StateStore {
         let changes_secret_keys = changes(State::SECRET_KEYS);
         // The changes of an undeleted subcluster wait again.
         let changes_waiting = changes(State::WAITING_CHANGES) || changes(State::SUBCLUSTERS);
+
+        // Publish under the lock, so that `save` gets the rows and the index of the same entry.
         let mut unsaved = self.unsaved.lock();
         unsaved.extend(rows.into_iter().map(|row| ((row.table.clone(), row.key.clone()), row)));
         self.publish(state, changes_accounts, changes_members);
         drop(unsaved);
+
         if changes_node_keys {
             self.node_keys_changed.send_replace(());
         }
@@ -137,7 +141,7 @@ impl StateStore {
 
     /// The number of entries that a restart would replay.
     pub(super) fn unsaved_entries(&self) -> u64 {
-        let applied = self.current.load().applied.map_or(0, |id| id.index);
+        let applied = self.current.load().applied_index();
         applied.saturating_sub(self.saved_index.load(Ordering::Relaxed))
     }
 
@@ -148,12 +152,16 @@ impl StateStore {
     pub(super) fn save(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let _guard = self.saving.lock();
         self.check_sync_failure()?;
+
+        // Take the rows before the sync. Entries are still being applied, and it may miss the effects of later ones.
         let (rows, index) = {
             let mut unsaved = self.unsaved.lock();
-            let applied = self.current.load().applied.map_or(0, |id| id.index);
+            let applied = self.current.load().applied_index();
             (std::mem::take(&mut *unsaved), applied)
         };
         sync().inspect_err(|_| self.has_sync_failed.store(true, Ordering::Relaxed))?;
+
+        // The rows go last, because an entry that they record as applied is never replayed.
         let rows: Vec<Row> = rows.into_values().collect();
         if !rows.is_empty() {
             self.database.put(&rows);
@@ -209,7 +217,7 @@ impl StateStore {
         // The unsaved rows are superseded too.
         self.unsaved.lock().clear();
         self.database.put(&state.take_changed(&before)?);
-        self.saved_index.store(state.applied.map_or(0, |id| id.index), Ordering::Relaxed);
+        self.saved_index.store(state.applied_index(), Ordering::Relaxed);
         let changes_accounts = state.accounts != before.accounts;
         let changes_members =
             state.membership != before.membership || state.admissions != before.admissions;
@@ -265,7 +273,7 @@ impl StateStore {
     /// # Errors
     /// `InvalidData` if an entry is damaged.
     pub(crate) fn unapplied_entries(&self) -> io::Result<Vec<RaftEntry>> {
-        let applied = self.current().applied.map_or(0, |id| id.index);
+        let applied = self.current().applied_index();
         self.database.entries(applied + 1..)
     }
 
