@@ -68,6 +68,12 @@ pub(super) struct Member {
     interrupted_joint_commit: u64,
 }
 
+/// A server's place in the membership.
+pub(super) struct MembershipEntry {
+    pub(super) info: MemberInfo,
+    pub(super) is_voter: bool,
+}
+
 pub(super) struct MemberParts {
     pub(super) id: u64,
     pub(super) name: String,
@@ -198,8 +204,8 @@ impl Member {
         self.raft.is_leader() && health::has_leader(self)
     }
 
-    /// The members by ID, and whether each is a voter.
-    pub(super) fn members(&self) -> BTreeMap<u64, (MemberInfo, bool)> {
+    /// The newest membership, by log ID. It may not be committed yet.
+    pub(super) fn members(&self) -> BTreeMap<u64, MembershipEntry> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let state = self.machine.state.current();
         // openraft's metrics are empty until it has read the log.
@@ -208,8 +214,24 @@ impl Member {
             None => state.membership.membership(),
         };
         let voters: Vec<u64> = membership.voter_ids().collect();
-        let all = membership.nodes().map(|(id, node)| (*id, (node.clone(), voters.contains(id))));
-        all.collect()
+        let mut members = BTreeMap::new();
+        for (id, info) in membership.nodes() {
+            members
+                .insert(*id, MembershipEntry { info: info.clone(), is_voter: voters.contains(id) });
+        }
+        members
+    }
+
+    /// The names, addresses and keys of [`Self::members`].
+    pub(super) fn member_infos(&self) -> impl Iterator<Item = MemberInfo> + use<> {
+        self.members().into_values().map(|member| member.info)
+    }
+
+    /// [`Self::members`], except for this log.
+    pub(super) fn members_except_self(&self) -> impl Iterator<Item = MembershipEntry> + use<> {
+        let mut members = self.members();
+        members.remove(&self.id);
+        members.into_values()
     }
 
     /// The other members. The leader comes first, because it is most likely to be up and current.
@@ -226,12 +248,13 @@ impl Member {
 
     /// The index that must be applied here for a linearizable read; `None` if no leader with a quorum responds.
     pub(super) async fn read_index(&self) -> Option<u64> {
-        let leader = self.leader()?;
-        if leader.0 == self.id {
+        let (leader_id, leader) = self.leader()?;
+        if leader_id == self.id {
             let log_id = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.ok()?;
             return Some(log_id.index());
         }
-        let response = call_leader(self, &leader, READ, Vec::new(), REQUEST_TIMEOUT).await?;
+        let response =
+            call_leader(self, leader_id, &leader, READ, Vec::new(), REQUEST_TIMEOUT).await?;
         let ReadIndex(index) = serde_json::from_slice(&response).ok()?;
         index
     }

@@ -34,23 +34,19 @@ impl Log {
     /// registered with [`Log::share_node_reports`].
     pub async fn node_reports(&self, query: &Value) -> NodeReportResponses {
         let local = &self.member;
-        let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
-        let requests: Vec<_> = others
-            .map(|(_, (member, is_voter))| {
-                let limit = if is_voter && !local.leadership.is_read_replica {
-                    REQUEST_TIMEOUT
-                } else {
-                    REMOTE_REQUEST_TIMEOUT
-                };
-                let link = local.machine.peers.link(&member, LinkPurpose::Control);
-                let query = query.to_string().into_bytes();
-                let call = async move {
-                    let response = link.call(NODE_REPORTS, query, limit).await;
-                    response.map(|response| (SystemTime::now(), response))
-                };
-                (member.name, tokio::spawn(call))
-            })
-            .collect();
+        let mut requests = Vec::new();
+        for member in local.members_except_self() {
+            let may_be_remote = !member.is_voter || local.leadership.is_read_replica;
+            let limit = if may_be_remote { REMOTE_REQUEST_TIMEOUT } else { REQUEST_TIMEOUT };
+            let link = local.machine.peers.link(&member.info, LinkPurpose::Control);
+            let query = query.to_string().into_bytes();
+            let call = async move {
+                let response = link.call(NODE_REPORTS, query, limit).await;
+                response.map(|response| (SystemTime::now(), response))
+            };
+            requests.push((member.info.name, tokio::spawn(call)));
+        }
+
         let mut all = NodeReportResponses::default();
         for (name, request) in requests {
             match request.await {
@@ -66,12 +62,11 @@ impl Log {
     pub async fn remove_node_reports(&self, node: &str) -> Vec<String> {
         let local = &self.member;
         let mut missed = Vec::new();
-        let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
-        for (_, (member, _)) in others {
-            let link = local.machine.peers.link(&member, LinkPurpose::Control);
+        for member in local.members_except_self() {
+            let link = local.machine.peers.link(&member.info, LinkPurpose::Control);
             let request = serde_json::json!(node).to_string().into_bytes();
             if link.call(REMOVE_NODE, request, REMOVE_TIMEOUT).await.is_err() {
-                missed.push(member.name);
+                missed.push(member.info.name);
             }
         }
         missed

@@ -187,8 +187,8 @@ fn possible_voters(local: &Member) -> Vec<MemberInfo> {
         let known = local.machine.state.members();
         return local.machine.peers.others(&known).cloned().collect();
     }
-    let voters = members.into_iter().filter(|(id, (_, is_voter))| *is_voter && *id != local.id);
-    voters.map(|(_, (member, _))| member).collect()
+    let voters = members.into_iter().filter(|(id, member)| member.is_voter && *id != local.id);
+    voters.map(|(_, member)| member.info).collect()
 }
 
 pub(super) async fn own_position(local: &Member) -> io::Result<LogPosition> {

@@ -19,6 +19,7 @@ use super::membership::clocks;
 use super::raft::{MemberInfo, RaftMetrics};
 use super::transport::PeerStatus;
 use crate::Error;
+use crate::member::MembershipEntry;
 
 /// The position of this server's log.
 pub struct LogStatus {
@@ -42,13 +43,18 @@ impl Member {
         let mut requests = Vec::new();
         let mut known = self.members();
         // A removed server is not in the membership.
-        known.entry(self.id).or_insert_with(|| (self.unlisted_info(), false));
-        for (id, (member, is_voter)) in known {
-            let request = (id != self.id).then(|| tokio::spawn(request_status(self, &member)));
-            requests.push((id, member, is_voter, request));
+        known
+            .entry(self.id)
+            .or_insert_with(|| MembershipEntry { info: self.unlisted_info(), is_voter: false });
+        // Start all requests before waiting for any, so that their timeouts do not add up.
+        for (id, member) in known {
+            let request = (id != self.id).then(|| tokio::spawn(request_status(self, &member.info)));
+            requests.push((id, member, request));
         }
+
         let mut members = Vec::new();
-        for (id, MemberInfo { name, address, key }, is_voter, request) in requests {
+        for (id, MembershipEntry { info, is_voter }, request) in requests {
+            let MemberInfo { name, address, key } = info;
             let status = match request {
                 None => own_status.take(),
                 Some(request) => request.await.ok().flatten(),

@@ -107,16 +107,16 @@ fn symptoms(local: &Member) -> Symptoms {
     let check_time = disk.checking_since.map(|since| since.elapsed()).unwrap_or_default();
     let is_clustered = !local.is_standalone();
     let mut members = local.members();
-    let voter_count = members.values().filter(|(_, is_voter)| *is_voter).count();
+    let voter_count = members.values().filter(|member| member.is_voter).count();
     let unreachable = voters.unreachable();
-    let unreachable =
-        members.iter().filter(|(id, (_, is_voter))| *is_voter && unreachable.contains(id)).count();
+    let unreachable_count =
+        members.iter().filter(|(id, member)| member.is_voter && unreachable.contains(id)).count();
     let own_entry = members.remove(&local.id);
     let unreadable = store.count_unreadable().max(local.repairer.count_failures());
     Symptoms {
         is_joining: is_clustered && own_entry.is_none(),
         has_unknown_key: is_clustered
-            && own_entry.is_some_and(|(member, _)| member.key != local.key),
+            && own_entry.is_some_and(|member| member.info.key != local.key),
         is_removed: local.membership.is_removed(),
         is_disk_full: disk.is_full,
         has_disk_error: disk.has_error,
@@ -125,7 +125,7 @@ fn symptoms(local: &Member) -> Symptoms {
         has_no_readable_repository: unreadable >= store.names().len(),
         leader: leader_contact(local),
         peer_has_leader: voters.statuses().values().any(|status| status.has_leader),
-        lacks_majority: is_clustered && 2 * unreachable >= voter_count,
+        lacks_majority: is_clustered && 2 * unreachable_count >= voter_count,
         lag: voters.lag(local.applied_index()),
         may_have_half_a_commit: local.may_have_half_a_commit(),
     }

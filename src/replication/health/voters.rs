@@ -117,11 +117,11 @@ pub(crate) fn request_status(
 /// Starts one request to each other voter. A task records its result, and returns the voter's ID if it has responded.
 pub(crate) fn poll(local: &Member) -> JoinSet<Option<u64>> {
     let mut voters = local.members();
-    voters.retain(|id, (_, is_voter)| *is_voter && *id != local.id);
+    voters.retain(|id, member| member.is_voter && *id != local.id);
     local.health.voters.0.lock().retain(|id, _| voters.contains_key(id));
     let mut requests = JoinSet::new();
-    for (id, (member, _)) in voters {
-        let request = request_status(local, &member);
+    for (id, member) in voters {
+        let request = request_status(local, &member.info);
         let polled = local.health.voters.clone();
         let own_applied = local.applied_index();
         requests.spawn(async move {

@@ -67,8 +67,10 @@ impl LeaderChannel {
 
     /// The keys of all members, including this one and the read replicas.
     pub fn member_keys(&self) -> Vec<String> {
-        let others = self.0.members().into_iter().filter(|(id, _)| *id != self.0.id);
-        others.map(|(_, (member, _))| member.key).chain([self.0.key.clone()]).collect()
+        let mut keys: Vec<String> =
+            self.0.members_except_self().map(|member| member.info.key).collect();
+        keys.push(self.0.key.clone());
+        keys
     }
 
     /// The current leader, as far as this member knows.

@@ -65,8 +65,10 @@ pub async fn request(local: &Member, name: &str) {
 /// The leader's part of [`request`].
 pub async fn to_named(local: &Member, name: &str) {
     let named =
-        local.members().into_iter().find(|(_, (member, _))| is_same_node(&member.name, name));
-    if let Some((named, _)) = named.filter(|(id, _)| *id != local.id) {
+        local.members().into_iter().find(|(_, member)| is_same_node(&member.info.name, name));
+    if let Some((named, _)) = named
+        && named != local.id
+    {
         transfer(local, |electorate, id| id == named && electorate.fitness(id) == Fitness::Fit)
             .await;
     }
@@ -121,7 +123,7 @@ async fn find_successor(
     }
     requests.detach_all();
     let (_, id) = best?;
-    local.members().remove(&id).map(|(member, _)| (id, member))
+    local.members().remove(&id).map(|member| (id, member.info))
 }
 
 /// Waits for the next leader, and returns it.

@@ -39,14 +39,14 @@ pub async fn add(
 
 /// The information that the server with this name needs to join.
 pub fn introduction(local: &Member, name: String) -> Introduction {
-    let members = local.members().into_values().map(|(member, _)| member).collect();
+    let members = local.member_infos().collect();
     Introduction { name, members }
 }
 
 /// Fails if a member with this name responds with another key. Two machines then share the name, for example
 /// because a disk was cloned.
 async fn reject_duplicate_name(local: &Member, name: &str, key: &str) -> Result<(), Error> {
-    let members = local.members().into_values().map(|(member, _)| member);
+    let members = local.member_infos();
     for other in members.filter(|other| is_same_node(&other.name, name) && other.key != key) {
         if other.key == local.key || keeps_responding(local, &other).await {
             let MemberInfo { name, address, .. } = other;
@@ -81,7 +81,7 @@ async fn keeps_responding(local: &Member, other: &MemberInfo) -> bool {
 pub async fn try_address(local: &Member, name: &str, address: &str) -> Result<(), String> {
     let address: Address = address.parse().map_err(|error: AddressError| error.to_string())?;
     let address = address.with_default_port().to_string();
-    let members = local.members().into_values().map(|(member, _)| member);
+    let members = local.member_infos();
     let mut members = members.chain(local.machine.state.members());
     let Some(member) = members.find(|member| is_same_node(&member.name, name)) else {
         return Err(format!(

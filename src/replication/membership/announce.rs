@@ -36,7 +36,7 @@ pub async fn write_introduction_loop(local: Arc<Member>) {
         let members = local.members();
         // A server that is still joining needs its original introduction after a restart.
         if members.contains_key(&local.id) {
-            let members = members.into_values().map(|(member, _)| member).collect();
+            let members = members.into_values().map(|member| member.info).collect();
             let this = local.clone();
             let name = local.name.clone();
             let update =

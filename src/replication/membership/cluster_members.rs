@@ -30,7 +30,7 @@ impl<'a> ClusterMembers<'a> {
     pub fn names(self) -> Vec<String> {
         match self.0.cluster() {
             None => vec![this_host()],
-            Some(cluster) => cluster.members().into_values().map(|(m, _)| m.name).collect(),
+            Some(cluster) => cluster.member_infos().map(|member| member.name).collect(),
         }
     }
 
@@ -71,10 +71,9 @@ impl<'a> ClusterMembers<'a> {
             return None;
         }
         let mut members: Vec<_> = cluster.members().into_values().collect();
-        members.sort_by_key(|(_, is_voter)| !is_voter);
-        Some(member_list(
-            members.iter().map(|(member, _)| (member.key.as_str(), member.address.as_str())),
-        ))
+        members.sort_by_key(|member| !member.is_voter);
+        let infos = members.iter().map(|member| &member.info);
+        Some(member_list(infos.map(|info| (info.key.as_str(), info.address.as_str()))))
     }
 
     /// Transfers leadership to this member, if possible.

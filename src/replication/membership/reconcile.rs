@@ -58,7 +58,7 @@ fn update_addresses(local: &Member, peers: Option<&[Peer]>) {
         addresses.set_listed(listed_addresses(&state.current().admissions, peers));
     }
     let mut members = state.members();
-    members.extend(local.members().into_values().map(|(member, _)| member));
+    members.extend(local.member_infos());
     for member in &members {
         addresses.record_success(&member.key, &member.address);
     }
@@ -86,7 +86,8 @@ async fn reconcile_once(
 async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), String> {
     let mut requests = JoinSet::new();
     let members = local.members();
-    for (member, _) in voters.iter().filter_map(|id| members.get(id)).cloned() {
+    for voter in voters.iter().filter_map(|id| members.get(id)) {
+        let member = voter.info.clone();
         let peers = local.machine.peers.clone();
         let is_own = member.key == local.key;
         requests.spawn(async move {
@@ -113,7 +114,7 @@ async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
     }
     let names = |ids: &BTreeSet<u64>| {
         let members = local.members();
-        let names = ids.iter().filter_map(|id| Some(members.get(id)?.0.name.clone()));
+        let names = ids.iter().filter_map(|id| Some(members.get(id)?.info.name.clone()));
         names.collect::<Vec<_>>().join(", ")
     };
     let (change, done) = match step {

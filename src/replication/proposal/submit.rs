@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{CommandResult, Proposal, Submission};
-use crate::member::Member;
+use crate::member::{Member, MembershipEntry};
 use crate::membership::clocks;
 use crate::raft::MemberInfo;
 use crate::sync::standalone::{adopt_blocking, check_for_manual_changes};
@@ -145,14 +145,22 @@ fn attach_packs<'a>(
 
 /// The other member that a subcluster in a command is pinned to, if any.
 fn pinned_elsewhere(local: &Member, command: &Command) -> Option<MemberInfo> {
-    let changes = command.subcluster_changes().iter();
-    changes.filter(|change| matches!(change.change, Operation::Move(_))).find_map(|change| {
-        let subcluster = local.machine.store.get(&change.subcluster).ok()?;
-        let master = subcluster.snapshot().overrides().master.clone()?;
-        let mut members = local.members().into_values().map(|(member, _)| member);
-        let member = members.find(|member| is_same_node(&member.name, &master))?;
-        (member.key != local.key).then_some(member)
-    })
+    for change in command.subcluster_changes() {
+        // A pin restricts only commits, so that any member can still remove it.
+        if matches!(change.change, Operation::Move(_))
+            && let Some(master) = pinned_member(local, &change.subcluster)
+            && master.key != local.key
+        {
+            return Some(master);
+        }
+    }
+    None
+}
+
+fn pinned_member(local: &Member, subcluster: &str) -> Option<MemberInfo> {
+    let snapshot = local.machine.store.get(subcluster).ok()?.snapshot();
+    let master = snapshot.overrides().master.as_ref()?;
+    local.member_infos().find(|member| is_same_node(&member.name, master))
 }
 
 /// Forwards a commit to the only member that may submit it.
@@ -255,13 +263,14 @@ async fn leader_timeout(local: &Member) {
 
 /// Returns the entry's result and index. After `None`, the entry may or may not be in the log.
 async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResult, u64)> {
-    let response = match local.leader()? {
-        (id, _) if id == local.id => append(local, proposal.clone()).await.ok()?,
-        leader => {
-            let request = serde_json::to_vec(&Propose { proposal: proposal.clone() }).ok()?;
-            let response = call_leader(local, &leader, PROPOSE, request, COMMIT_TIMEOUT).await?;
-            serde_json::from_slice(&response).ok()?
-        }
+    let (leader_id, leader) = local.leader()?;
+    let response = if leader_id == local.id {
+        append(local, proposal.clone()).await.ok()?
+    } else {
+        let request = serde_json::to_vec(&Propose { proposal: proposal.clone() }).ok()?;
+        let response =
+            call_leader(local, leader_id, &leader, PROPOSE, request, COMMIT_TIMEOUT).await?;
+        serde_json::from_slice(&response).ok()?
     };
     match response {
         Proposed::Committed { outcome, index } => Some((outcome, index)),
@@ -315,13 +324,14 @@ async fn deposed(local: &Member) {
 /// unresponsive host would time out much later.
 pub(crate) async fn call_leader(
     local: &Member,
-    (id, leader): &(u64, MemberInfo),
+    leader_id: u64,
+    leader: &MemberInfo,
     path: &str,
     request: Vec<u8>,
     limit: Duration,
 ) -> Option<Bytes> {
     let mut metrics = local.raft.metrics();
-    let is_other = |current: Option<u64>| current.is_some_and(|current| current != *id);
+    let is_other = |current: Option<u64>| current.is_some_and(|current| current != leader_id);
     let link = local.machine.peers.link(leader, LinkPurpose::Control);
     let path = path.to_owned();
     // The response is read even if the caller has given up, because repeatedly canceling requests would close the
@@ -349,9 +359,9 @@ pub(crate) async fn wait_applied_to(local: &Member, index: u64) -> bool {
 /// Sends the pack to the other members. Returns when a quorum has it on disk.
 async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
     let members = local.members();
-    let voters = members.values().filter(|(_, is_voter)| *is_voter).count();
+    let voters = members.values().filter(|member| member.is_voter).count();
     let mut storing = JoinSet::new();
-    for (member, is_voter) in members.into_values() {
+    for MembershipEntry { info: member, is_voter } in members.into_values() {
         let peers = local.machine.peers.clone();
         let inbox = local.machine.inbox.clone();
         let pack = pack.to_owned();

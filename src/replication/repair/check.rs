@@ -238,7 +238,7 @@ impl StateMachine {
 pub async fn compare_on_all_members(local: &Member, name: &str) -> Result<(), Error> {
     let request = serde_json::to_vec(name).map_err(io::Error::other)?;
     let mut errors = Vec::new();
-    for (member, _) in local.members().into_values() {
+    for member in local.member_infos() {
         let compared = if member.key == local.key {
             local.repairer.compare(name).await.map_err(|error| error.to_string())
         } else {

@@ -35,12 +35,13 @@ impl<'a> CredentialLog<'a> {
     /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.
     pub async fn propagate(self) -> Vec<String> {
         let local = &self.0.member;
-        let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
-        let requests = Vec::from_iter(others.map(|(_, (member, _))| {
-            let link = local.machine.peers.link(&member, LinkPurpose::Control);
+        let mut requests = Vec::new();
+        for member in local.members_except_self() {
+            let link = local.machine.peers.link(&member.info, LinkPurpose::Control);
             let call = async move { link.call(CATCH_UP, Vec::new(), CONFIRMATION_TIMEOUT).await };
-            (member.name, tokio::spawn(call))
-        }));
+            requests.push((member.info.name, tokio::spawn(call)));
+        }
+
         let mut missed = Vec::new();
         for (name, request) in requests {
             if !matches!(request.await, Ok(Ok(_))) {

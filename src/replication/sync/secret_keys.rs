@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::key_file::RESTORE_HINT;
 use crate::health::{Freshness, catch_up_unless_cut_off};
-use crate::member::Member;
+use crate::member::{Member, MembershipEntry};
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::transport::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
@@ -222,23 +222,27 @@ fn is_local(local: &Member, id: u64, member: &MemberInfo) -> bool {
     id == local.id || member.key == local.key
 }
 
-/// Sends a request to each of the other members. A result has the member, and whether it is a voter.
-fn call_others(
-    local: &Member,
-    path: &'static str,
-    request: &[u8],
-) -> JoinSet<(MemberInfo, bool, Result<Bytes, PeerError>)> {
+struct MemberResponse {
+    is_voter: bool,
+    body: Result<Bytes, PeerError>,
+}
+
+/// Sends a request to each of the other members that may still have the private keys.
+fn call_others(local: &Member, path: &'static str, request: &[u8]) -> JoinSet<MemberResponse> {
     let state = local.machine.state.current();
-    // A revoked or replaced key stays in the membership until the leader has removed it.
-    let others = local.members().into_iter().filter(|(id, (member, _))| {
-        !is_local(local, *id, member) && !state.admissions.has_other_key(&member.name, &member.key)
-    });
-    let call = |(_, (member, is_voter)): (u64, (MemberInfo, bool))| {
-        let link = local.machine.peers.link(&member, LinkPurpose::Control);
+    let mut calls = JoinSet::new();
+    for (id, MembershipEntry { info, is_voter }) in local.members() {
+        // A revoked or replaced key stays in the membership until the leader has removed it.
+        if is_local(local, id, &info) || state.admissions.has_other_key(&info.name, &info.key) {
+            continue;
+        }
+        let link = local.machine.peers.link(&info, LinkPurpose::Control);
         let request = request.to_vec();
-        async move { (member, is_voter, link.call(path, request, REQUEST_TIMEOUT).await) }
-    };
-    others.map(call).collect()
+        calls.spawn(async move {
+            MemberResponse { is_voter, body: link.call(path, request, REQUEST_TIMEOUT).await }
+        });
+    }
+    calls
 }
 
 /// Stores a new key here and on a quorum.
@@ -246,15 +250,16 @@ async fn distribute(local: &Arc<Member>, key: SecretKey) -> Result<(), Error> {
     let request = serde_json::to_vec(&key.expose()).map_err(io::Error::other)?;
     store(local, vec![key]).await?;
     let mut voters = local.members();
-    voters.retain(|_, (_, is_voter)| *is_voter);
-    let mut stored = usize::from(voters.iter().any(|(id, (it, _))| is_local(local, *id, it)));
+    voters.retain(|_, member| member.is_voter);
+    let is_local_voter = voters.iter().any(|(id, member)| is_local(local, *id, &member.info));
+    let mut stored = usize::from(is_local_voter);
     let failure = |reason: String| {
         Error::Unreplicated(format!("cannot create a key for secrets: {reason}\n{MEMBERS_HINT}"))
     };
     // Waiting for all keeps the time short in which the loss of a few disks would lose the key.
-    for (_, is_voter, response) in call_others(local, STORE_SECRET_KEY, &request).join_all().await {
-        match response {
-            Ok(_) => stored += usize::from(is_voter),
+    for response in call_others(local, STORE_SECRET_KEY, &request).join_all().await {
+        match response.body {
+            Ok(_) => stored += usize::from(response.is_voter),
             Err(error) => tracing::debug!("cannot send a key for secrets to a member: {error}"),
         }
     }
@@ -268,7 +273,7 @@ async fn fetch(local: &Arc<Member>, mut missing: Vec<String>) -> io::Result<()> 
     while !missing.is_empty()
         && let Some(call) = calls.join_next().await
     {
-        let Ok((_, _, Ok(response))) = call else { continue };
+        let Ok(MemberResponse { body: Ok(response), .. }) = call else { continue };
         let keys: Vec<String> = serde_json::from_slice(&response).unwrap_or_default();
         for key in keys.iter().filter_map(|key| key.parse::<SecretKey>().ok()) {
             let recipient = key.recipient().to_string();

@@ -189,7 +189,7 @@ async fn respond(
         (Method::POST, ANNOUNCE) => {
             let id: u64 = authorized.json(request).await?;
             announce::accept_announcement(local, key.to_string(), id).await.map_err(unavailable)?;
-            let members = local.members().into_values().map(|(member, _)| member);
+            let members = local.member_infos();
             json(&members.collect::<Vec<_>>())
         }
         (Method::POST, DELETED_OBJECTS) => {
