@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::Impairment;
-use ecconfigd_base::{files, supervisor};
+use ecconfigd_base::files;
 use ecconfigd_repository::{Applied, Quarantine, RemovedRepository, repair};
 use ecconfigd_state::{
     ClusterTime, Command, DeletedSubcluster, OutboxChange, RequestId, State, SubclusterChange,
@@ -66,16 +66,16 @@ impl Log {
     pub fn start(config: LogConfig, name: String) -> io::Result<Self> {
         let member = config.start(&name)?;
         let runtime = config.runtime.clone();
-        runtime
-            .spawn(supervisor::finite_task("checkpoint", member.machine.clone().checkpoint_loop()));
-        runtime.spawn(supervisor::task("disk check", health::disk::check_loop(member.clone())));
-        runtime.spawn(supervisor::task("health", health::assess_loop(member.clone())));
+        member.spawn_finite("checkpoint", member.machine.clone().checkpoint_loop());
+        member.spawn("disk check", health::disk::check_loop(member.clone()));
+        member.spawn("health", health::assess_loop(member.clone()));
         let scrubbed = member.clone();
-        runtime.spawn(supervisor::task("scrub", async move {
+        member.spawn("scrub", async move {
             scrubbed.repairer.scrub_loop(|| scrubbed.is_standalone()).await;
-        }));
-        runtime.spawn(supervisor::task("audit notes", audit::notes::import_loop(member.clone())));
-        runtime.spawn(supervisor::task("retained data", retained::check_loop(member.clone())));
+        });
+        member.spawn("audit notes", audit::notes::import_loop(member.clone()));
+        member.spawn("retained data", retained::check_loop(member.clone()));
+
         if member.is_standalone() {
             runtime.block_on(standalone::start(&member))?;
             runtime.block_on(secret_keys::adopt_restored(&member));
@@ -83,6 +83,7 @@ impl Log {
             runtime.block_on(member.repairer.repair_before_serving());
             member.spawn_loops();
         }
+
         // The log has it now, and a later log must not inherit an outdated state.
         if config.layout.initial_state().exists() {
             files::remove_durably(&config.layout.initial_state())?;
@@ -90,9 +91,9 @@ impl Log {
         // A new log has already read the copy, so it is safe to overwrite. `ecconfigd users` lists it, so it is
         // repaired before the server is ready. The loop reports and retries a failure.
         let _ = runtime.block_on(accounts::update_copy(&member));
-        runtime.spawn(supervisor::task("account copy", accounts::copy_loop(member.clone())));
-        runtime.spawn(supervisor::task("node key copy", node_keys::copy_loop(member.clone())));
-        runtime.spawn(supervisor::task("secret keys", secret_keys::sync_loop(member.clone())));
+        member.spawn("account copy", accounts::copy_loop(member.clone()));
+        member.spawn("node key copy", node_keys::copy_loop(member.clone()));
+        member.spawn("secret keys", secret_keys::sync_loop(member.clone()));
         Ok(Self { config, member, started: Instant::now(), converting: Mutex::default() })
     }
 
@@ -113,10 +114,11 @@ impl Log {
     /// If the server is stopping.
     pub fn state_after_current_entry(&self) -> Result<impl Deref<Target = State> + use<>, Error> {
         let applied = async {
+            // An entry changes the repositories before it publishes its state, and holds this lock for both.
             drop(self.member.machine.apply_lock.lock().await);
             Ok(self.state())
         };
-        self.member.runtime.block_on(self.member.until_stopped(applied))
+        self.member.block_on(applied)
     }
 
     /// The time for every decision about expiry and schedules.
@@ -160,13 +162,17 @@ impl Log {
     ) -> Result<Vec<Applied>, Error> {
         if self.config.has_lost_log && self.started.elapsed() < LOST_LOG_GRACE_PERIOD {
             return Err(Error::Unreplicated(
-                "this server has just lost its replication log and is not accepting changes yet, so nothing \
-                 was changed; retry in a few seconds or use another server".into(),
+                "this server has just lost its replication log and is not accepting changes \
+                 yet, so nothing was changed; retry in a few seconds or use another server"
+                    .into(),
             ));
         }
         if self.config.is_read_replica && !health::has_leader(&self.member) {
-            return Err(Error::Unreplicated("this read replica cannot reach the leader, so nothing was changed; retry when it has \
-                 reconnected or use another server".into()));
+            return Err(Error::Unreplicated(
+                "this read replica cannot reach the leader, so nothing was changed; retry when it \
+                 has reconnected or use another server"
+                    .into(),
+            ));
         }
         submit::propose(&self.member, submission, changes)
     }
@@ -186,13 +192,9 @@ impl Log {
     /// # Errors
     /// If there is no quorum.
     pub async fn change_outbox(&self, change: OutboxChange) -> Result<(), Error> {
-        self.member
-            .until_stopped(submit(
-                &self.member,
-                Submission::by_server(),
-                Command::ChangeNotifications(change),
-            ))
-            .await
+        let command = Command::ChangeNotifications(change);
+        let submitted = submit(&self.member, Submission::by_server(), command);
+        self.member.until_stopped(submitted).await
     }
 
     /// Appends a command that needs no pack, and returns when this member has applied it. Blocks.
@@ -201,6 +203,7 @@ impl Log {
     /// [`Error::RejectedCommand`] if the command is rejected, [`Error::Unreplicated`] without a quorum, or the local
     /// error on a standalone server.
     pub fn submit_blocking(&self, submission: Submission, command: Command) -> Result<(), Error> {
+        // An intruder must not be able to block a revocation by filling the disk.
         if !command.is_revocation() {
             self.member.machine.state.reserve_space()?;
         }
@@ -208,11 +211,7 @@ impl Log {
         if matches!(command, Command::DeleteSubcluster { .. }) && self.member.is_standalone() {
             standalone::adopt_blocking(&self.member);
         }
-        self.config.runtime.block_on(self.member.until_stopped(submit(
-            &self.member,
-            submission,
-            command,
-        )))
+        self.member.block_on(submit(&self.member, submission, command))
     }
 
     /// Admits the server with this name and key. The first admission turns a standalone server into a cluster. Blocks.
@@ -226,6 +225,7 @@ impl Log {
         key: KeyId,
     ) -> Result<Introduction, Error> {
         {
+            // Two concurrent admissions would otherwise both convert the server, and start its tasks twice.
             let _guard = self.converting.lock();
             if self.member.is_standalone() {
                 self.config.runtime.block_on(bootstrap::convert_to_cluster(&self.member))?;
@@ -234,7 +234,7 @@ impl Log {
         }
         let admitted =
             admit::add(&self.member, submission, name.to_ascii_lowercase(), key.to_string());
-        self.config.runtime.block_on(self.member.until_stopped(admitted))
+        self.member.block_on(admitted)
     }
 
     /// Checks the repositories for manual changes. A standalone server adopts them, and a cluster member reverts
@@ -255,7 +255,7 @@ impl Log {
             Ok(())
         };
         // If the server stops first, the next start repeats the check.
-        let _ = self.config.runtime.block_on(member.until_stopped(done));
+        let _ = member.block_on(done);
     }
 
     /// The repository of a deleted subcluster, from another member if this one lacks it. Blocks.
@@ -321,7 +321,9 @@ impl Log {
             Some(cluster) => cluster.status(),
             None => format!("standalone{}", warning(self.impairment())),
         };
-        status.extend(self.health().behind_since().map(|since| format!(", {since}")));
+        if let Some(since) = self.health().behind_since() {
+            status.push_str(&format!(", {since}"));
+        }
         if self.is_witness() {
             status.push_str(", witness");
         }
@@ -371,7 +373,7 @@ impl Log {
         match self.cluster() {
             Some(cluster) => {
                 let compared = async { Ok(compare_on_all_members(&cluster, subcluster).await?) };
-                self.config.runtime.block_on(cluster.until_stopped(compared))
+                cluster.block_on(compared)
             }
             None => Ok(repair::check(&*self.config.store.get(subcluster)?)?),
         }

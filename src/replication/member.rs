@@ -35,6 +35,8 @@ use crate::sync::key_file::KeyFile;
 
 /// Timeout for a read index request to the leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How many names of removed nodes may wait for a receiver before it misses the oldest.
+const MAX_QUEUED_REMOVALS: usize = 64;
 
 pub(super) struct Member {
     /// The ID of this server's log, which is openraft's node ID.
@@ -91,6 +93,7 @@ impl Member {
         let MemberParts { id, name, key, log, machine, membership, stale_log, .. } = parts;
         let LogConfig { is_witness, is_read_replica, .. } = *log_config;
         let key_file = KeyFile::open(log_config.layout.secret_keys())?;
+        // A leader whose log lacks acknowledged entries would remove them from the other members too.
         let is_suspect = stale_log.is_suspect();
         let config = config(!is_suspect).validate().map_err(io::Error::other)?;
 
@@ -120,7 +123,7 @@ impl Member {
             layout: log_config.layout.clone(),
             confirmed_time: ConfirmedTime::default(),
             snapshot_installed: Notify::new(),
-            removed_nodes: broadcast::Sender::new(64),
+            removed_nodes: broadcast::Sender::new(MAX_QUEUED_REMOVALS),
             node_reports: Arc::default(),
             leader_handler: OnceLock::new(),
             key_file,
@@ -131,42 +134,42 @@ impl Member {
     /// Starts the background tasks of a cluster member.
     pub(super) fn spawn_loops(self: &Arc<Self>) {
         self.machine.store.suspected_corruption().enable_repair();
-        self.runtime.spawn(supervisor::task("membership", reconcile::reconcile_loop(self.clone())));
-        self.runtime.spawn(supervisor::finite_task(
-            "log verification",
-            stale_log::verify_log_loop(self.clone()),
-        ));
-        self.runtime.spawn(supervisor::task(
-            "members file",
-            announce::write_introduction_loop(self.clone()),
-        ));
-        self.runtime.spawn(supervisor::task("clocks", clocks::check_loop(self.clone())));
-        self.runtime.spawn(supervisor::task("role log", self.clone().log_role_loop()));
-        self.runtime
-            .spawn(supervisor::finite_task("announce", announce::announce_loop(self.clone())));
-        self.runtime.spawn(supervisor::task(
-            "unknown peers",
-            announce::resolve_unknown_peers_loop(self.clone()),
-        ));
-        self.runtime
-            .spawn(supervisor::task("removal check", announce::detect_removal_loop(self.clone())));
-        self.runtime.spawn(supervisor::finite_task(
-            "membership changes",
-            self.membership.access.clone().notify_loop(),
-        ));
+        self.spawn("membership", reconcile::reconcile_loop(self.clone()));
+        self.spawn_finite("log verification", stale_log::verify_log_loop(self.clone()));
+        self.spawn("members file", announce::write_introduction_loop(self.clone()));
+        self.spawn("clocks", clocks::check_loop(self.clone()));
+        self.spawn("role log", self.clone().log_role_loop());
+        self.spawn_finite("announce", announce::announce_loop(self.clone()));
+        self.spawn("unknown peers", announce::resolve_unknown_peers_loop(self.clone()));
+        self.spawn("removal check", announce::detect_removal_loop(self.clone()));
+        self.spawn_finite("membership changes", self.membership.access.clone().notify_loop());
         let this = self.clone();
-        self.runtime.spawn(supervisor::task("repair", async move {
+        self.spawn("repair", async move {
             let last_index = this.machine.state.last_index_at_start;
             this.repairer.repair_loop(wait_applied_to(&this, last_index)).await;
-        }));
+        });
         let this = self.clone();
-        self.runtime.spawn(supervisor::task("damage check", async move {
-            this.repairer.check_suspects_loop().await
-        }));
-        self.runtime
-            .spawn(supervisor::task("voter status", health::voters::poll_loop(self.clone())));
-        self.runtime
-            .spawn(supervisor::task("leader transfer", transfer::step_aside_loop(self.clone())));
+        self.spawn("damage check", async move { this.repairer.check_suspects_loop().await });
+        self.spawn("voter status", health::voters::poll_loop(self.clone()));
+        self.spawn("leader transfer", transfer::step_aside_loop(self.clone()));
+    }
+
+    /// Starts a background task. The server stops if it panics or ends.
+    pub(super) fn spawn(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.runtime.spawn(supervisor::task(name, task));
+    }
+
+    /// Like [`Self::spawn`], for a task that may end.
+    pub(super) fn spawn_finite(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.runtime.spawn(supervisor::finite_task(name, task));
     }
 
     /// The cluster's time in Unix seconds.

@@ -60,35 +60,43 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
     if !has_log && !known.iter().any(|path| path.exists()) {
         return Ok(None);
     }
-    let mut missing = Vec::new();
-    let not_applied = match has_log.then(|| Database::open(&log)) {
-        None => None,
-        Some(Ok(database)) => {
-            let database = Arc::new(database);
-            let state = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
-            let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
-            let not_applied = apply_remaining(layout, database, state.clone())?;
-            let is_missing = |name: &&String| !layout.repositories().join(name).is_dir();
-            missing.extend(state.current().subcluster_names().filter(is_missing).cloned());
-            // A member that has applied nothing has only the copies in its files.
-            if state.current().applied.is_some() {
-                let accounts = state.current().accounts.clone().into();
-                accounts::AccountsFile::of(layout).write(&accounts).map_err(io::Error::other)?;
-                replace_private(
-                    &layout.initial_state(),
-                    &serde_json::to_vec(&state.current().state).map_err(io::Error::other)?,
-                )?;
-            }
-            is_complete.then_some(not_applied)
+
+    let mut recovered = Recovered { not_applied: None, missing: Vec::new(), old_log: None };
+    if has_log {
+        match Database::open(&log) {
+            Ok(database) => recovered = salvage_log(layout, Arc::new(database))?,
+            // The log is damaged, so the server continues with its repositories as they are.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {}
+            Err(error) => return Err(error.into()),
         }
-        Some(Err(error)) if error.kind() == io::ErrorKind::InvalidData => None,
-        Some(Err(error)) => return Err(error.into()),
-    };
+    }
+
     // If this file remained, the next start would treat the server as a member that has lost its log.
     remove_durably(&layout.cluster_members())?;
-    let old_log = rename_aside(&layout.cluster(), "before-recovery")?;
+    // The log goes last, so that an interrupted recovery can be repeated.
+    recovered.old_log = rename_aside(&layout.cluster(), "before-recovery")?;
     sync_dir(&layout.state())?;
-    Ok(Some(Recovered { not_applied, missing, old_log }))
+    Ok(Some(recovered))
+}
+
+/// Applies the rest of the log, and saves the resulting state for the next log to inherit.
+fn salvage_log(layout: &Layout, database: Arc<Database>) -> Result<Recovered, RecoveryError> {
+    let store = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
+    let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
+    let not_applied = apply_remaining(layout, database, store.clone())?;
+
+    let current = store.current();
+    let is_missing = |name: &&String| !layout.repositories().join(name).is_dir();
+    let missing = current.subcluster_names().filter(is_missing).cloned().collect();
+
+    // A member that has applied nothing has only the copies in its files.
+    if current.applied.is_some() {
+        let accounts = current.accounts.clone().into();
+        accounts::AccountsFile::of(layout).write(&accounts).map_err(io::Error::other)?;
+        let state = serde_json::to_vec(&current.state).map_err(io::Error::other)?;
+        replace_private(&layout.initial_state(), &state)?;
+    }
+    Ok(Recovered { not_applied: is_complete.then_some(not_applied), missing, old_log: None })
 }
 
 /// Applies the log entries that are missing from the repositories, because any of them may have been acknowledged.
@@ -110,6 +118,7 @@ fn apply_remaining(
         let index = entry.log_id.index;
         match runtime.block_on(apply_once(&machine, entry)) {
             None => remaining -= 1,
+            // Later entries may build on this one, so they cannot be applied either.
             Some(ApplyObstacle::MissingPack) => break,
             Some(ApplyObstacle::Local(cause)) => {
                 let is_undone = start.restore(&machine);
@@ -125,9 +134,8 @@ fn apply_remaining(
 async fn apply_once(machine: &StateMachine, entry: RaftEntry) -> Option<ApplyObstacle> {
     // The state machine would delete a damaged pack to fetch it again, and then report it as never received.
     if let EntryPayload::Normal(proposal) = &entry.payload {
-        for change in proposal.request.command.subcluster_changes() {
-            let pack = change.pack().filter(|_| proposal.inline_pack(change).is_none());
-            if let Some(Err(error)) = pack.map(|pack| machine.inbox.verify(pack)) {
+        for pack in proposal.large_packs() {
+            if let Err(error) = machine.inbox.verify(pack) {
                 return Some(ApplyObstacle::Local(error.to_string()));
             }
         }

@@ -22,8 +22,11 @@ pub(super) struct ShutdownDeadline(watch::Sender<Stage>);
 #[derive(Clone, Copy)]
 enum Stage {
     Running,
-    /// Each commit gets this long, from this instant or from its own start, whichever is later.
-    Stopping(Instant, Duration),
+    /// Each commit gets the time `limit`, from `since` or from its own start, whichever is later.
+    Stopping {
+        since: Instant,
+        limit: Duration,
+    },
     /// All waiting requests fail immediately.
     Closing,
 }
@@ -33,8 +36,8 @@ impl ShutdownDeadline {
         Self(watch::Sender::new(Stage::Running))
     }
 
-    fn begin(&self, time: Duration) {
-        self.0.send_replace(Stage::Stopping(Instant::now(), time));
+    fn begin(&self, limit: Duration) {
+        self.0.send_replace(Stage::Stopping { since: Instant::now(), limit });
     }
 
     fn close(&self) {
@@ -46,11 +49,13 @@ impl ShutdownDeadline {
         let started = Instant::now();
         let mut stage = self.0.subscribe();
         loop {
-            let now = *stage.borrow_and_update();
+            let current = *stage.borrow_and_update();
             let expired = async {
-                match now {
+                match current {
                     Stage::Running => std::future::pending().await,
-                    Stage::Stopping(since, time) => sleep_until(started.max(since) + time).await,
+                    Stage::Stopping { since, limit } => {
+                        sleep_until(started.max(since) + limit).await
+                    }
                     Stage::Closing => {}
                 }
             };
@@ -83,6 +88,7 @@ impl Member {
             drop(timeout(LAST_ENTRY_TIMEOUT, machine.apply_lock.lock()).await);
             let _ = machine.checkpoint().await;
         };
+        // Giving up loses nothing, because the next start replays what the checkpoint would have saved.
         let _ = timeout(CLOSE_TIMEOUT, closed).await;
     }
 
@@ -93,10 +99,12 @@ impl Member {
             ended = metrics.wait_until(|latest| latest.running_state.is_err()) => ended,
             cause = self.machine.state.log_failed() => return cause,
         };
-        let cause = ended
-            .ok()
-            .and_then(|latest| latest.running_state.as_ref().err().map(ToString::to_string));
-        cause.unwrap_or_else(|| "internal error: replication stopped unexpectedly".into())
+        if let Ok(latest) = ended
+            && let Err(cause) = &latest.running_state
+        {
+            return cause.to_string();
+        }
+        "internal error: replication stopped unexpectedly".into()
     }
 
     /// The result of `work`, or an error if the shutdown deadline passes first.
@@ -112,6 +120,14 @@ impl Member {
             ))),
             done = work => done,
         }
+    }
+
+    /// Like [`Self::until_stopped`], for a thread that may block.
+    pub(super) fn block_on<T>(
+        &self,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        self.runtime.block_on(self.until_stopped(work))
     }
 }
 

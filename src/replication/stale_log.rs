@@ -112,6 +112,7 @@ pub(super) async fn may_vote(local: &Member, request: &VoteRequest<Types>) -> bo
     if !local.stale_log.is_suspect() || local.stale_log.is_covered_by(request.last_log_id) {
         return true;
     }
+    // Any other voter may be the only one that still has a missing entry, so all of them must respond.
     let newest = newest_voter_log(local).await;
     newest.is_some_and(|newest| newest <= request.last_log_id)
 }
@@ -119,27 +120,26 @@ pub(super) async fn may_vote(local: &Member, request: &VoteRequest<Types>) -> bo
 /// Whether this server may follow a leader. A vote missing from the log may have elected a later leader, so this
 /// queries enough voters to overlap with any quorum that included this server.
 pub(super) async fn may_follow(local: &Member, vote: &Vote) -> bool {
-    let followed = || local.stale_log.followed.lock();
     // A server whose log was damaged still knows its vote.
     if !local.stale_log.is_suspect() || !local.stale_log.is_copy {
         return true;
     }
-    if followed().as_ref() == Some(vote) {
+    if local.stale_log.followed.lock().as_ref() == Some(vote) {
         return true;
     }
+
     let positions = voter_positions(local).await;
     let needed = (positions.len().div_ceil(2) + 1).min(positions.len());
-    let has_no_later_vote = |position: &&Option<LogPosition>| {
-        position.as_ref().is_some_and(|position| position.vote <= *vote)
-    };
-    if positions.iter().filter(has_no_later_vote).count() < needed {
+    let confirming = positions.iter().flatten().filter(|position| position.vote <= *vote);
+    if confirming.count() < needed {
         return false;
     }
-    *followed() = Some(*vote);
+    *local.stale_log.followed.lock() = Some(*vote);
     true
 }
 
 async fn is_complete(local: &Member) -> bool {
+    // A damaged log knows where it has ended. A copy does not, and must compare itself with the others.
     if local.stale_log.lost.is_some() && !local.stale_log.is_copy {
         let own = own_position(local).await;
         return own.is_ok_and(|own| local.stale_log.is_covered_by(own.last));
@@ -149,6 +149,7 @@ async fn is_complete(local: &Member) -> bool {
 
 async fn has_caught_up_with_leader(local: &Member) -> bool {
     match local.read_index().await {
+        // This member's own read index would prove nothing about its log.
         Some(index) if !local.is_leader() => {
             crate::proposal::submit::wait_applied_within(local, index, CATCH_UP_TIMEOUT).await
         }
@@ -158,15 +159,18 @@ async fn has_caught_up_with_leader(local: &Member) -> bool {
 
 async fn has_newest_log(local: &Member) -> bool {
     let newest = newest_voter_log(local).await;
-    let own = own_position(local).await.map(|own| own.last);
-    newest.zip(own.ok()).is_some_and(|(newest, own)| newest <= own)
+    let Ok(own) = own_position(local).await else { return false };
+    newest.is_some_and(|newest| newest <= own.last)
 }
 
-/// The last entry of the most recent log among all voters, if all of them respond.
+/// The last entry of the most recent log among all voters, if all of them respond. It is `Some(None)` if all logs are
+/// empty.
 async fn newest_voter_log(local: &Member) -> Option<Option<LogId>> {
-    let own = own_position(local).await.ok()?.last;
-    let others: Option<Vec<LogPosition>> = voter_positions(local).await.into_iter().collect();
-    others?.into_iter().map(|position| position.last).chain([own]).max()
+    let mut newest = own_position(local).await.ok()?.last;
+    for position in voter_positions(local).await {
+        newest = newest.max(position?.last);
+    }
+    Some(newest)
 }
 
 /// The log positions of the other voters; `None` for each that does not respond.

@@ -59,6 +59,7 @@ impl LogConfig {
         let key = self.tls.key().to_string();
         let introduction = self.introduction()?;
         let is_clustered = self.layout.introduction().exists();
+
         let mut database = Arc::new(self.database(&introduction, &key)?);
         if !is_clustered && StaleLog::check(database.clone())?.is_copy {
             // In a copy of a standalone server, the log and the repositories may be from different moments.
@@ -66,11 +67,10 @@ impl LogConfig {
             discard(&self.layout.cluster_log())?;
             database = Arc::new(Database::open(&self.layout.cluster_log())?);
         }
-        let name = match introduction.name.as_str() {
-            "" => name,
-            name => name,
-        };
-        let (identity, known) = identity(&database, name, is_clustered)?;
+
+        let name = if introduction.name.is_empty() { name } else { &introduction.name };
+        let known: Option<Identity> = database.get(IDENTITY)?;
+        let identity = current_identity(known.as_ref(), name, is_clustered)?;
         let state = Arc::new(StateStore::open(
             database.clone(),
             identity.id,
@@ -79,23 +79,21 @@ impl LogConfig {
         if known.as_ref() != Some(&identity) {
             database.put(&[metadata_row(IDENTITY, &identity)?]);
         }
+
         let stale_log = StaleLog::check(database.clone())?;
         let inbox = Arc::new(Inbox::open(self.store.dir())?);
         // Packs that lost entries referred to may still be needed.
         if !stale_log.is_suspect() {
             remove_orphaned_packs(&inbox, &database)?;
         }
+
         let peers = Arc::new(Peers::new(
             self.tls.clone(),
             key.clone(),
             self.layout.spool(),
             self.port.clone(),
         ));
-        let presented = self.tls.clone();
-        let access = Arc::new(KeyRights::new(Box::new(move || presented.key()), state.clone()));
-        let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
-        let introductions = [self.layout.introduction(), self.layout.cluster_members()];
-        let membership = LocalMembership::new(access, tls.into(), introductions, is_clustered);
+        let membership = self.membership(state.clone(), is_clustered)?;
         let log = LogStore::new(database, inbox)?;
         let machine = StateMachine::new(&self.layout, &log, self.store.clone(), state, peers);
         let parts = MemberParts {
@@ -111,6 +109,18 @@ impl LogConfig {
         self.runtime.block_on(Member::start(parts, self)).map(Arc::new)
     }
 
+    fn membership(
+        &self,
+        state: Arc<StateStore>,
+        is_clustered: bool,
+    ) -> io::Result<LocalMembership> {
+        let presented = self.tls.clone();
+        let access = Arc::new(KeyRights::new(Box::new(move || presented.key()), state));
+        let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
+        let introductions = [self.layout.introduction(), self.layout.cluster_members()];
+        Ok(LocalMembership::new(access, tls.into(), introductions, is_clustered))
+    }
+
     /// Opens the log. If it is damaged and other members exist, creates a new log for them to fill.
     fn database(&self, introduction: &Introduction, key: &str) -> io::Result<Database> {
         let path = self.layout.cluster_log();
@@ -120,6 +130,7 @@ impl LogConfig {
             IfDamaged::Fail
         };
         let opened = open_or(&path, if_damaged);
+        // A standalone server can start over from its files, because no other member relies on its log.
         if let Err(error) = &opened
             && error.kind() == io::ErrorKind::InvalidData
             && !self.layout.introduction().exists()
@@ -160,18 +171,18 @@ impl LogConfig {
     }
 }
 
-/// Returns the current and the stored identity. In a cluster, the stored name is kept because other members use it.
-fn identity(
-    database: &Database,
+/// In a cluster, the stored name is kept because other members use it.
+fn current_identity(
+    stored: Option<&Identity>,
     name: &str,
     is_clustered: bool,
-) -> io::Result<(Identity, Option<Identity>)> {
-    let known: Option<Identity> = database.get(IDENTITY)?;
-    let (id, name) = match &known {
-        Some(known) => (known.id, if is_clustered { &known.name } else { name }),
-        None => (getrandom::u64().map_err(io::Error::other)?, name),
+) -> io::Result<Identity> {
+    let id = match stored {
+        Some(stored) if is_clustered => return Ok(stored.clone()),
+        Some(stored) => stored.id,
+        None => getrandom::u64().map_err(io::Error::other)?,
     };
-    Ok((Identity { id, name: name.to_owned() }, known))
+    Ok(Identity { id, name: name.to_owned() })
 }
 
 /// Removes packs that no entry refers to.

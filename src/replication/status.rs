@@ -14,12 +14,13 @@ use tokio::time::{sleep, timeout};
 
 use super::health::ServerHealth;
 use super::health::voters::request_status;
-use super::member::Member;
+use super::member::{Member, MembershipEntry};
 use super::membership::clocks;
 use super::raft::{MemberInfo, RaftMetrics};
 use super::transport::PeerStatus;
 use crate::Error;
-use crate::member::MembershipEntry;
+use crate::proposal::submit::wait_applied_within;
+use ecconfigd_state::ClusterTime;
 
 /// The position of this server's log.
 pub struct LogStatus {
@@ -33,6 +34,28 @@ const ROLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for a linearizable read.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// This server's role, as it is logged.
+#[derive(PartialEq)]
+enum LoggedRole {
+    Leader { name: String },
+    Follower { leader: String },
+    Leaderless,
+}
+
+impl LoggedRole {
+    fn log(&self, count: usize) {
+        match self {
+            Self::Leader { .. } => {
+                tracing::info!("this server is now the leader ({count} members)")
+            }
+            Self::Follower { leader } => {
+                tracing::info!("this server is now a follower of {leader} ({count} members)")
+            }
+            Self::Leaderless => tracing::info!("the cluster has no leader ({count} members)"),
+        }
+    }
+}
 
 impl Member {
     /// The status of all members. A member that does not respond within two seconds counts as unreachable.
@@ -74,11 +97,7 @@ impl Member {
             let own = status.map(|status| status.public);
             let listed = self.machine.peers.addresses.listed(&key);
             let listed = listed.filter(|listed| *listed != address);
-            // While it is unknown which clock is right, each differs from the other.
-            let skews = own
-                .iter()
-                .flat_map(|own| [time.now, time.latest].map(|time| own.time.saturating_sub(time)));
-            let clock_skew = skews.max_by_key(|skew| skew.unsigned_abs());
+            let clock_skew = own.as_ref().map(|own| clock_skew(own.time, time));
             members.push(MemberStatus {
                 name,
                 address,
@@ -90,13 +109,9 @@ impl Member {
                 clock_skew,
             });
         }
-        // Compare with the longest log: a partitioned or joining member does not know how far behind it is.
-        let newest = members.iter().filter_map(|member| Some(member.own.as_ref()?.log)).max();
-        for member in &mut members {
-            let applied = member.own.as_ref().map(|own| own.applied);
-            member.behind = newest.zip(applied).map(|(newest, own)| newest.saturating_sub(own));
-        }
-        members.sort_by(|a, b| a.name.cmp(&b.name));
+
+        set_entries_behind(&mut members);
+        members.sort_by(|left, right| left.name.cmp(&right.name));
         members
     }
 
@@ -162,28 +177,24 @@ impl Member {
 
     /// Logs this server's role and the number of members, at startup and whenever they change.
     pub(super) async fn log_role_loop(self: Arc<Self>) {
-        let mut logged = None;
+        let mut logged_role = None;
+        let mut logged_count = 0;
         loop {
-            let role = (
-                self.leader().map(|(id, leader)| (id == self.id, leader.name)),
-                self.members().len(),
-            );
-            if logged.as_ref() != Some(&role) {
-                if role.0.is_some() && logged.is_none_or(|(leader, _)| leader != role.0) {
-                    METRICS.leader_changes.inc();
-                }
-                match &role {
-                    (Some((true, _)), count) => {
-                        tracing::info!("this server is now the leader ({count} members)");
-                    }
-                    (Some((false, leader)), count) => {
-                        tracing::info!(
-                            "this server is now a follower of {leader} ({count} members)"
-                        );
-                    }
-                    (None, count) => tracing::info!("the cluster has no leader ({count} members)"),
-                }
-                logged = Some(role);
+            let role = match self.leader() {
+                Some((id, leader)) if id == self.id => LoggedRole::Leader { name: leader.name },
+                Some((_, leader)) => LoggedRole::Follower { leader: leader.name },
+                None => LoggedRole::Leaderless,
+            };
+            let count = self.members().len();
+
+            let is_new_role = logged_role.as_ref() != Some(&role);
+            if is_new_role && role != LoggedRole::Leaderless {
+                METRICS.leader_changes.inc();
+            }
+            if is_new_role || count != logged_count {
+                role.log(count);
+                logged_role = Some(role);
+                logged_count = count;
             }
             self.status_changed().await;
         }
@@ -192,11 +203,13 @@ impl Member {
     /// Returns when [`Self::status`] may have changed.
     pub(super) async fn status_changed(&self) {
         let mut metrics = self.raft.metrics();
-        let of =
+        let leader_and_members =
             |metrics: &RaftMetrics| (metrics.current_leader, *metrics.membership_config.log_id());
-        let before = of(&metrics.borrow_and_update());
+        let before = leader_and_members(&metrics.borrow_and_update());
         // The status cannot change once the log is closed.
-        let closed = async { metrics.wait_until(|latest| of(latest) != before).await.is_err() };
+        let closed = async {
+            metrics.wait_until(|latest| leader_and_members(latest) != before).await.is_err()
+        };
         // openraft does not notify a leader that loses its quorum, so callers must also poll.
         if timeout(ROLE_CHECK_INTERVAL, closed).await == Ok(true) {
             std::future::pending::<()>().await;
@@ -210,25 +223,37 @@ impl Member {
     pub(super) async fn catch_up(&self) -> Result<(), Error> {
         let caught_up = async {
             loop {
-                match self.read_index().await {
-                    Some(index) => {
-                        return crate::proposal::submit::wait_applied_within(
-                            self,
-                            index,
-                            CATCH_UP_TIMEOUT,
-                        )
-                        .await;
-                    }
-                    None => sleep(RETRY_INTERVAL).await,
+                if let Some(index) = self.read_index().await {
+                    return wait_applied_within(self, index, CATCH_UP_TIMEOUT).await;
                 }
+                sleep(RETRY_INTERVAL).await;
             }
         };
         match timeout(CATCH_UP_TIMEOUT, caught_up).await {
             Ok(true) => Ok(()),
             _ => Err(Error::Unreplicated(
-                "no quorum: cannot confirm that this server's data is current; to read it anyway, omit `consistent`".into(),
+                "no quorum: cannot confirm that this server's data is current; to read it anyway, \
+                 omit `consistent`"
+                    .into(),
             )),
         }
+    }
+}
+
+/// How many seconds a clock is ahead of the cluster's time. While it is unknown which clock is right, the larger
+/// difference counts, so that each of them shows as skewed.
+fn clock_skew(clock: i64, time: ClusterTime) -> i64 {
+    let from_now = clock.saturating_sub(time.now);
+    let from_latest = clock.saturating_sub(time.latest);
+    if from_now.unsigned_abs() > from_latest.unsigned_abs() { from_now } else { from_latest }
+}
+
+/// Compares each member with the longest log, because a partitioned or joining one does not know how far behind it is.
+fn set_entries_behind(members: &mut [MemberStatus]) {
+    let reported = members.iter().filter_map(|member| member.own.as_ref());
+    let Some(newest) = reported.map(|own| own.log).max() else { return };
+    for member in members {
+        member.behind = member.own.as_ref().map(|own| newest.saturating_sub(own.applied));
     }
 }
 

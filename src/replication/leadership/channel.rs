@@ -95,8 +95,11 @@ impl LeaderChannel {
 
     /// Whether a quorum still follows the leader. If so, this member has applied every acknowledged change.
     pub async fn confirm(&self, limit: Duration) -> bool {
-        let confirmed = async { Some(wait_applied_to(&self.0, self.0.read_index().await?).await) };
-        timeout(limit, confirmed).await == Ok(Some(true))
+        let confirmed = async {
+            let Some(index) = self.0.read_index().await else { return false };
+            wait_applied_to(&self.0, index).await
+        };
+        timeout(limit, confirmed).await.unwrap_or(false)
     }
 
     /// Runs requests from a thread that may block.
@@ -104,7 +107,7 @@ impl LeaderChannel {
     /// # Errors
     /// If the server stops first.
     pub fn block_on<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        self.0.runtime.block_on(self.0.until_stopped(work))
+        self.0.block_on(work)
     }
 
     /// Appends a rollout's time series to the log.
@@ -112,13 +115,8 @@ impl LeaderChannel {
     /// # Errors
     /// If there is no quorum, or the subcluster no longer exists.
     pub async fn record_traffic(&self, series: TrafficSeries) -> Result<(), Error> {
-        self.0
-            .until_stopped(submit(
-                &self.0,
-                Submission::by_server(),
-                Command::RecordTraffic(series.into()),
-            ))
-            .await
+        let command = Command::RecordTraffic(series.into());
+        self.0.until_stopped(submit(&self.0, Submission::by_server(), command)).await
     }
 
     /// Sends a request to another member that is the leader in `term`.

@@ -106,7 +106,7 @@ impl<'a> ClusterMembers<'a> {
         match self.0.cluster() {
             Some(cluster) => {
                 let revoked = admit::revoke(&cluster, submission, name);
-                self.0.config.runtime.block_on(cluster.until_stopped(revoked))
+                cluster.block_on(revoked)
             }
             None => Err(Error::Repository(repository::Error::NotFound(
                 "this server is standalone and has no members to remove".into(),

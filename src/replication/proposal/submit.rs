@@ -107,7 +107,7 @@ pub(crate) fn propose(
             None => submit_and_wait(local, proposal).await,
         }
     };
-    let result = local.runtime.block_on(local.until_stopped(committed));
+    let result = local.block_on(committed);
 
     // The use cases log what happens to references and overrides, in more detail.
     if result.is_ok() {
@@ -441,6 +441,6 @@ pub(crate) fn import(
     propose(local, submission, &[(&change, Some(&quarantine))])?;
     // The next command reads the repository on disk, which is written after the acknowledgment. The import is
     // committed even if this fails.
-    let _ = local.runtime.block_on(local.until_stopped(local.catch_up()));
+    let _ = local.block_on(local.catch_up());
     Ok(())
 }

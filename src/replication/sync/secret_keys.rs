@@ -66,7 +66,7 @@ impl<'a> Keyring<'a> {
             return keys;
         }
         // Fetched keys are usable even if they cannot be written, and `sync_loop` reports that.
-        let _ = self.run(async { Ok(fetch(self.0, keys.missing).await?) });
+        let _ = self.0.block_on(async { Ok(fetch(self.0, keys.missing).await?) });
         self.local_keys(subcluster)
     }
 
@@ -83,7 +83,7 @@ impl<'a> Keyring<'a> {
     ) -> Result<String, Error> {
         let key = SecretKey::generate();
         let recipient = key.recipient().to_string();
-        self.run(distribute(self.0, key))?;
+        self.0.block_on(distribute(self.0, key))?;
         self.change(
             subcluster,
             &recipient,
@@ -157,17 +157,13 @@ impl<'a> Keyring<'a> {
         let recipient = recipient.to_owned();
         let change = SecretKeyChange { subcluster, recipient, operation, author };
         self.0.machine.state.reserve_space()?;
-        self.run(submit(self.0, submission, Command::ChangeSecretKeys(change)))?;
+        self.0.block_on(submit(self.0, submission, Command::ChangeSecretKeys(change)))?;
         // The response must not overtake the file, which backups read. `sync_loop` reports and retries a failure.
-        let _ = self.run(async {
+        let _ = self.0.block_on(async {
             self.catch_up().await?;
             Ok(store(self.0, Vec::new()).await?)
         });
         Ok(())
-    }
-
-    fn run<T>(self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        self.0.runtime.block_on(self.0.until_stopped(work))
     }
 }
 
