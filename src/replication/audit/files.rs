@@ -58,6 +58,7 @@ impl AuditFiles {
         let Unsynced { files, has_new_file } = std::mem::take(&mut *self.unsynced.lock());
         files.values().try_for_each(File::sync_data)?;
         if has_new_file {
+            // The parent too, because `write` may have created the directory along with the file.
             for dir in self.dir.ancestors().take(2) {
                 if_present(sync_dir(dir))?;
             }
@@ -87,18 +88,23 @@ impl AuditFiles {
     /// Deletes the files that have expired, which are those before the first one in the index.
     pub(crate) fn remove_expired(&self, index: &AuditIndex) -> io::Result<()> {
         let Some((first, _)) = index.files().next() else { return Ok(()) };
-        self.names()?
-            .iter()
-            .filter(|name| *name < first)
-            .try_for_each(|name| fs::remove_file(self.dir.join(name)))
+        for name in self.names()? {
+            if name < *first {
+                fs::remove_file(self.dir.join(name))?;
+            }
+        }
+        Ok(())
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
+        let Some(entries) = if_present(fs::read_dir(&self.dir))? else { return Ok(Vec::new()) };
         let mut names = Vec::new();
-        for entry in if_present(fs::read_dir(&self.dir))?.into_iter().flatten() {
-            names.extend(
-                entry?.file_name().into_string().ok().filter(|name| AuditIndex::is_file_name(name)),
-            );
+        for entry in entries {
+            if let Ok(name) = entry?.file_name().into_string()
+                && AuditIndex::is_file_name(&name)
+            {
+                names.push(name);
+            }
         }
         Ok(names)
     }

@@ -34,6 +34,7 @@ pub(crate) async fn import_loop(local: Arc<Member>) {
         is_failing = imported.is_err();
         let previous = offset;
         offset = imported.unwrap_or(offset);
+        // After progress, more notes may be waiting.
         if offset <= previous {
             sleep(POLL_INTERVAL).await;
         }
@@ -51,7 +52,10 @@ async fn import_batch(local: &Member, notes: &Arc<AuditNotes>, offset: u64) -> i
         io::Result::Ok(batch)
     };
     let batch = task::spawn_blocking(read).await.map_err(io::Error::other)??;
-    for entry in batch.notes.chunk_by(|one, next| one.secrets.is_some() && next.secrets.is_some()) {
+
+    // Consecutive reads of secrets share one entry. A command needs its own, which names its operator as the sender.
+    for entry in batch.notes.chunk_by(|note, next| note.secrets.is_some() && next.secrets.is_some())
+    {
         let mut id = None;
         while let Err(error) = import(local, entry, &mut id).await {
             tracing::debug!("cannot import an audit note, will retry: {error}");
@@ -69,7 +73,8 @@ async fn import(
 ) -> Result<(), Error> {
     local.catch_up().await?;
     let state = local.machine.state.current();
-    // A duplicate record is better than none.
+    // Reusing the ID prevents a duplicate record. An expired ID would be rejected forever, and a duplicate is better
+    // than none.
     if id.is_none_or(|id| state.outcomes.get(id) == Some(Err(Rejection::Expired))) {
         *id = Some(new_request_id(local)?);
     }

@@ -87,8 +87,7 @@ pub(crate) fn read_or_repair(
         let Some(content) = fetched.ok().filter(|content| file.matches(content)) else { continue };
         let written = machine.audit.write(name, 0, &content);
         match written.and_then(|()| local.runtime.block_on(machine.checkpoint())) {
-            // This member has only missed entries.
-            Ok(()) if own.iter().zip(&content).all(|(own, byte)| own == byte || *own == 0) => {}
+            Ok(()) if has_only_gaps(&own, &content) => {}
             Ok(()) => tracing::warn!(
                 "audit file {name} was damaged or edited, and has been repaired from {}",
                 member.name
@@ -98,4 +97,9 @@ pub(crate) fn read_or_repair(
         return Ok(content.into());
     }
     Err(own)
+}
+
+/// Whether a file lacks records but has no wrong ones, as on a member that has skipped entries with a snapshot.
+fn has_only_gaps(own: &[u8], complete: &[u8]) -> bool {
+    own.iter().zip(complete).all(|(found, expected)| found == expected || *found == 0)
 }

@@ -83,12 +83,9 @@ impl MemberHealth {
             (symptoms.is_removed, Impairment::Removed),
             (symptoms.is_joining, Impairment::Joining),
             (symptoms.is_disk_full, Impairment::DiskFull),
-            (
-                symptoms.cannot_apply
-                    || symptoms.has_disk_error
-                    || symptoms.write_time > MAX_WRITE_TIME,
-                Impairment::Stuck,
-            ),
+            (symptoms.cannot_apply, Impairment::Stuck),
+            (symptoms.has_disk_error, Impairment::Stuck),
+            (symptoms.write_time > MAX_WRITE_TIME, Impairment::Stuck),
             (symptoms.has_no_readable_repository, Impairment::Unreadable),
             (!has_leader && symptoms.peer_has_leader, Impairment::CutOff),
             (!has_leader, Impairment::NoLeader),

@@ -33,13 +33,16 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
 
 fn check(local: &Member) {
     let condition = &local.health.disk;
+    // The lock is not held during the check, so that a check that hangs can be observed.
     condition.lock().checking_since = Some(Instant::now());
     let directory = local.layout.cluster();
     let error = write_error(&directory);
     let is_full = error.is_none() && !local.machine.state.has_space();
     let next = DiskCondition { is_full, has_error: error.is_some(), checking_since: None };
     let previous = std::mem::replace(&mut *condition.lock(), next);
-    if let Some(error) = error.filter(|_| !previous.has_error) {
+    if let Some(error) = error
+        && !previous.has_error
+    {
         tracing::error!(
             "cannot write to {}: {error}; check `dmesg` for disk errors",
             directory.display()

@@ -67,8 +67,8 @@ impl ServerHealth<'_> {
     /// Why the server must not respond to a poll: it lacks changes, or it is impaired and the client `can_fail_over`.
     /// This is cheap while the server is healthy, and may then be half a second out of date.
     pub fn poll_rejection(self, can_fail_over: bool) -> Option<Impairment> {
-        self.0.health.assessed.borrow().impairment?;
-        self.current().poll_rejection(can_fail_over)
+        let was_impaired = self.0.health.assessed.borrow().impairment.is_some();
+        if was_impaired { self.current().poll_rejection(can_fail_over) } else { None }
     }
 
     /// Waits until there is a [`Self::poll_rejection`].
@@ -138,6 +138,7 @@ pub(crate) fn has_leader(local: &Member) -> bool {
 
 fn leader_contact(local: &Member) -> LeaderContact {
     let metrics = local.raft.metrics().borrow_watched().clone();
+    // The only voter is its own quorum, so it has no contact to measure.
     if local.is_standalone() || metrics.membership_config.voter_ids().eq([local.id]) {
         return LeaderContact { silence: Some(Duration::ZERO), ..LeaderContact::default() };
     }
@@ -148,6 +149,8 @@ fn leader_contact(local: &Member) -> LeaderContact {
         contact.has_lost_quorum =
             voters.statuses().get(&leader).is_some_and(|status| status.has_lost_quorum);
     }
+
+    // A leader has the first of these times, and a follower the second.
     let latest = metrics.last_quorum_acked.or(metrics.last_leader_contact);
     let latest = latest.and_then(|time| Instant::now().checked_sub(time.elapsed()));
     let mut last_contact = local.health.last_contact.lock();
@@ -192,6 +195,7 @@ pub enum Freshness {
 pub(crate) async fn catch_up_unless_cut_off(local: &Member) -> Freshness {
     let last_cut_off = &local.health.last_cut_off;
     let was_cut_off = last_cut_off.lock().is_some_and(|at| at.elapsed() < CUT_OFF_MEMORY);
+    // During a partition, every request would otherwise wait for the full timeout.
     if !was_cut_off || has_leader(local) {
         if local.is_standalone() || local.until_stopped(local.catch_up()).await.is_ok() {
             *last_cut_off.lock() = None;

@@ -35,6 +35,7 @@ struct PolledVoter {
 
 impl PolledVoter {
     fn record(&mut self, status: Option<PeerStatus>, sent: Instant, own_applied: u64) {
+        // Polls overlap, so the result of an older request can arrive after a newer one.
         if self.response.as_ref().is_some_and(|(_, last_sent)| *last_sent > sent) {
             return;
         }
@@ -43,6 +44,7 @@ impl PolledVoter {
             return;
         };
         let applied = status.public.applied;
+        // Replacing an index that is still missing here would restart the lag with every poll of a busy voter.
         if self.applied.is_none_or(|(index, _)| index <= own_applied || index > applied) {
             self.applied = Some((applied, sent));
         }
@@ -59,12 +61,17 @@ impl PolledVoter {
         self.failing_since.is_some_and(|since| now - since >= UNREACHABLE_AFTER)
     }
 
+    /// For how long this voter has been known to have an entry after the index `own_applied`.
+    ///
     /// An outdated status counts too: a missing entry, which may stop a rollout, is still missing when the voter fails.
     fn lead(&self, own_applied: u64, now: Instant) -> Option<Duration> {
-        let latest = self.response.as_ref().map(|(status, sent)| (status.public.applied, *sent));
-        let (_, since) =
-            [self.applied, latest].into_iter().flatten().find(|(index, _)| *index > own_applied)?;
-        Some(now - since)
+        if let Some((index, since)) = self.applied
+            && index > own_applied
+        {
+            return Some(now - since);
+        }
+        let (status, sent) = self.response.as_ref()?;
+        (status.public.applied > own_applied).then(|| now - *sent)
     }
 }
 

@@ -45,25 +45,16 @@ pub enum HostClient {
 
 impl HostClient {
     /// The status of all members.
-    ///
-    /// # Errors
-    /// If the server does not respond.
     pub fn members(&self) -> Result<Vec<MemberStatus>, HostError> {
         self.call(HostRequest::Members, REQUEST_TIMEOUT)
     }
 
     /// The servers that have been admitted but are not members.
-    ///
-    /// # Errors
-    /// If the server does not respond.
     pub fn admitted(&self) -> Result<Vec<Admitted>, HostError> {
         self.call(HostRequest::Admitted, REQUEST_TIMEOUT)
     }
 
     /// Searches the audit log.
-    ///
-    /// # Errors
-    /// If the server does not respond.
     pub fn audit(&self, query: AuditQuery) -> Result<AuditPage, HostError> {
         self.call(HostRequest::Audit(query), CHANGE_TIMEOUT)
     }
@@ -77,49 +68,31 @@ impl HostClient {
     }
 
     /// The cluster's time in Unix seconds.
-    ///
-    /// # Errors
-    /// If the server does not respond.
     pub fn now(&self) -> Result<i64, HostError> {
         self.call(HostRequest::Time, REQUEST_TIMEOUT)
     }
 
     /// The state for a backup. This needs no quorum.
-    ///
-    /// # Errors
-    /// If the server does not respond.
     pub fn cut(&self) -> Result<Cut, HostError> {
         self.call(HostRequest::Cut, TRANSFER_TIMEOUT)
     }
 
     /// Appends a command that needs no pack.
-    ///
-    /// # Errors
-    /// If the server does not respond, has no quorum, or rejects the change.
     pub fn submit(&self, command: Command) -> Result<(), HostError> {
         self.call(HostRequest::Submit(command.into()), CHANGE_TIMEOUT)
     }
 
     /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.
-    ///
-    /// # Errors
-    /// If the server does not respond.
     pub fn propagate(&self) -> Result<Vec<String>, HostError> {
         self.call(HostRequest::Propagate, REQUEST_TIMEOUT)
     }
 
     /// Commits a history from Subversion as one entry.
-    ///
-    /// # Errors
-    /// If the server does not respond, has no quorum, or rejects the change.
     pub fn import(&self, history: ImportedHistory) -> Result<(), HostError> {
         self.call(HostRequest::Import(history), TRANSFER_TIMEOUT)
     }
 
     /// Allows the server with this host name and key to join.
-    ///
-    /// # Errors
-    /// If the server does not respond, has no quorum, or rejects the change.
     pub fn admit(&self, name: &str, key: KeyId) -> Result<(), HostError> {
         self.call(
             HostRequest::Admit { name: name.to_owned(), key: key.to_string() },
@@ -128,9 +101,6 @@ impl HostClient {
     }
 
     /// Revokes a server's admission, and waits until it has left the cluster.
-    ///
-    /// # Errors
-    /// If the server does not respond, has no quorum, or rejects the change.
     pub fn remove(&self, name: &str) -> Result<(), HostError> {
         self.call(HostRequest::Remove { name: name.to_owned() }, CHANGE_TIMEOUT)
     }
@@ -156,6 +126,7 @@ impl HostClient {
         let response = match self {
             Self::Server { layout, address } => send(layout, *address, &(operator, request), limit)
                 .map_err(|error| {
+                    // Only a refused connection proves that the server has not received the request.
                     if is_change && error.kind() != io::ErrorKind::ConnectionRefused {
                         return HostError::OutcomeUnknown(format!(
                             "no response from ecconfigd at {address}: {error}\n\

@@ -80,25 +80,23 @@ impl Cut {
             );
         }
         let log = layout.cluster_log();
-        let state = match log.exists().then(|| cut.replay(layout)) {
-            None if layout.initial_state().exists() || is_new_installation(layout) => {
-                read_state_file(&layout.initial_state())?
+        if log.exists() {
+            match cut.replay(layout) {
+                Ok(state) => return cut.with_state(state),
+                Err(error) => {
+                    cut.lost_log =
+                        Some(format!("the replication log {} is unusable: {error}", log.display()));
+                }
             }
-            None => {
-                cut.lost_log = Some(format!("the replication log {} is missing", log.display()));
-                None
+        } else if layout.initial_state().exists() || is_new_installation(layout) {
+            // The server has not run since it was installed, restored or recovered, so no log is expected.
+            if let Some(state) = read_state_file(&layout.initial_state())? {
+                return cut.with_state(state);
             }
-            Some(Ok(state)) => Some(state),
-            Some(Err(error)) => {
-                cut.lost_log =
-                    Some(format!("the replication log {} is unusable: {error}", log.display()));
-                None
-            }
-        };
-        match state {
-            Some(state) => cut.with_state(state),
-            None => Ok(cut),
+        } else {
+            cut.lost_log = Some(format!("the replication log {} is missing", log.display()));
         }
+        Ok(cut)
     }
 
     /// The audit files that belong to the cut. Blocks.
@@ -123,8 +121,9 @@ impl Cut {
     fn replay(&mut self, layout: &Layout) -> io::Result<State> {
         let mut entries = BTreeMap::new();
         let rows = read_checkpoint(&layout.cluster_log(), |entry| {
-            let parsed = serde_json::from_slice::<RaftEntry>(entry).ok();
-            entries.extend(parsed.map(|entry| (entry.log_id.index, entry)));
+            if let Ok(entry) = serde_json::from_slice::<RaftEntry>(entry) {
+                entries.insert(entry.log_id.index, entry);
+            }
         })?;
         let rows_of = |table: &str| {
             let rows = rows.iter().filter(|row| row.table == table);
@@ -134,6 +133,7 @@ impl Cut {
         let applied = rows_of(RAFT_STATE).into_iter().find(|(key, _)| key == APPLIED);
         let (_, applied) = applied.ok_or_else(|| io::Error::other("it has no state yet"))?;
         let mut last: Option<LogId> = serde_json::from_slice(&applied)?;
+
         self.adopts_repositories = !is_clustered(layout);
         // An entry of an earlier term has been replaced, and only the WAL still has it.
         while let Some(entry) = entries.get(&last.map_or(0, |id| id.index + 1))
@@ -154,19 +154,23 @@ impl Cut {
                 break;
             }
             for effect in effects {
-                if let Effect::AppendAudit(AuditAppend { file, offset, text }) = effect {
-                    let read = || {
-                        String::from_utf8_lossy(
-                            &AuditFiles::new(layout.audit()).read(&file, offset),
-                        )
-                        .into_owned()
-                    };
-                    self.files.entry(format!("audit/{file}")).or_insert_with(read).push_str(&text);
+                if let Effect::AppendAudit(append) = effect {
+                    self.append_audit(layout, append);
                 }
             }
             state = next;
         }
         Ok(state)
+    }
+
+    /// Adds records to the cut's copy of an audit file. The file on disk may lack them, as only a checkpoint syncs it.
+    fn append_audit(&mut self, layout: &Layout, append: AuditAppend) {
+        let AuditAppend { file, offset, text } = append;
+        let content = self.files.entry(format!("audit/{file}")).or_insert_with(|| {
+            let earlier = AuditFiles::new(layout.audit()).read(&file, offset);
+            String::from_utf8_lossy(&earlier).into_owned()
+        });
+        content.push_str(&text);
     }
 }
 
@@ -179,8 +183,7 @@ fn has_manual_commit(local: &Member, name: &str) -> bool {
 
 fn has_objects(layout: &Layout, effect: &Effect) -> bool {
     let Effect::ChangeRepository(change) = effect else { return true };
-    let updates = change.transaction().into_iter().flat_map(|transaction| &transaction.updates);
-    let targets = updates.map(|update| update.new).filter(|id| !id.is_zero());
+    let targets = change.updates().iter().map(|update| update.new).filter(|id| !id.is_zero());
     RepositoryFiles::open(&layout.repositories().join(&change.subcluster))
         .is_ok_and(|files| files.contains(targets))
 }

@@ -116,6 +116,7 @@ async fn find_successor(
         let view = MembershipView::of(&local.raft.metrics().borrow_watched(), local.id);
         if view.current.contains(&id) && is_eligible(&electorate, id) {
             best = best.max(Some((electorate.fitness(id), id)));
+            // None can be better, so do not wait for voters that may be down.
             if electorate.fitness(id) == Fitness::Fit {
                 break;
             }

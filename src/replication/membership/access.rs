@@ -87,6 +87,7 @@ impl KeyRights {
             let written = members.find(|member| member.key == key).cloned();
             written.or_else(|| self.state.learned_member(key, newest)).map(|member| member.name)
         });
+        // A revoked or replaced key stays in the membership until the leader has removed it.
         name.is_some_and(|name| !self.state.current().admissions.has_other_key(&name, key))
     }
 
@@ -131,8 +132,8 @@ impl KeyRights {
         loop {
             let now = *metrics.borrow_and_update().membership_config.log_id();
             self.state.notify_members_changed();
-            let other = |m: &RaftMetrics| *m.membership_config.log_id() != now;
-            if metrics.wait_until(other).await.is_err() {
+            let has_changed = |latest: &RaftMetrics| *latest.membership_config.log_id() != now;
+            if metrics.wait_until(has_changed).await.is_err() {
                 return;
             }
         }

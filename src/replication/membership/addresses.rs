@@ -30,8 +30,10 @@ struct KnownAddresses {
     by_administrator: Option<String>,
     /// The source address of the member's last connection, with the port that it advertised.
     announced: Option<String>,
-    /// The last two addresses at which the member responded.
-    worked: [Option<String>; 2],
+    /// The last address at which the member responded.
+    last_working: Option<String>,
+    /// The one before that.
+    previous_working: Option<String>,
 }
 
 impl Addresses {
@@ -46,11 +48,15 @@ impl Addresses {
     /// All addresses of a member, starting with the one in the log.
     pub fn of(&self, member: &MemberInfo) -> Vec<String> {
         let mut all = vec![member.address.clone()];
-        if let Some(KnownAddresses { listed, by_administrator, announced, worked }) =
-            self.known.lock().get(&member.key)
-        {
-            for address in [listed, by_administrator, announced].into_iter().chain(worked).flatten()
-            {
+        if let Some(known) = self.known.lock().get(&member.key) {
+            let alternatives = [
+                &known.listed,
+                &known.by_administrator,
+                &known.announced,
+                &known.last_working,
+                &known.previous_working,
+            ];
+            for address in alternatives.into_iter().flatten() {
                 if !all.contains(address) {
                     all.push(address.clone());
                 }
@@ -85,10 +91,9 @@ impl Addresses {
     /// Records that a server responded at this address.
     pub fn record_success(&self, key: &str, address: &str) {
         let mut all = self.known.lock();
-        let worked = &mut all.entry(key.to_owned()).or_default().worked;
-        if worked[0].as_deref() != Some(address) {
-            worked.swap(0, 1);
-            worked[0] = Some(address.to_owned());
+        let known = all.entry(key.to_owned()).or_default();
+        if known.last_working.as_deref() != Some(address) {
+            known.previous_working = known.last_working.replace(address.to_owned());
         }
     }
 }

@@ -109,7 +109,8 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
         }
         checked = Instant::now();
         let Some(is_removed) = query_removal(&local).await else { continue };
-        if !local.membership.set_removed(is_removed) && is_removed {
+        let was_removed = local.membership.set_removed(is_removed);
+        if is_removed && !was_removed {
             tracing::warn!(
                 "this server was removed from the cluster and no longer serves requests or receives \
                  changes; list it in global/msgc_server.conf again, or stop it with `systemctl disable --now \
@@ -124,8 +125,7 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
 async fn query_removal(local: &Arc<Member>) -> Option<bool> {
     let others = local.machine.peers.others(&local.machine.state.members()).count();
     let responses = announce_to_all(local).await;
-    let lists_this_server = |members: &Vec<MemberInfo>| members.iter().any(|m| m.key == local.key);
-    if responses.iter().any(lists_this_server) {
+    if responses.iter().flatten().any(|member| member.key == local.key) {
         return Some(false);
     }
     (!responses.is_empty() && 2 * responses.len() >= others).then_some(true)
@@ -164,6 +164,7 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
 pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result<(), Error> {
     let state = local.machine.state.current();
     match state.admissions.by_key(&key) {
+        // A server that could claim another's log ID would take its place in the membership.
         Some((_, known)) if known.id != Some(id) && !state.admissions.has_id(id) => {
             local.membership.announcements.count()?;
             submit(local, Submission::by_server(), Command::AnnounceMember { key, id }).await
@@ -176,15 +177,17 @@ pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result
 /// Announces this server to all known members in parallel. Returns the member list from each response.
 async fn announce_to_all(local: &Arc<Member>) -> Vec<Vec<MemberInfo>> {
     let known = local.machine.state.members();
-    let announce = |member: MemberInfo| {
-        let this = local.clone();
-        tokio::spawn(async move { announce_to(&this, &member).await })
-    };
-    let others = local.machine.peers.others(&known).cloned();
-    let announced: Vec<_> = others.map(announce).collect();
+    let mut requests = Vec::new();
+    for member in local.machine.peers.others(&known).cloned() {
+        let local = local.clone();
+        requests.push(tokio::spawn(async move { announce_to(&local, &member).await }));
+    }
+
     let mut responses = Vec::new();
-    for response in announced {
-        responses.extend(response.await.ok().flatten());
+    for request in requests {
+        if let Ok(Some(members)) = request.await {
+            responses.push(members);
+        }
     }
     responses
 }
@@ -213,7 +216,8 @@ fn majority_view(responses: Vec<Vec<MemberInfo>>) -> Vec<MemberInfo> {
     let count = responses.len();
     let mut named: BTreeMap<String, (usize, MemberInfo)> = BTreeMap::new();
     for member in responses.into_iter().flatten() {
-        named.entry(member.key.clone()).or_insert((0, member)).0 += 1;
+        let (times, _) = named.entry(member.key.clone()).or_insert((0, member));
+        *times += 1;
     }
     let majority = named.into_values().filter(|(times, _)| 2 * times > count);
     majority.map(|(_, member)| member).collect()

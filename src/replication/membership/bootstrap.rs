@@ -42,18 +42,20 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
     let introduction =
         Introduction { name: local.name.clone(), members: vec![own_info(local).await] };
     task::block_in_place(|| local.membership.introduction.write(&introduction))?;
+    // This is the last chance, because a cluster member reverts manual changes.
     standalone::adopt_manual_changes(local).await;
+
+    // The membership still has the name, address and key from the first start, and others are about to rely on them.
     let own = BTreeMap::from([(local.id, own_info(local).await)]);
     let renamed = local.raft.change_membership(ChangeMembers::SetNodes(own), true).await;
     renamed.map_err(io::Error::other)?;
-    let name = local.name.clone();
-    let key = local.key.clone();
-    let id = local.id;
-    for change in
-        [Command::AdmitMember { name, key: key.clone() }, Command::AnnounceMember { key, id }]
-    {
-        submit(local, Submission::by_server(), change).await?;
-    }
+
+    // The leader keeps only members that are admitted and announced, and that includes itself.
+    let admit = Command::AdmitMember { name: local.name.clone(), key: local.key.clone() };
+    submit(local, Submission::by_server(), admit).await?;
+    let announce = Command::AnnounceMember { key: local.key.clone(), id: local.id };
+    submit(local, Submission::by_server(), announce).await?;
+
     purge_bootstrap_entries(local).await?;
     local.membership.set_clustered();
     Ok(())

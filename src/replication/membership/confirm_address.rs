@@ -33,8 +33,10 @@ impl AddressChecks {
         let (new, mut confirmed): (BTreeMap<_, _>, BTreeMap<_, _>) =
             wanted.into_iter().partition(|(id, member)| is_new(id, member));
         self.0.retain(|failed, _| new.values().any(|member| *failed == check_key(member)));
+
         let mut checks = JoinSet::new();
         for (id, member) in new {
+            // A member keeps its old address meanwhile. Leaving it out would remove it from the cluster.
             if let Some(known) = members.get(&id) {
                 confirmed.insert(id, known.clone());
             }
@@ -44,18 +46,17 @@ impl AddressChecks {
                 checks.spawn(async move { (peers.responds(&member).await, id, member) });
             }
         }
+
         while let Some(checked) = checks.join_next().await {
-            match checked {
-                Ok((true, id, member)) => {
-                    self.0.remove(&check_key(&member));
-                    confirmed.insert(id, member);
-                }
-                Ok((false, id, member)) => {
-                    if self.0.insert(check_key(&member), Instant::now()).is_none() {
-                        log_unconfirmed(&member, members.get(&id));
-                    }
-                }
-                Err(_) => {}
+            let Ok((has_responded, id, member)) = checked else { continue };
+            if has_responded {
+                self.0.remove(&check_key(&member));
+                confirmed.insert(id, member);
+                continue;
+            }
+            let is_first_failure = self.0.insert(check_key(&member), Instant::now()).is_none();
+            if is_first_failure {
+                log_unconfirmed(&member, members.get(&id));
             }
         }
         confirmed

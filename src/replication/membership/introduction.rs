@@ -35,7 +35,8 @@ impl IntroductionFile {
     /// If a file cannot be written. The message begins with its path.
     pub fn update(&self, introduction: Introduction) -> io::Result<()> {
         let mut written = self.written.lock();
-        let is_needed = introduction.members.len() > 1 || self.paths[0].exists();
+        let [original, _copy] = &self.paths;
+        let is_needed = introduction.members.len() > 1 || original.exists();
         if !is_needed || written.as_ref() == Some(&introduction) {
             return Ok(());
         }

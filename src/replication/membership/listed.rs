@@ -17,14 +17,14 @@ const MAX_FILE: usize = 1 << 20;
 /// # Errors
 /// If the repository cannot be read or the file is invalid.
 pub fn listed_peers(store: &Store) -> Result<Vec<Peer>, String> {
-    let global = store.get(GLOBAL).map_err(|e| e.to_string())?;
-    let revision = global.resolve_revision("boot", None).map_err(|e| e.to_string())?;
+    let global = store.get(GLOBAL).map_err(|error| error.to_string())?;
+    let revision = global.resolve_revision("boot", None).map_err(|error| error.to_string())?;
     let read = |name: &str| match global.read_path(&revision, name, MAX_FILE) {
         Ok(PathContent::File(blob)) => Some(blob.content),
         _ => None,
     };
     let [msgc_server, mbus] = FILES.map(read);
-    from_files(msgc_server.as_deref(), mbus.as_deref()).map_err(|e| format!("global/{e}"))
+    from_files(msgc_server.as_deref(), mbus.as_deref()).map_err(|error| format!("global/{error}"))
 }
 
 /// The listed address of a host, including the port.
@@ -35,9 +35,13 @@ pub fn address_of(peers: &[Peer], name: &str) -> Option<String> {
 
 /// The listed addresses of the admitted servers, by key.
 pub fn listed_addresses(admissions: &Admissions, peers: &[Peer]) -> BTreeMap<String, String> {
-    let admitted = admissions.admitted();
-    let listed = admitted.filter_map(|(name, a)| Some((a.key.clone(), address_of(peers, name)?)));
-    listed.collect()
+    let mut listed = BTreeMap::new();
+    for (name, admission) in admissions.admitted() {
+        if let Some(address) = address_of(peers, name) {
+            listed.insert(admission.key.clone(), address);
+        }
+    }
+    listed
 }
 
 /// The desired membership, by log ID: the servers that are admitted, listed and announced.

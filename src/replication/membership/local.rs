@@ -34,10 +34,14 @@ impl LocalMembership {
         introduction: [PathBuf; 2],
         is_clustered: bool,
     ) -> Self {
-        let introduction = IntroductionFile::new(introduction);
-        let is_clustered = is_clustered.into();
-        let (announcements, is_removed) = Default::default();
-        Self { access, tls, introduction, announcements, is_removed, is_clustered }
+        Self {
+            access,
+            tls,
+            introduction: IntroductionFile::new(introduction),
+            announcements: AnnouncementLimit::default(),
+            is_removed: AtomicBool::new(false),
+            is_clustered: AtomicBool::new(is_clustered),
+        }
     }
 
     /// Whether this server has ever admitted another server or been admitted itself.

@@ -60,9 +60,12 @@ pub fn next_step(
     wanted: &BTreeMap<u64, MemberInfo>,
     view: &MembershipView,
 ) -> Option<MembershipStep> {
+    // A list without any admitted server is a mistake, and must not dissolve the cluster.
     if wanted.is_empty() {
         return None;
     }
+
+    // A new member starts as a learner, so that no commit has to wait while it catches up.
     for (&id, member) in wanted {
         match view.members.get(&id) {
             None => return Some(MembershipStep::AddLearner(id, member.clone())),
@@ -72,10 +75,13 @@ pub fn next_step(
             Some(_) => {}
         }
     }
+
     let voters = voters(wanted, view);
     if !voters.is_empty() && voters != view.voters {
         return Some(MembershipStep::SetVoters(voters));
     }
+
+    // An unwanted voter is removed only after an earlier step has made it a learner.
     let is_unwanted = |id: &&u64| !wanted.contains_key(id) && !view.voters.contains(id);
     let unwanted: BTreeSet<u64> = view.members.keys().filter(is_unwanted).copied().collect();
     (!unwanted.is_empty()).then_some(MembershipStep::Remove(unwanted))
@@ -88,14 +94,17 @@ fn voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet
     let (mut old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));
     // If some must be demoted, prefer to keep the leader and the responsive voters.
     old.sort_by_key(|id| {
-        (*id != view.leader, view.silent.contains(id) || !view.current.contains(id))
+        let is_follower = *id != view.leader;
+        let is_lagging = view.silent.contains(id) || !view.current.contains(id);
+        (is_follower, is_lagging)
     });
     let ready = others.into_iter().filter(|id| view.current.contains(id));
     let candidates: Vec<u64> = old.into_iter().chain(ready).collect();
-    let count = match candidates.len() {
-        few @ 0..=2 => few,
-        many => (many - (many + 1) % 2).min(MAX_VOTERS),
-    };
+
+    let mut count = candidates.len().min(MAX_VOTERS);
+    if count > 2 && count.is_multiple_of(2) {
+        count -= 1;
+    }
     candidates.into_iter().take(count).collect()
 }
 

@@ -26,12 +26,14 @@ impl ReadReplicaTracker {
     /// Adds the read replicas to the view. A member that has never responded neither gains nor loses its vote.
     pub(super) async fn add_to(&mut self, view: &mut MembershipView, leader: &Member) {
         self.is_read_replica.retain(|id, _| view.members.contains_key(id));
+        // A learner that has caught up is polled at once, because it cannot become a voter until it has responded.
         let is_new = |id: &u64| !view.voters.contains(id) && !self.is_read_replica.contains_key(id);
         if view.current.iter().any(is_new)
             || self.last_polled.is_none_or(|at| at.elapsed() > POLL_INTERVAL.get())
         {
             self.poll(view, leader).await;
         }
+
         let has_no_vote =
             |id: &u64| self.is_read_replica.get(id).copied().unwrap_or(!view.voters.contains(id));
         view.non_voting =
@@ -47,9 +49,10 @@ impl ReadReplicaTracker {
         }
         self.silent.clear();
         for (id, response) in requests.join_all().await {
-            match response {
-                Some(status) => _ = self.is_read_replica.insert(id, status.public.read_replica),
-                None => _ = self.silent.insert(id),
+            if let Some(status) = response {
+                self.is_read_replica.insert(id, status.public.read_replica);
+            } else {
+                self.silent.insert(id);
             }
         }
         self.last_polled = Some(Instant::now());

@@ -136,9 +136,11 @@ async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
             (ChangeMembers::RemoveNodes(ids), done)
         }
     };
-    match local.raft.change_membership(change, true).await {
-        Ok(_) => tracing::info!("{done}"),
-        Err(error) => return Err(error.to_string()),
-    }
+
+    let keep_demoted_as_learners = true;
+    let changed = local.raft.change_membership(change, keep_demoted_as_learners).await;
+    changed.map_err(|error| error.to_string())?;
+    tracing::info!("{done}");
+
     Ok(())
 }

@@ -292,12 +292,12 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
     // The gate is held only until the entry is queued. Whoever closes it waits for the queued entries to be applied.
     let gate = local.leadership.append_gate.read().await;
     let (responder, appended) = ProgressResponder::complete_only();
-    local.raft.client_write_ff(proposal, Some(responder)).await.map_err(|e| closed(&e))?;
+    local.raft.client_write_ff(proposal, Some(responder)).await.map_err(|error| closed(&error))?;
     drop(gate);
 
     let applied = tokio::select! {
         biased;
-        applied = appended => applied.map_err(|e| closed(&e))?,
+        applied = appended => applied.map_err(|error| closed(&error))?,
         // The change is proposed again to the next leader, which returns the outcome.
         () = deposed(local) => return Ok(Proposed::NotLeader(None)),
     };
@@ -338,7 +338,7 @@ pub(crate) async fn call_leader(
     // connection (`max_local_error_reset_streams` in h2).
     let response = tokio::spawn(async move { link.call(&path, request, limit).await });
     tokio::select! {
-        response = response => response.ok()?.inspect_err(|e| tracing::debug!("{e}")).ok(),
+        response = response => response.ok()?.inspect_err(|error| tracing::debug!("{error}")).ok(),
         _ = metrics.wait_until(|latest| is_other(latest.current_leader)) => None,
     }
 }

@@ -59,6 +59,7 @@ impl Repairer {
     pub async fn repair_loop(&self, has_caught_up: impl Future<Output = bool>) {
         let mut has_caught_up = pin!(has_caught_up);
         let mut backoff = RETRY;
+        // Until then, a repository may rightly be ahead of the state, so only one that matches no entry is repaired.
         while timeout(backoff.next_delay(), &mut has_caught_up).await.is_err() {
             self.repair_diverged().await;
         }
@@ -82,9 +83,8 @@ impl Repairer {
         loop {
             for name in self.machine.store.suspected_corruption().wait().await {
                 checked.retain(|_, at| at.elapsed() < SUSPECT_INTERVAL);
-                if checked.insert(name.clone(), Instant::now()).is_none()
-                    && !self.check_and_log(name.as_str()).await
-                {
+                let is_due = checked.insert(name.clone(), Instant::now()).is_none();
+                if is_due && !self.check_and_log(name.as_str()).await {
                     self.request_check();
                 }
             }
@@ -150,6 +150,8 @@ impl Repairer {
         if is_consistent.unwrap_or(false) {
             return Ok(());
         }
+
+        // Without the lock, the repair could undo an entry that has reached the repository but not yet the state.
         let _lock = self.machine.apply_lock.lock().await;
         let machine = self.machine.clone();
         let owned_name = name.to_owned();
@@ -190,10 +192,15 @@ impl StateMachine {
     fn is_consistent(&self, name: &str) -> bool {
         let refs = self.refs_of(name);
         let overrides = self.state.current().overrides_of(name);
-        !self.differs_from_log(name)
-            && repair::is_intact(&self.store, name, &refs, &stored_overrides(&overrides)).unwrap_or(false)
-            // git may have repacked the repository.
-            && self.store.get(name).is_ok_and(|subcluster| subcluster.reread().is_ok())
+        if self.differs_from_log(name) {
+            return false;
+        }
+        let is_intact = repair::is_intact(&self.store, name, &refs, &stored_overrides(&overrides));
+        if !is_intact.unwrap_or(false) {
+            return false;
+        }
+        // git may have repacked the repository.
+        self.store.get(name).is_ok_and(|subcluster| subcluster.reread().is_ok())
     }
 
     /// Whether a repository is unreadable or matches no state in the log. A server that was killed may have applied
@@ -209,19 +216,15 @@ impl StateMachine {
         let snapshot = subcluster.snapshot();
         let mut state = self.state.current().state.clone();
         let matches_disk = |state: &State| {
-            let on_disk = snapshot.refs().iter().map(|r| (r.name.clone(), r.target));
+            let on_disk = snapshot.refs().iter().map(|value| (value.name.clone(), value.target));
             state.refs_of(name) == Some(on_disk.collect())
                 && state.overrides_of(name) == *snapshot.overrides()
         };
         for entry in later {
             if let EntryPayload::Normal(proposal) = entry.payload {
-                state = ecconfigd_state::apply(
-                    &state,
-                    entry.log_id.index,
-                    proposal.time,
-                    &proposal.request,
-                )
-                .0;
+                let index = entry.log_id.index;
+                (state, _, _) =
+                    ecconfigd_state::apply(&state, index, proposal.time, &proposal.request);
             }
             if matches_disk(&state) {
                 return false;
@@ -244,15 +247,18 @@ pub async fn compare_on_all_members(local: &Member, name: &str) -> Result<(), Er
         } else {
             compare_at(local, &member, request.clone()).await
         };
-        errors.extend(compared.err().map(|error| format!("{}: {error}", member.name)));
+        if let Err(error) = compared {
+            errors.push(format!("{}: {error}", member.name));
+        }
     }
     if errors.is_empty() { Ok(()) } else { Err(Error::Corrupt(errors.join("; "))) }
 }
 
 async fn compare_at(local: &Member, member: &MemberInfo, request: Vec<u8>) -> Result<(), String> {
     let link = local.machine.peers.link(member, LinkPurpose::Control);
-    let response = link.call(COMPARE, request, COMPARE_TIMEOUT).await.map_err(|e| e.to_string())?;
-    serde_json::from_slice(&response).map_err(|e| e.to_string())?
+    let response =
+        link.call(COMPARE, request, COMPARE_TIMEOUT).await.map_err(|error| error.to_string())?;
+    serde_json::from_slice(&response).map_err(|error| error.to_string())?
 }
 
 #[cfg(test)]

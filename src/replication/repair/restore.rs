@@ -41,7 +41,8 @@ impl StateMachine {
         let RepairedRefs { lost, manual } = set.await?;
         repaired.damaged.extend(lost);
         repaired.damaged.dedup();
-        if !repaired.log(name) && !manual.is_empty() {
+        let was_damaged = repaired.log(name);
+        if !was_damaged && !manual.is_empty() {
             log_manual_change(name);
         }
         Ok(())
@@ -77,6 +78,7 @@ impl StateMachine {
         overrides: &Overrides,
     ) -> Result<Option<RepairedFiles>, Error> {
         if self.differs_from_log(name) {
+            // Nodes must not install what the cluster has not committed.
             repair::take_offline(&self.store, name)?;
         } else if self.is_intact(name, refs, overrides).await {
             // The disk may be rejecting writes, so keep serving the existing data.
@@ -89,21 +91,17 @@ impl StateMachine {
 
     /// Fetches the objects missing for these references. Returns the member that supplied them, if any were missing.
     async fn fetch_missing(&self, name: &str, refs: &[Ref]) -> Result<Option<String>, Error> {
-        let mut reason = match self.missing_history(name, refs).await? {
-            None => return Ok(None),
-            Some(missing) => missing,
-        };
+        let Some(mut reason) = self.missing_history(name, refs).await? else { return Ok(None) };
         let members = self.state.members();
         for member in self.peers.others(&members) {
-            match self.peers.fetch_all(member, &self.store, name, refs).await {
-                Err(error) => reason = format!("{reason}; {}: {error}", member.name),
-                Ok(()) => match self.missing_history(name, refs).await? {
-                    None => return Ok(Some(member.name.clone())),
-                    Some(missing) => {
-                        reason = format!("{reason}; after fetching from {}: {missing}", member.name)
-                    }
-                },
+            if let Err(error) = self.peers.fetch_all(member, &self.store, name, refs).await {
+                reason = format!("{reason}; {}: {error}", member.name);
+                continue;
             }
+            let Some(missing) = self.missing_history(name, refs).await? else {
+                return Ok(Some(member.name.clone()));
+            };
+            reason = format!("{reason}; after fetching from {}: {missing}", member.name);
         }
         Err(Error::Corrupt(format!(
             "cannot fetch the missing objects of subcluster {name} from any member ({reason}); start \
@@ -147,10 +145,10 @@ impl RepairedFiles {
         }
         let what =
             if damaged.is_empty() { "missing objects".to_owned() } else { damaged.join(", ") };
-        let from = fetched_from.map_or_else(
-            || "from the replication log".to_owned(),
-            |member| format!("with objects from {member}"),
-        );
+        let from = match fetched_from {
+            Some(member) => format!("with objects from {member}"),
+            None => "from the replication log".to_owned(),
+        };
         tracing::warn!(
             subcluster = name,
             "repository of subcluster {name} was damaged ({what}) and has been repaired {from}; any damaged \

@@ -1,7 +1,7 @@
 //! Keeps this member's copies of the audit log and of the deleted subclusters in step with the state. A snapshot contains
 //! neither, and files can be lost or damaged.
 
-use std::io::BufRead;
+use std::io::{self, BufRead};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::audit::read_or_repair;
 use crate::member::Member;
+use crate::raft::MemberInfo;
 use crate::state_machine::AppliedState;
 use crate::transport::wire::DELETED_OBJECTS;
 
@@ -50,33 +51,37 @@ pub(crate) fn find_or_fetch_deleted(
     deleted: &DeletedSubcluster,
 ) -> Option<RemovedRepository> {
     let find = || RemovedRepository::find(&local.machine.store, name, &deleted.ref_list());
-    let fetch = |member| {
-        let request = (name, deleted.ref_list());
-        let store = local.machine.store.clone();
-        let name = name.to_owned();
-        let deleted = deleted.clone();
-        let import = move |pack: &mut dyn BufRead| {
-            let objects = Quarantine::receive_standalone(store.dir(), pack)?;
-            RemovedRepository::create(
-                &store,
-                &name,
-                &deleted.ref_list(),
-                &stored_overrides(&deleted.overrides),
-                &objects,
-            )
-        };
-        let fetched = local.runtime.block_on(local.machine.peers.get_objects(
-            &member,
-            DELETED_OBJECTS,
-            &request,
-            import,
-        ));
-        fetched
-            .inspect_err(|error| tracing::debug!("cannot fetch a deleted subcluster: {error}"))
-            .ok()?;
-        find()
+    if let Some(found) = find() {
+        return Some(found);
+    }
+    for member in local.others() {
+        if let Err(error) = fetch_deleted(local, &member, name, deleted) {
+            tracing::debug!("cannot fetch a deleted subcluster: {error}");
+        } else if let Some(found) = find() {
+            return Some(found);
+        }
+    }
+    None
+}
+
+/// Copies the repository of a deleted subcluster from a member. Blocks.
+fn fetch_deleted(
+    local: &Member,
+    member: &MemberInfo,
+    name: &str,
+    deleted: &DeletedSubcluster,
+) -> io::Result<()> {
+    let request = (name, deleted.ref_list());
+    let store = local.machine.store.clone();
+    let name = name.to_owned();
+    let deleted = deleted.clone();
+    let import = move |pack: &mut dyn BufRead| {
+        let objects = Quarantine::receive_standalone(store.dir(), pack)?;
+        let overrides = stored_overrides(&deleted.overrides);
+        RemovedRepository::create(&store, &name, &deleted.ref_list(), &overrides, &objects)
     };
-    find().or_else(|| local.others().into_iter().find_map(fetch))
+    let fetched = local.machine.peers.get_objects(member, DELETED_OBJECTS, &request, import);
+    local.runtime.block_on(fetched)
 }
 
 /// Deletes what the state no longer refers to. This host's clock can only delay that. Blocks.
@@ -95,22 +100,26 @@ fn remove_expired(local: &Member, state: &AppliedState) {
     let limit = unix_now()
         .min(state.expired_until())
         .saturating_sub_unsigned(RETENTION_DAYS * 24 * 60 * 60);
-    for removed in
-        RemovedRepository::all(store.dir()).into_iter().filter(|removed| removed.since < limit)
-    {
-        let name = removed.name.as_str();
-        let may_be_needed =
-            local.machine.state.current().deleted.get(name).is_some_and(|deleted| {
-                RemovedRepository::find(store, name, &deleted.ref_list())
-                    .is_none_or(|needed| needed == removed)
-            });
-        if !may_be_needed && let Err(error) = removed.delete() {
+    for removed in RemovedRepository::all(store.dir()) {
+        if removed.since >= limit || may_be_needed(local, &removed) {
+            continue;
+        }
+        if let Err(error) = removed.delete() {
             tracing::warn!(
                 "cannot remove the expired repository {}: {error}",
                 removed.path.display()
             );
         }
     }
+}
+
+/// Whether the subcluster can still be undeleted, and no other repository has its references. Blocks.
+fn may_be_needed(local: &Member, removed: &RemovedRepository) -> bool {
+    let name = removed.name.as_str();
+    let state = local.machine.state.current();
+    let Some(deleted) = state.deleted.get(name) else { return false };
+    let needed = RemovedRepository::find(&local.machine.store, name, &deleted.ref_list());
+    needed.is_none_or(|needed| needed == *removed)
 }
 
 pub(crate) async fn check_loop(local: Arc<Member>) {
@@ -136,6 +145,6 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
             }
             reported = missing;
         }
-        delay = failures.checked_sub(1).map_or(CHECK_INTERVAL, |count| BACKOFF.delay(count));
+        delay = if failures == 0 { CHECK_INTERVAL } else { BACKOFF.delay(failures - 1) };
     }
 }

@@ -38,8 +38,10 @@ impl AccountsCopy {
     }
 
     fn update(&self, state: &StateStore) -> Result<(), accounts::Error> {
+        // Read the state under the lock, so that older accounts never overwrite newer ones.
         let mut expected = self.expected.lock();
         let current: StoredAccounts = state.current().accounts.clone().into();
+        // A member that has not received the state yet must not erase its copy.
         if current.is_empty() {
             return Ok(());
         }

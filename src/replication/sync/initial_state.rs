@@ -31,9 +31,10 @@ fn parse(content: &[u8]) -> io::Result<State> {
     let state: State = serde_json::from_slice(content)?;
     let is_valid = state.audit.files().all(|(name, _)| AuditIndex::is_file_name(name))
         && state.deleted.iter().all(|(name, _)| SubclusterName::new(name).is_some());
-    is_valid
-        .then_some(state)
-        .ok_or_else(|| io::Error::other("invalid name of an audit file or a subcluster"))
+    if !is_valid {
+        return Err(io::Error::other("invalid name of an audit file or a subcluster"));
+    }
+    Ok(state)
 }
 
 /// The inherited state, or else whatever the server's files have. Either way, the repositories are adopted as they are.
@@ -99,13 +100,12 @@ fn retained_subclusters(store: &Store) -> StateTable<DeletedSubcluster> {
 
 /// The pushers in the reference logs.
 fn logged_pushers(store: &Store) -> Pushers {
-    let names = store.names().into_iter().map(|name| name.to_string());
-    let found = names.flat_map(|name| {
-        let logged = store
-            .get(&name)
-            .and_then(|subcluster| browse::logged_pushers(&subcluster, MAX_PUSHERS));
-        let logged = logged.unwrap_or_default().into_iter();
-        logged.map(move |(commit, who)| (name.clone(), commit, who))
-    });
-    found.collect()
+    let mut found = Vec::new();
+    for name in store.names() {
+        let Ok(subcluster) = store.get(name.as_str()) else { continue };
+        for (commit, who) in browse::logged_pushers(&subcluster, MAX_PUSHERS).unwrap_or_default() {
+            found.push((name.to_string(), commit, who));
+        }
+    }
+    found.into_iter().collect()
 }

@@ -50,7 +50,9 @@ impl StoredKeys {
         for (start, _) in text.match_indices(KEY_PREFIX) {
             let key = text.get(start..start + KEY_PREFIX.len() + KEY_CHARS);
             match key.and_then(|key| key.parse::<SecretKey>().ok()) {
-                Some(key) => _ = keys.private.insert(key.recipient().to_string(), key.expose()),
+                Some(key) => {
+                    keys.private.insert(key.recipient().to_string(), key.expose());
+                }
                 None => is_intact = false,
             }
         }
@@ -65,7 +67,8 @@ impl StoredKeys {
 /// What is wrong with the file, and how to repair it.
 pub fn check_key_file(path: &Path) -> io::Result<()> {
     let (StoredKeys { public, private }, is_intact) = StoredKeys::read(path)?;
-    let lacking = public.all().find(|(key, it)| !it.is_destroyed && !private.contains_key(*key));
+    let lacking =
+        public.all().find(|(key, record)| !record.is_destroyed && !private.contains_key(*key));
     let problem = match lacking {
         Some((recipient, _)) => format!("lacks the private key for {recipient}"),
         None if !is_intact => "is damaged".to_owned(),
@@ -224,7 +227,7 @@ mod tests {
         let open = || KeyFile::open(path.clone()).unwrap();
         let keys = [(); 3].map(|()| SecretKey::generate());
         let present =
-            || keys.each_ref().map(|it| open().get(&it.recipient().to_string()).is_some());
+            || keys.each_ref().map(|key| open().get(&key.recipient().to_string()).is_some());
         open().update(&keys[..2], || table(&keys[0], false)).unwrap();
         check_key_file(&path).unwrap();
         let backup = fs::read_to_string(&path).unwrap();

@@ -83,14 +83,10 @@ impl<'a> Keyring<'a> {
     ) -> Result<String, Error> {
         let key = SecretKey::generate();
         let recipient = key.recipient().to_string();
+        // The private half goes first. Once the key is published, losing it would lose the secrets encrypted to it.
         self.0.block_on(distribute(self.0, key))?;
-        self.change(
-            subcluster,
-            &recipient,
-            SecretKeyOperation::Create { replaces },
-            author,
-            submission,
-        )?;
+        let operation = SecretKeyOperation::Create { replaces };
+        self.change(subcluster, &recipient, operation, author, submission)?;
         Ok(recipient)
     }
 
@@ -108,13 +104,8 @@ impl<'a> Keyring<'a> {
         author: Author,
         submission: Submission,
     ) -> Result<(), Error> {
-        self.change(
-            subcluster,
-            recipient,
-            SecretKeyOperation::Destroy { unchanged },
-            author,
-            submission,
-        )
+        let operation = SecretKeyOperation::Destroy { unchanged };
+        self.change(subcluster, recipient, operation, author, submission)
     }
 
     /// Waits until this member has every change that any member has acknowledged.
@@ -173,7 +164,7 @@ pub(crate) async fn store(local: &Arc<Member>, added: Vec<SecretKey>) -> io::Res
     let update = move || {
         local.key_file.update(&added, || {
             let state = local.machine.state.current();
-            state.applied.map(|_| state.secret_keys.clone())
+            state.applied.is_some().then(|| state.secret_keys.clone())
         })
     };
     task::spawn_blocking(update).await.map_err(io::Error::other)?
@@ -322,10 +313,12 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
             (Ok(()), None) => None,
         };
         failures = if problem.is_some() { failures + 1 } else { 0 };
-        if let Some(problem) = problem.filter(|_| failures == QUIET_ATTEMPTS) {
+        if let Some(problem) = problem
+            && failures == QUIET_ATTEMPTS
+        {
             tracing::error!("{problem}");
         }
-        let delay = failures.checked_sub(1).map_or(CHECK_INTERVAL, |count| BACKOFF.delay(count));
+        let delay = if failures == 0 { CHECK_INTERVAL } else { BACKOFF.delay(failures - 1) };
         // The sender lives as long as the state.
         let _ = timeout(delay, changed.changed()).await;
     }

@@ -78,7 +78,8 @@ pub(crate) async fn adopt_manual_changes(local: &Member) {
 }
 
 async fn adopt_differences(local: &Member) {
-    // Block new proposals, and wait until all earlier ones are applied.
+    // Block new proposals, and wait until all earlier ones are applied. An entry that has reached a repository but not
+    // yet the state would look like a manual change.
     let _closed = local.leadership.append_gate.write().await;
     let last = local.raft.with_raft_state(|state| state.log_ids.last().copied());
     let Ok(last) = last.await else { return };
@@ -109,7 +110,8 @@ async fn append(local: &Member, command: Command) -> io::Result<()> {
 async fn check_adopted(local: &Member, change: &Command) {
     let Command::AdoptRepository { subcluster, refs, .. } = change else { return };
     let before = local.machine.state.current().refs_of(subcluster).unwrap_or_default();
-    let [old, new] = [&before, refs].map(|refs| refs.get(BOOT).copied().unwrap_or(Id::ZERO));
+    let old = before.get(BOOT).copied().unwrap_or(Id::ZERO);
+    let new = refs.get(BOOT).copied().unwrap_or(Id::ZERO);
     if old == new || new.is_zero() {
         return;
     }
@@ -135,18 +137,22 @@ pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
     for (name, snapshot) in store.snapshots() {
         let subcluster = name.to_string();
         let overrides = snapshot.overrides().clone();
-        let refs: Refs = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
+        let refs: Refs =
+            snapshot.refs().iter().map(|value| (value.name.clone(), value.target)).collect();
         let is_same = state.refs_of(&subcluster).as_ref() == Some(&refs);
         if !is_same || state.overrides_of(&subcluster) != overrides {
             commands.push(Command::AdoptRepository { subcluster, refs, overrides });
         }
     }
+
+    // A repository that exists but cannot be read has no snapshot, and must not count as removed.
     let existing = store.names();
-    let is_missing = |name: &&String| existing.iter().all(|other| other.as_str() != name.as_str());
-    let missing = state.subcluster_names().filter(is_missing).cloned();
-    commands.extend(
-        missing.map(|subcluster| Command::DeleteSubcluster { subcluster, is_retained: false }),
-    );
+    for name in state.subcluster_names() {
+        if !existing.iter().any(|other| other.as_str() == name) {
+            commands
+                .push(Command::DeleteSubcluster { subcluster: name.clone(), is_retained: false });
+        }
+    }
     commands
 }
 

@@ -17,7 +17,7 @@ pub struct AuthorizedRequest<'a> {
     access: &'a KeyRights,
     key: KeyId,
     /// The path without the log ID.
-    pub path: String,
+    path: String,
 }
 
 impl<'a> AuthorizedRequest<'a> {
@@ -31,18 +31,24 @@ impl<'a> AuthorizedRequest<'a> {
         key: KeyId,
         request: &Request<Incoming>,
     ) -> Result<Self, ErrorResponse> {
-        let path = request.uri().path();
-        let to_log = path.rsplit_once('/').filter(|(path, _)| LOG_PATHS.contains(path));
-        let path = to_log.map_or(path, |(path, _)| path).to_owned();
-        let authorized = Self { access, key, path };
+        let full_path = request.uri().path();
+        let (path, target_log) = match full_path.rsplit_once('/') {
+            Some((path, id)) if LOG_PATHS.contains(&path) => (path, Some(id)),
+            _ => (full_path, None),
+        };
+        let authorized = Self { access, key, path: path.to_owned() };
         authorized.check()?;
-        match to_log {
-            Some((_, number)) if number != log.to_string() => Err((
-                StatusCode::GONE,
-                "the request is for a replication log that this member has since replaced".into(),
-            )),
-            _ => Ok(authorized),
+
+        // A new log must not respond for the old one, whose votes and entries it does not have.
+        if target_log.is_some_and(|id| id != log.to_string()) {
+            let text = "the request is for a replication log that this member has since replaced";
+            return Err((StatusCode::GONE, text.into()));
         }
+        Ok(authorized)
+    }
+
+    pub fn path(&self) -> &str {
+        &self.path
     }
 
     /// Reads the body and authorizes the request again, because the key may have lost its right meanwhile.
@@ -51,10 +57,11 @@ impl<'a> AuthorizedRequest<'a> {
         request: Request<Incoming>,
     ) -> Result<T, ErrorResponse> {
         let body = Limited::new(request.into_body(), MAX_REQUEST_BYTES).collect().await;
-        let body = body.map_err(|e| (StatusCode::BAD_REQUEST, e.to_string()))?;
+        let body = body.map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
         self.check()?;
-        serde_json::from_slice(&body.to_bytes())
-            .map_err(|e| (StatusCode::BAD_REQUEST, format!("unsupported request format: {e}")))
+        serde_json::from_slice(&body.to_bytes()).map_err(|error| {
+            (StatusCode::BAD_REQUEST, format!("unsupported request format: {error}"))
+        })
     }
 
     /// Fails unless the key currently has the right to make this request.
@@ -74,6 +81,7 @@ impl<'a> AuthorizedRequest<'a> {
 
 fn may_request(right: KeyRight, is_own: bool, path: &str) -> bool {
     match right {
+        // A subcommand's request acts as root on this host, so other members may not send one.
         KeyRight::Member => is_own || path != HOST,
         KeyRight::Command => path == HOST,
         KeyRight::Announce => path == ANNOUNCE,

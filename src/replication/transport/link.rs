@@ -84,7 +84,7 @@ impl PeerLink {
         let exchange = async {
             let response = self.send(Method::POST, path, body::bytes(request)).await?;
             let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
-            let body = body.map_err(|e| self.0.unreachable(io::Error::other(e)))?;
+            let body = body.map_err(|error| self.0.unreachable(io::Error::other(error)))?;
             Ok(body.to_bytes())
         };
         match timeout(limit, exchange).await {
@@ -118,7 +118,7 @@ impl PeerLink {
             .body(body)
             .expect("member request paths are valid URIs");
         let response = connection.send_request(request).await;
-        let response = response.map_err(|e| link.unreachable(io::Error::other(e)))?;
+        let response = response.map_err(|error| link.unreachable(io::Error::other(error)))?;
         link.record_response();
         let status = response.status();
         if status.is_success() {
@@ -165,7 +165,8 @@ impl SharedLink {
         }
         let result = timeout(CONNECT_TIMEOUT, self.connect()).await;
 
-        let connection = result.map_err(timed_out).flatten().map_err(|e| self.unreachable(e))?;
+        let connection =
+            result.map_err(timed_out).flatten().map_err(|error| self.unreachable(error))?;
         self.record_response();
         Ok(current.insert(connection).clone())
     }

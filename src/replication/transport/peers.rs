@@ -40,6 +40,13 @@ pub enum LinkPurpose {
     Bulk,
 }
 
+#[derive(PartialEq, Eq, Hash)]
+struct LinkId {
+    purpose: LinkPurpose,
+    key: String,
+    address: String,
+}
+
 /// The connections to the other members.
 pub struct Peers {
     pub tls: Arc<ServerTls>,
@@ -47,7 +54,7 @@ pub struct Peers {
     /// The directory for large bodies.
     pub(super) spool_dir: PathBuf,
     pub addresses: Arc<Addresses>,
-    links: Mutex<HashMap<(LinkPurpose, String, String), Arc<PeerLink>>>,
+    links: Mutex<HashMap<LinkId, Arc<PeerLink>>>,
 }
 
 impl Peers {
@@ -66,18 +73,18 @@ impl Peers {
     /// The link to a member. A changed address gets a new link.
     pub fn link(&self, member: &MemberInfo, purpose: LinkPurpose) -> Arc<PeerLink> {
         let mut links = self.links.lock();
-        let key = (purpose, member.key.clone(), member.address.clone());
+        let id = LinkId { purpose, key: member.key.clone(), address: member.address.clone() };
         let new = || {
             let addresses = self.addresses.clone();
             Arc::new(PeerLink::new(member.clone(), addresses, self.tls.clone()))
         };
-        links.entry(key).or_insert_with(new).clone()
+        links.entry(id).or_insert_with(new).clone()
     }
 
     /// Closes the connections to all servers except these members.
     pub fn retain_links(&self, members: &[MemberInfo]) {
         let mut links = self.links.lock();
-        links.retain(|(_, key, _), _| members.iter().any(|member| member.key == *key));
+        links.retain(|link, _| members.iter().any(|member| member.key == link.key));
     }
 
     /// Whether the member responds at exactly this address. Uses a new connection, because an existing one may lead to

@@ -27,6 +27,7 @@ use super::wire::{
 use super::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use super::{body, transfer};
 use crate::leadership::{self, channel};
+use crate::member::Member;
 use crate::membership::KeyRight;
 use crate::membership::announce;
 use crate::node_reports;
@@ -54,10 +55,11 @@ pub async fn serve(
 ) {
     let access = log.member.membership.access.clone();
     let right = access.right(&key);
-    let is_address_noted = AtomicBool::new(right < KeyRight::Member);
+    let is_address_noted = AtomicBool::new(false);
     let service = service_fn(move |request: Request<Incoming>| {
         // A member that is starting sends requests before it knows its port.
-        if let Some(port) = port_of(&request)
+        if right == KeyRight::Member
+            && let Some(port) = port_of(&request)
             && !is_address_noted.swap(true, Ordering::Relaxed)
         {
             log.member.machine.peers.addresses.announced(&key.to_string(), from, port);
@@ -86,21 +88,11 @@ async fn respond(
     let local = &log.member;
     let access = &local.membership.access;
     let authorized = AuthorizedRequest::new(access, local.id, key, &request)?;
-    let path = authorized.path.as_str();
+    let path = authorized.path();
     tracing::trace!("{} {path} from the member with key {key}", request.method());
     let StateMachine { inbox, store, peers, .. } = &local.machine;
     match (request.method().clone(), path) {
-        (Method::POST, APPEND) => {
-            let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
-            require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
-            // openraft would acknowledge heartbeats, so this member would count toward a quorum that cannot commit.
-            if local.machine.state.database.write_time() > MAX_APPEND_TIME {
-                return Err(unavailable("this server cannot write to its replication log"));
-            }
-            let response = local.raft.append_entries(append).await.map_err(unavailable)?;
-            let response: AppendResponse = response.map_err(Into::into);
-            json(&response)
-        }
+        (Method::POST, APPEND) => append_entries(local, authorized.json(request).await?).await,
         (Method::POST, VOTE) => {
             let vote: VoteRequest<Types> = authorized.json(request).await?;
             require_complete_log(stale_log::may_vote(local, &vote).await)?;
@@ -214,6 +206,20 @@ async fn respond(
     }
 }
 
+async fn append_entries(
+    local: &Member,
+    request: AppendEntriesRequest<Types>,
+) -> Result<Response<MemberBody>, ErrorResponse> {
+    require_complete_log(stale_log::may_follow(local, &request.vote).await)?;
+    // openraft would acknowledge heartbeats, so this member would count toward a quorum that cannot commit.
+    if local.machine.state.database.write_time() > MAX_APPEND_TIME {
+        return Err(unavailable("this server cannot write to its replication log"));
+    }
+    let response = local.raft.append_entries(request).await.map_err(unavailable)?;
+    let response: AppendResponse = response.map_err(Into::into);
+    json(&response)
+}
+
 /// The port that the requesting member advertises.
 fn port_of(request: &Request<Incoming>) -> Option<u16> {
     let port = request.headers().get(PORT)?.to_str().ok()?.parse().ok()?;
@@ -234,7 +240,8 @@ pub fn unavailable(error: impl Display) -> ErrorResponse {
     (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }
 
-fn plain((status, text): ErrorResponse) -> Response<MemberBody> {
+fn plain(error: ErrorResponse) -> Response<MemberBody> {
+    let (status, text) = error;
     let mut response = Response::new(body::bytes(text.into_bytes()));
     *response.status_mut() = status;
     response

@@ -28,11 +28,14 @@ pub(super) async fn receive_snapshot(
         tracing::error!("{text}");
         return Err(text.into());
     }
+
     let own_vote = local.raft.with_raft_state(|state| *state.vote_ref()).await;
     let own_vote = own_vote.map_err(|error| error.to_string())?;
+    // The sender has been deposed, so openraft would reject the snapshot after the whole fetch.
     if vote < own_vote {
         return Ok(own_vote);
     }
+
     let leader = meta.last_membership.membership().get_node(&vote.leader_id().node_id);
     let leader = leader
         .cloned()
@@ -51,6 +54,7 @@ pub(super) async fn receive_snapshot(
     let member = local.clone();
     let state = manifest.state.clone();
     let _ = task::spawn_blocking(move || retained::fetch_missing(&member, &state)).await;
+
     let snapshot = Snapshot { meta, snapshot: manifest };
     let installed = local.raft.install_full_snapshot(vote, snapshot).await;
     // The repositories may have been damaged before the snapshot arrived.

@@ -35,7 +35,7 @@ pub async fn receive_pack(
         let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         pairs.find(|(key, _)| *key == name)?.1.parse::<u64>().ok()
     };
-    let objects = number("objects").and_then(|n| n.try_into().ok()).ok_or_else(bad)?;
+    let objects = number("objects").and_then(|count| count.try_into().ok()).ok_or_else(bad)?;
     let length = number("length").ok_or_else(bad)?;
     let pushed = PushedPack { pack: pack.to_owned(), objects, length };
     let inbox = inbox.clone();
