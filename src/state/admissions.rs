@@ -30,13 +30,13 @@ impl Admissions {
         }
         let mut id = None;
         if !key.is_empty() {
-            let same = self.0.iter().filter(|(other, _)| is_same_node(other, &name));
-            let same: Vec<(String, Admission)> =
-                same.map(|(n, old)| (n.clone(), old.clone())).collect();
-            for (other, old) in same {
+            let before = self.0.clone();
+            for (other, old) in before.iter().filter(|(other, _)| is_same_node(other, &name)) {
                 // A server that only changed the form of its name keeps its log.
-                id = id.or(old.id.filter(|_| old.key == key));
-                self.0.remove(&other);
+                if id.is_none() && old.key == key {
+                    id = old.id;
+                }
+                self.0.remove(other);
             }
         }
         self.0.insert(name, Admission { key, id });
@@ -49,8 +49,7 @@ impl Admissions {
 
     /// Whether this key has been revoked, or replaced by another key for the same name.
     pub fn has_other_key(&self, name: &str, key: &str) -> bool {
-        let mut same = self.0.iter().filter(|(other, _)| is_same_node(other, name));
-        self.by_key(key).is_none() && same.next().is_some()
+        self.by_key(key).is_none() && self.0.iter().any(|(other, _)| is_same_node(other, name))
     }
 
     /// Whether no server has ever been admitted.
@@ -65,9 +64,8 @@ impl Admissions {
 
     /// Records the log ID of the server with this key. Does nothing if it has not been admitted.
     pub fn announced(&mut self, key: &str, id: u64) {
-        let known = self.by_key(key).map(|(name, admission)| (name.clone(), admission.key.clone()));
-        if let Some((name, key)) = known {
-            self.0.insert(name, Admission { key, id: Some(id) });
+        if let Some((name, _)) = self.by_key(key) {
+            self.0.insert(name.clone(), Admission { key: key.to_owned(), id: Some(id) });
         }
     }
 

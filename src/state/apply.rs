@@ -37,8 +37,12 @@ pub fn apply(
     time: ClusterTime,
     request: &LogRequest,
 ) -> (State, Outcome, Vec<Effect>) {
+    // This comes before the authorization, because the first attempt may have ended the request's own credential.
     if let Some(first) = state.outcomes.get(request.id) {
-        let outcome = first.map_or_else(Outcome::Rejected, |()| Outcome::AlreadyApplied);
+        let outcome = match first {
+            Ok(()) => Outcome::AlreadyApplied,
+            Err(rejection) => Outcome::Rejected(rejection),
+        };
         return (state.clone(), outcome, Vec::new());
     }
     let mut next = state.clone();
@@ -48,6 +52,7 @@ pub fn apply(
             (next, Outcome::Applied, effects)
         }
         Err(rejection) => {
+            // Discard the partial changes, but store the rejection, so that a delayed copy cannot succeed later.
             let mut next = state.clone();
             next.outcomes.record(request.id, time.now, Some(rejection.clone()));
             (next, Outcome::Rejected(rejection), Vec::new())
@@ -70,7 +75,8 @@ pub fn apply_command(
 
 /// Whether a command would change the state.
 pub fn has_effect(state: &State, command: &Command) -> bool {
-    apply_command(state, 0, command).0.count_writes() != state.clone().count_writes()
+    let (mut next, _, _) = apply_command(state, 0, command);
+    next.count_writes() != state.clone().count_writes()
 }
 
 /// A failure may leave the state partially modified.
@@ -117,33 +123,14 @@ fn change(
             return Ok(changes.iter().cloned().map(Effect::ChangeRepository).collect());
         }
         Command::DeleteSubcluster { subcluster, is_retained } => {
-            if let Some(refs) = state.refs_of(subcluster).filter(|_| *is_retained) {
-                // A clock that is behind must not shorten the retention.
-                let when = time.max(state.expired_until());
-                let deleted =
-                    DeletedSubcluster { when, refs, overrides: state.overrides_of(subcluster) };
-                state.deleted.insert(subcluster.clone(), deleted);
+            if *is_retained {
+                retain_for_undeletion(state, subcluster, time);
             }
-            split_joint_changes(state, subcluster);
-            // The pushers of the subcluster's revisions are retained, because it may be undeleted.
-            state.set_subcluster(subcluster, &Refs::new(), Overrides::default());
-            state.subclusters.remove(subcluster);
-            state.traffic.truncate(subcluster, 0);
+            delete_subcluster(state, subcluster);
             return Ok(vec![Effect::RemoveRepository(subcluster.clone())]);
         }
         Command::AdoptRepository { subcluster, refs, overrides } => {
-            if subcluster == GLOBAL && refs.get(BOOT) != Some(&state.value_of(GLOBAL, BOOT)) {
-                state.begin_rules_generation();
-            }
-            // Root may put a deleted repository back, or one that was missing. Any other is a new subcluster.
-            let is_other = |deleted: &DeletedSubcluster| deleted.refs != *refs;
-            if !state.has_subcluster(subcluster)
-                && state.deleted.get(subcluster).is_some_and(is_other)
-            {
-                release_subcluster_name(state, subcluster, time);
-            }
-            state.set_subcluster(subcluster, refs, overrides.clone());
-            adopt_branches(state, subcluster, time);
+            adopt_repository(state, subcluster, refs, overrides, time);
         }
         Command::ChangeAccount(change) => credentials::change_account(state, change, time)?,
         Command::ChangeNodeKeys(change) => node_keys::apply(state, change, sender, time)?,
@@ -176,9 +163,40 @@ fn change(
     Ok(Vec::new())
 }
 
+fn retain_for_undeletion(state: &mut State, name: &str, time: i64) {
+    let Some(refs) = state.refs_of(name) else { return };
+    // A clock that is behind must not shorten the retention.
+    let when = time.max(state.expired_until());
+    let deleted = DeletedSubcluster { when, refs, overrides: state.overrides_of(name) };
+    state.deleted.insert(name.to_owned(), deleted);
+}
+
+/// The pushers of the subcluster's revisions are retained, because it may be undeleted.
+fn delete_subcluster(state: &mut State, name: &str) {
+    split_joint_changes(state, name);
+    state.set_subcluster(name, &Refs::new(), Overrides::default());
+    state.subclusters.remove(name);
+    state.traffic.truncate(name, 0);
+}
+
+fn adopt_repository(state: &mut State, name: &str, refs: &Refs, overrides: &Overrides, time: i64) {
+    // The state has no files, so any other revision of `global` may have other rules.
+    if name == GLOBAL && refs.get(BOOT) != Some(&state.value_of(GLOBAL, BOOT)) {
+        state.begin_rules_generation();
+    }
+    // Root may put a deleted repository back, or one that was missing. Any other is a new subcluster.
+    let is_other = |deleted: &DeletedSubcluster| deleted.refs != *refs;
+    if !state.has_subcluster(name) && state.deleted.get(name).is_some_and(is_other) {
+        release_subcluster_name(state, name, time);
+    }
+    state.set_subcluster(name, refs, overrides.clone());
+    adopt_branches(state, name, time);
+}
+
 fn remove_expired_subclusters(state: &mut State, now: i64) {
     for (name, _) in state.deleted.clone().iter().filter(|(_, deleted)| deleted.has_expired(now)) {
         state.deleted.remove(name);
+        // If the name is in use again, these belong to the new subcluster.
         if !state.has_subcluster(name) {
             state.pushers.remove_subcluster(name);
             state.forced.remove_subcluster(name);
@@ -194,58 +212,79 @@ fn change_subcluster(
     time: i64,
 ) -> Result<(), Rejection> {
     let name = &change.subcluster;
-    let before = state.overrides_of(name);
-    let transaction = match &change.change {
-        Operation::Create(_) if state.has_subcluster(name) => {
-            return Err(Rejection::SubclusterExists(name.clone()));
-        }
+    let mut overrides = state.overrides_of(name);
+    match &change.change {
         Operation::Create(transaction) => {
-            if transaction.origin == Some(Origin::Undeleted) {
-                if !state
-                    .deleted
-                    .get(name)
-                    .is_some_and(|deleted| deleted.is_restored_by(transaction))
-                {
-                    return Err(Rejection::StaleDeletion(name.clone()));
-                }
-                state.deleted.remove(name);
-            } else {
-                release_subcluster_name(state, name, time);
-            }
+            claim_name(state, name, transaction, time)?;
             state.set_overrides(name, transaction.initial_overrides());
-            transaction
+            apply_transaction(state, change, transaction)?;
+            adopt_branches(state, name, time);
         }
         _ if !state.has_subcluster(name) => return Err(Rejection::NoSubcluster(name.clone())),
         Operation::Move(transaction) => {
-            check_commit(state, name, transaction, &before, member)?;
-            if has_new_values(state, name, transaction) {
-                return Ok(());
+            check_commit(state, name, transaction, &overrides, member)?;
+            if !has_new_values(state, name, transaction) {
+                apply_transaction(state, change, transaction)?;
             }
-            transaction
         }
-        Operation::SetRollout(next) if next.serial != before.rollout_serial() + 1 => {
+        // A step that was planned from an older state would undo the steps since then.
+        Operation::SetRollout(next) if next.serial != overrides.rollout_serial() + 1 => {
             return Err(Rejection::StaleRollouts(name.clone()));
         }
         _ => {
-            let mut overrides = before.clone();
             overrides.apply(change);
             state.set_overrides(name, overrides);
-            return Ok(());
         }
-    };
+    }
+    Ok(())
+}
+
+/// Takes the name for a subcluster that is created. Only an undeletion inherits what was granted for that name, so it
+/// must restore exactly what was deleted.
+fn claim_name(
+    state: &mut State,
+    name: &str,
+    creation: &RefTransaction,
+    time: i64,
+) -> Result<(), Rejection> {
+    if state.has_subcluster(name) {
+        return Err(Rejection::SubclusterExists(name.to_owned()));
+    }
+    if creation.origin != Some(Origin::Undeleted) {
+        release_subcluster_name(state, name, time);
+        return Ok(());
+    }
+    if !state.deleted.get(name).is_some_and(|deleted| deleted.is_restored_by(creation)) {
+        return Err(Rejection::StaleDeletion(name.to_owned()));
+    }
+    state.deleted.remove(name);
+    Ok(())
+}
+
+/// Sets the references, and records who has pushed or forced the new revisions.
+fn apply_transaction(
+    state: &mut State,
+    change: &SubclusterChange,
+    transaction: &RefTransaction,
+) -> Result<(), Rejection> {
+    let name = &change.subcluster;
+    // No repository could store conflicting names, so the entry would block every member.
     let prefix = format!("{name}/");
     check_ref_names(&transaction.updates, |from| {
         state.refs.first_key_from(&format!("{prefix}{from}"))?.strip_prefix(&prefix)
     })?;
+
     state.subclusters.insert(name.clone(), ());
-    transaction.updates.iter().for_each(|update| state.set_ref(name, &update.name, update.new));
-    if matches!(change.change, Operation::Create(_)) {
-        adopt_branches(state, name, time);
+    for update in &transaction.updates {
+        state.set_ref(name, &update.name, update.new);
     }
+
     if let Some(origin) = &transaction.origin {
         state.pushers.record(name, &change.author, origin);
     }
-    if let Some((reason, boot)) = transaction.forced.as_ref().zip(transaction.boot()) {
+    if let Some(reason) = &transaction.forced
+        && let Some(boot) = transaction.boot()
+    {
         state.forced.record_forced(name, &change.author, boot.new, reason);
     }
     Ok(())

@@ -58,7 +58,8 @@ impl Authority {
     /// Checks that the authorization still holds in this state, at this Unix time.
     pub(crate) fn check(&self, state: &State, now: i64) -> Result<(), Rejection> {
         let current = state.rights_of(&self.credential, now);
-        if current.is_none() || self.rights.is_some() && self.rights != current {
+        let have_rights_changed = self.rights.is_some() && self.rights != current;
+        if current.is_none() || have_rights_changed {
             return Err(Rejection::CredentialEnded);
         }
         let is_unchanged = |grant: &Grant| {

@@ -98,9 +98,8 @@ impl Changes {
             // Root can move `boot` back to an earlier commit, so the parents alone may form a cycle.
             let record =
                 self.ending_at(subcluster, commit).filter(|change| change.number() < later_number);
-            let Some((change, part)) =
-                record.zip(record.and_then(|change| change.part(subcluster)))
-            else {
+            let part = record.and_then(|change| change.part(subcluster));
+            let (Some(change), Some(part)) = (record, part) else {
                 let part = ChangePart { subcluster: subcluster.to_owned(), parent: base, commit };
                 let options = ChangeOptions::default();
                 changes.push(CommittedChange { number: 0, parts: vec![part], options });

@@ -68,14 +68,21 @@ impl ClockReadings {
             2 * known().filter(|other| other.abs_diff(*time) <= MAX_CLOCK_SKEW).count()
                 > self.voters.len()
         };
-        let confirmed = self.leader.into_iter().chain(known()).find(has_majority);
-        let cautious = known().filter(|time| *time >= self.recorded).min();
-        let chosen = confirmed.or(self.remembered).or(cautious).or(self.leader).unwrap_or(self.own);
+        let confirmed = self.leader.filter(has_majority).or_else(|| known().find(has_majority));
+        let trusted = confirmed.or(self.remembered);
+        let earliest_plausible = known().filter(|time| *time >= self.recorded).min();
+        let chosen = trusted.or(earliest_plausible).or(self.leader).unwrap_or(self.own);
+        // If the two agree, this member's clock is more exact than a reading of another.
         let now = if chosen.abs_diff(self.own) <= PRECISION { self.own } else { chosen };
-        let disputed = known().filter(|time| {
-            confirmed.or(self.remembered).is_none() && time.abs_diff(now) > MAX_CLOCK_SKEW
-        });
-        ClusterTime { now, latest: disputed.fold(now, i64::max), is_confirmed: confirmed.is_some() }
+
+        // While any clock could be the right one, a slow one must not revive expired credentials.
+        let mut latest = now;
+        if trusted.is_none() {
+            for time in known().filter(|time| time.abs_diff(now) > MAX_CLOCK_SKEW) {
+                latest = latest.max(time);
+            }
+        }
+        ClusterTime { now, latest, is_confirmed: confirmed.is_some() }
     }
 }
 

@@ -70,29 +70,41 @@ impl Outbox {
 
     /// Applies the command at this log index. Returns the undelivered notifications that it evicted.
     pub(crate) fn apply(&mut self, index: u64, change: OutboxChange) -> Vec<Notification> {
-        let mut dropped = Vec::new();
         match change {
-            OutboxChange::Notice(observations, events, receivers)
-                if self.record_observations(&observations) =>
-            {
-                let pairs = events.iter().flat_map(|event| {
-                    receivers.iter().map(|receiver| (receiver.clone(), event.clone()))
-                });
-                for (number, (receiver, event)) in pairs.enumerate() {
-                    dropped.extend(self.evict_if_full());
-                    let notification =
-                        Notification { receiver, event, failure: None, is_finished: false };
-                    self.notifications.insert(format!("{index:020}-{number:04}"), notification);
-                }
+            OutboxChange::Notice(observations, events, receivers) => {
+                // An old and a new leader may both report the same observations.
+                let are_new = self.record_observations(&observations);
+                if are_new { self.enqueue(index, &events, &receivers) } else { Vec::new() }
             }
-            OutboxChange::Notice(..) => {}
             OutboxChange::Attempt { key, failure, is_finished } => {
-                if let Some(pending) =
-                    self.notifications.get(&key).filter(|n| !n.is_finished).cloned()
+                // A late report of a failure must not reopen a notification that was delivered.
+                if let Some(pending) = self.notifications.get(&key)
+                    && !pending.is_finished
                 {
-                    self.notifications
-                        .insert(key, Notification { failure, is_finished, ..pending });
+                    let attempted = Notification { failure, is_finished, ..pending.clone() };
+                    self.notifications.insert(key, attempted);
                 }
+                Vec::new()
+            }
+        }
+    }
+
+    /// Queues each event for each receiver. Returns the undelivered notifications that it evicted.
+    fn enqueue(&mut self, index: u64, events: &[Event], receivers: &[String]) -> Vec<Notification> {
+        let mut dropped = Vec::new();
+        let mut number = 0_usize;
+        for event in events {
+            for receiver in receivers {
+                dropped.extend(self.evict_if_full());
+                let notification = Notification {
+                    receiver: receiver.clone(),
+                    event: event.clone(),
+                    failure: None,
+                    is_finished: false,
+                };
+                // The padding makes the keys sort by age.
+                self.notifications.insert(format!("{index:020}-{number:04}"), notification);
+                number += 1;
             }
         }
         dropped
@@ -115,7 +127,7 @@ impl Outbox {
         if self.notifications.len() < MAX_NOTIFICATIONS {
             return None;
         }
-        let finished = self.notifications().find(|(_, n)| n.is_finished);
+        let finished = self.notifications().find(|(_, notification)| notification.is_finished);
         let (key, oldest) = finished.or(self.notifications().next())?;
         let key = key.clone();
         let oldest = oldest.clone();

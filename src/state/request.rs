@@ -68,7 +68,10 @@ impl Outcomes {
     /// to be certain gets [`Rejection::Expired`].
     pub fn get(&self, id: RequestId) -> Option<Result<(), Rejection>> {
         if let Some(stored) = self.by_id.get(&id.key()) {
-            return Some(stored.rejection.as_deref().cloned().map_or(Ok(()), Err));
+            return match stored.rejection.as_deref() {
+                Some(rejection) => Some(Err(rejection.clone())),
+                None => Some(Ok(())),
+            };
         }
         let may_be_dropped = self.horizon.get(HORIZON).is_some_and(|horizon| id.after <= *horizon);
         may_be_dropped.then_some(Err(Rejection::Expired))
@@ -81,6 +84,7 @@ impl Outcomes {
             && (self.by_id.len() >= MAX_OUTCOMES || time - oldest.time > RETENTION)
         {
             let key = key.clone();
+            // Without the horizon, a late retry of this request would look new and take effect again.
             let horizon = self.horizon.get(HORIZON).copied().unwrap_or(0);
             self.horizon.insert(HORIZON.to_owned(), horizon.max(oldest.after));
             self.by_id.remove(&key);

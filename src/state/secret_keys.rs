@@ -98,11 +98,11 @@ impl SecretKeyTable {
     /// Adds the keys of another copy of the table. A key that either copy marks as destroyed or retired stays so.
     pub fn merge(&mut self, other: &Self) {
         for (row, record) in other.0.iter() {
-            let is_unknown_or_usable = self.0.get(row).is_none_or(SecretKeyRecord::is_usable);
-            if record.is_destroyed
-                || record.is_retired && is_unknown_or_usable
-                || !self.0.contains_key(row)
-            {
+            let is_newer = match self.0.get(row) {
+                Some(own) => record.is_destroyed || (record.is_retired && own.is_usable()),
+                None => true,
+            };
+            if is_newer {
                 self.0.insert(row.clone(), record.clone());
             }
         }
@@ -110,10 +110,15 @@ impl SecretKeyTable {
 
     /// The keys of `copy` that this table has never had, as subcluster, recipient and record, oldest first.
     pub fn unknown_in<'a>(&self, copy: &'a Self) -> Vec<(&'a str, &'a str, &'a SecretKeyRecord)> {
-        let rows =
-            copy.0.iter().filter(|(row, record)| record.is_usable() && !self.0.contains_key(row));
-        let rows = rows.filter_map(|(row, record)| Some((row.split_once('/')?, record)));
-        let mut keys = Vec::from_iter(rows.map(|((name, key), record)| (name, key, record)));
+        let mut keys = Vec::new();
+        for (row, record) in copy.0.iter() {
+            if record.is_usable()
+                && !self.0.contains_key(row)
+                && let Some((subcluster, recipient)) = row.split_once('/')
+            {
+                keys.push((subcluster, recipient, record));
+            }
+        }
         keys.sort_by_key(|(_, _, record)| record.serial);
         keys
     }
@@ -134,8 +139,11 @@ pub(crate) fn apply(state: &mut State, change: &SecretKeyChange) -> Result<(), R
         return Err(Rejection::NoSubcluster(subcluster.clone()));
     }
     let row = format!("{subcluster}/{recipient}");
-    let current = state.secret_keys.of(subcluster).into_iter().next();
-    let (current, serial) = current.map_or((None, 0), |(key, record)| (Some(key), record.serial));
+    let (current, serial) = match state.secret_keys.of(subcluster).into_iter().next() {
+        Some((recipient, record)) => (Some(recipient), record.serial),
+        None => (None, 0),
+    };
+
     let record = match (operation, state.secret_keys.0.get(&row)) {
         (SecretKeyOperation::Create { .. }, Some(_)) => return Ok(()),
         (SecretKeyOperation::Create { replaces }, None) if *replaces == current => {
@@ -148,7 +156,9 @@ pub(crate) fn apply(state: &mut State, change: &SecretKeyChange) -> Result<(), R
             }
         }
         (SecretKeyOperation::Destroy { .. }, Some(known)) if known.is_destroyed => return Ok(()),
+        // The current key cannot be destroyed, because new secrets are encrypted to it.
         (SecretKeyOperation::Destroy { unchanged }, Some(known)) if known.serial < serial => {
+            // A commit since the check may have added a secret that needs the key.
             if *unchanged != state.live_refs(subcluster) {
                 let reference = format!("subcluster {subcluster}");
                 return Err(Rejection::StaleRef { subcluster: subcluster.clone(), reference });

@@ -164,6 +164,7 @@ impl State {
         state.admissions = Admissions::default();
         state.outcomes = Outcomes::default();
         state.origin = StateTable::default();
+        // The new log's indexes start over, so its notifications would otherwise sort before these, or replace them.
         state.outbox.notifications = state.outbox.notifications.renumbered();
         state
     }
@@ -185,18 +186,18 @@ impl State {
     }
 
     pub(crate) fn begin_rules_generation(&mut self) {
-        self.generations.insert(RULES.to_owned(), self.rules_generation() + 1);
+        self.increment(RULES);
     }
 
     pub(crate) fn next_change_number(&mut self) -> u64 {
-        self.count(CHANGES)
+        self.increment(CHANGES)
     }
 
     pub(crate) fn next_proposal_version(&mut self) -> u64 {
-        self.count(PROPOSALS)
+        self.increment(PROPOSALS)
     }
 
-    fn count(&mut self, counter: &str) -> u64 {
+    fn increment(&mut self, counter: &str) -> u64 {
         let number = self.generations.get(counter).copied().unwrap_or(0) + 1;
         self.generations.insert(counter.to_owned(), number);
         number
@@ -210,10 +211,8 @@ impl State {
 
     /// Raises [`Self::expired_until`], and removes nothing.
     pub fn advance_expiry(&mut self, time: i64) {
-        self.generations.insert(
-            EXPIRED_HOUR.to_owned(),
-            (time.max(self.expired_until()) / HOUR).cast_unsigned(),
-        );
+        let hour = time.max(self.expired_until()) / HOUR;
+        self.generations.insert(EXPIRED_HOUR.to_owned(), hour.cast_unsigned());
     }
 
     /// Increases with every change to a row.
@@ -260,7 +259,9 @@ impl State {
                 self.set_ref(name, old, Id::ZERO);
             }
         }
-        refs.iter().for_each(|(reference, id)| self.set_ref(name, reference, *id));
+        for (reference, id) in refs {
+            self.set_ref(name, reference, *id);
+        }
         self.set_overrides(name, overrides);
         self.subclusters.insert(name.to_owned(), ());
     }

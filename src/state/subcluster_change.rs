@@ -141,7 +141,11 @@ impl Overrides {
     /// Applies the part of a change that affects the overrides.
     pub fn apply(&mut self, change: &SubclusterChange) {
         match &change.change {
-            Operation::BeginConflict => _ = self.conflict.get_or_insert(change.author.clone()),
+            Operation::BeginConflict => {
+                if self.conflict.is_none() {
+                    self.conflict = Some(change.author.clone());
+                }
+            }
             Operation::EndConflict => self.conflict = None,
             Operation::Pin { node } => self.master = Some(node.clone()),
             Operation::Resume { .. } => self.master = None,

@@ -91,14 +91,20 @@ impl<V> StateTable<V> {
 
     /// Removes the rows that `keep` rejects. Visits the whole table.
     pub(crate) fn retain(&mut self, keep: impl Fn(&V) -> bool) {
-        let rows = self.rows.clone();
-        rows.iter().filter(|(_, value)| !keep(value)).for_each(|(key, _)| self.remove(key));
+        for (key, value) in self.rows.clone().iter() {
+            if !keep(value) {
+                self.remove(key);
+            }
+        }
     }
 
     /// Like [`Self::retain`], by key.
     pub(crate) fn retain_keys(&mut self, keep: impl Fn(&str) -> bool) {
-        let rows = self.rows.clone();
-        rows.keys().filter(|key| !keep(key)).for_each(|key| self.remove(key));
+        for key in self.rows.clone().keys() {
+            if !keep(key) {
+                self.remove(key);
+            }
+        }
     }
 
     pub(crate) fn remove(&mut self, key: &str) {
@@ -110,6 +116,7 @@ impl<V> StateTable<V> {
 }
 
 impl<V: PartialEq> StateTable<V> {
+    /// Storing the same value again is not a write, because the writes decide whether a command has had an effect.
     pub(crate) fn insert(&mut self, key: String, value: V) {
         if self.rows.get(&key) != Some(&value) {
             self.changed.insert(key.clone());

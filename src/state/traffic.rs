@@ -36,7 +36,9 @@ impl TrafficTable {
     /// Stores a series unless a longer version is stored, which a deposed leader's late command must not replace.
     pub(crate) fn record(&mut self, series: &Arc<TrafficSeries>) {
         let end = |series: &TrafficSeries| series.points.last().map(|point| point.time);
-        if self.get(&series.subcluster, series.started).is_some_and(|it| end(&it) > end(series)) {
+        if let Some(stored) = self.get(&series.subcluster, series.started)
+            && end(&stored) > end(series)
+        {
             return;
         }
         self.0.insert(key(&series.subcluster, series.started), series.clone());
@@ -80,7 +82,9 @@ pub(crate) mod tests {
 
     fn replay(names: &[String], log: impl IntoIterator<Item = Command>) -> State {
         let mut state = State::default();
-        names.iter().for_each(|it| state.set_subcluster(it, &Refs::new(), Overrides::default()));
+        for name in names {
+            state.set_subcluster(name, &Refs::new(), Overrides::default());
+        }
         log.into_iter().fold(state, |state, command| apply_command(&state, 1, &command).0)
     }
 

@@ -147,12 +147,13 @@ fn of_command(state: &State, command: &Command) -> Option<AuditEvent> {
     })
 }
 
+/// With `explains_refs`, the intent already describes what happens to the references other than `boot`.
 fn of_subcluster(change: &SubclusterChange, explains_refs: bool) -> Vec<AuditEvent> {
     let name = &change.subcluster;
     let what = match &change.change {
         Operation::Move(transaction) => {
             let is_unexplained = |update: &&RefUpdate| {
-                update.name == BOOT || !explains_refs && !update.name.starts_with(CANCELLED)
+                update.name == BOOT || (!explains_refs && !update.name.starts_with(CANCELLED))
             };
             let updates = transaction.updates.iter().filter(|update| update.old != update.new);
             return updates
@@ -208,7 +209,9 @@ fn of_token(state: &State, change: &ApiTokenChange) -> Option<String> {
                 SubclusterScope::All => SubclusterScope::All.to_string(),
                 limited => format!("limited to {limited}"),
             });
-            facts.extend(token.is_login.then(|| "login".to_owned()));
+            if token.is_login {
+                facts.push("login".to_owned());
+            }
             facts.extend(token.permissions.iter().map(ToString::to_string));
             let facts = facts.join(", ");
             let until = format_utc("%F %R", token.expires);
@@ -226,14 +229,17 @@ fn of_token(state: &State, change: &ApiTokenChange) -> Option<String> {
     })
 }
 
+/// The name of tokens that are revoked together; an ID if none of them is known.
 fn common_name(state: &State, ids: &BTreeSet<String>) -> String {
     let known = ids.iter().find(|id| state.api_tokens.get(id).is_some());
     known.or(ids.first()).map(|id| token_name(state, id)).unwrap_or_default()
 }
 
 fn token_name(state: &State, id: &str) -> String {
-    let token = state.api_tokens.get(id);
-    token.map_or_else(|| id.to_owned(), |token| format!("{}/{}", token.account, token.name))
+    match state.api_tokens.get(id) {
+        Some(token) => format!("{}/{}", token.account, token.name),
+        None => id.to_owned(),
+    }
 }
 
 fn of_join_token(change: &JoinTokenChange) -> AuditEvent {

@@ -68,6 +68,7 @@ impl AuditFile {
         content.len() as u64 == self.length && found.checksum == self.checksum
     }
 
+    /// The checksum is chained, so that it can be extended without reading the file.
     fn add_line(&mut self, line: &[u8]) {
         let digest = Sha256::new().chain_update(&self.checksum).chain_update(line).finalize();
         self.checksum = HEXLOWER.encode(&digest);
@@ -127,8 +128,10 @@ impl AuditIndex {
             Some((name, file)) if name.ends_with(&suffix) && file.length < FULL_LENGTH => {
                 (name.clone(), file.clone())
             }
+            // The padding makes the names sort by serial number.
             _ => (format!("{next_serial:012}{suffix}"), AuditFile::default()),
         };
+
         let mut append =
             AuditAppend { file: name.clone(), offset: file.length, text: String::new() };
         for (serial, (authority, event)) in (next_serial..).zip(request.attributed_events()) {

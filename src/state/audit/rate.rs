@@ -54,11 +54,14 @@ pub(crate) fn charge(state: &mut State, request: &LogRequest, now: i64) -> Resul
     if counts.values().all(|(rate, _)| rate.is_none()) {
         return Ok(());
     }
+
     let buckets = &mut state.audit_rates.0;
+    // A full bucket is the same as none, so only recent senders take up rows.
     buckets.retain(|bucket| bucket.debt_at(now) > 0);
     for (who, (rate, count)) in counts {
         let Some(rate) = rate else { continue };
         let debt = buckets.get(&who).map_or(0, |bucket| bucket.debt_at(now));
+        // Each record costs one interval, and the bucket must have room for one more.
         let excess = debt - (rate.burst - 1) * rate.interval;
         if excess > 0 {
             return Err(Rejection::TooFrequent { who, seconds: excess });
@@ -89,10 +92,7 @@ fn rate_of(state: &State, credential: &Credential, request: &LogRequest) -> Opti
     let role = state.accounts.get(account)?.rights.role;
     let is_limited = match &request.command {
         Command::ChangeSubclusters { changes, .. } => {
-            let mut updates = changes
-                .iter()
-                .filter_map(SubclusterChange::transaction)
-                .flat_map(|moved| &moved.updates);
+            let mut updates = changes.iter().flat_map(SubclusterChange::updates);
             let proposes =
                 updates.any(|update| update.name.starts_with(PROPOSALS) && !update.new.is_zero());
             proposes || request.events.iter().any(|event| event.action == AuditAction::Push)

@@ -10,6 +10,8 @@ use crate::{Credential, Rejection, State, StateTable};
 
 /// Maximum number of unexpired tokens per account.
 const MAX_TOKENS_PER_ACCOUNT: usize = 100;
+/// The expiry of a token that has ended, and is kept only so that it can be revoked. It has passed on every clock.
+pub(super) const ENDED: i64 = 0;
 
 /// An API token without its secret. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,7 +105,7 @@ impl ApiTokens {
         same.map(|(id, _)| id).chain(ids).cloned().collect()
     }
 
-    fn update(&mut self, id: &str, change: impl FnOnce(&mut ApiToken)) {
+    pub(super) fn update(&mut self, id: &str, change: impl FnOnce(&mut ApiToken)) {
         if let Some(mut token) = self.get(id).cloned() {
             change(&mut token);
             self.0.insert(id.to_owned(), token);
@@ -152,6 +154,7 @@ fn create(
     if state.accounts.get(&account).is_none_or(|owner| owner.password_id() != new.password_id) {
         return Err(Rejection::StaleAccount(account));
     }
+
     let tokens = state.api_tokens.clone();
     let mut count = 0;
     for (other_id, other) in tokens.iter().filter(|(_, other)| other.account == account) {
@@ -176,8 +179,7 @@ fn create(
 
 fn log_out(state: &mut State, id: &str) {
     if state.tokens_in_use().contains(id) {
-        // The epoch has passed on every clock.
-        state.api_tokens.update(id, |token| token.expires = 0);
+        state.api_tokens.update(id, |token| token.expires = ENDED);
     } else {
         state.api_tokens.0.remove(id);
     }
@@ -187,6 +189,7 @@ fn log_out(state: &mut State, id: &str) {
 pub(crate) fn remove_expired(state: &mut State, now: i64) {
     let tokens = state.api_tokens.clone();
     let mut expired = tokens.iter().filter(|(_, token)| token.expires <= now).peekable();
+    // Finding the tokens in use scans several tables.
     if expired.peek().is_none() {
         return;
     }

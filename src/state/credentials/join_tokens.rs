@@ -110,12 +110,14 @@ fn create(
     }
     let account = state.account_of(sender);
     let is_own = |(_, token): &(&String, &JoinToken)| state.account_of(&token.parent) == account;
+    // The first test avoids a scan of the table while no account can be at its limit.
     if state.join_tokens.0.len() >= MAX_TOKENS_PER_ACCOUNT
         && state.join_tokens.iter().filter(is_own).count() >= MAX_TOKENS_PER_ACCOUNT
     {
         let account = account.unwrap_or("root").to_owned();
         return Err(Rejection::NodeKey(NodeKeyRejection::TooManyTokens { account }));
     }
+    // Replacing a token would make a used one usable again.
     if !state.join_tokens.0.contains_key(hash) {
         state.join_tokens.0.insert(hash.to_owned(), new.clone());
     }

@@ -21,7 +21,7 @@ pub(crate) mod node_keys;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use ecconfigd_accounts::{Rights, Role, StoredAccount, SubclusterScope};
+use ecconfigd_accounts::{Rights, Role, SubclusterScope};
 use serde::{Deserialize, Serialize};
 
 use crate::State;
@@ -136,8 +136,10 @@ impl State {
         };
         let mut creator = parent.map(|parent| self.creator_of(parent)).unwrap_or_default();
         if let Some(name) = self.account_of(credential) {
-            let ancestors = self.accounts.get(name).into_iter().flat_map(StoredAccount::ancestors);
-            creator.accounts.extend(ancestors.cloned().chain([name.to_owned()]));
+            creator.accounts.insert(name.to_owned());
+            if let Some(account) = self.accounts.get(name) {
+                creator.accounts.extend(account.ancestors().cloned());
+            }
         }
         if let Credential::ApiToken(id) = credential {
             creator.token = Some(id.clone());
@@ -147,15 +149,21 @@ impl State {
 
     /// The IDs of the API tokens that have created a join token, a waiting change or a node key that still exists.
     pub fn tokens_in_use(&self) -> BTreeSet<String> {
-        let of_join_tokens = self.join_tokens.iter().map(|(_, token)| token.parent.clone());
-        let changes = self.waiting_changes().into_iter().filter(|record| record.is_open());
-        let of_changes = changes.map(|record| record.change.credential.clone());
-        let token_id = |parent| match parent {
-            Credential::ApiToken(id) => Some(id),
-            _ => None,
-        };
-        let of_nodes = self.node_keys.valid().filter_map(|(_, key)| key.creator.token.clone());
-        of_join_tokens.chain(of_changes).filter_map(token_id).chain(of_nodes).collect()
+        let mut ids = BTreeSet::new();
+        for (_, token) in self.join_tokens.iter() {
+            if let Credential::ApiToken(id) = &token.parent {
+                ids.insert(id.clone());
+            }
+        }
+        for record in self.waiting_changes() {
+            if record.is_open()
+                && let Credential::ApiToken(id) = &record.change.credential
+            {
+                ids.insert(id.clone());
+            }
+        }
+        ids.extend(self.node_keys.valid().filter_map(|(_, key)| key.creator.token.clone()));
+        ids
     }
 
     /// Deletes the tokens whose chain is broken, so that they use up no budget, and no promotion revives them.
@@ -169,12 +177,10 @@ impl State {
                 continue;
             }
             // Changing the password is a victim's first reaction, and must not put the thief's nodes out of reach.
-            if !with_nodes.contains(id) || !before.accounts.contains_key(&token.account) {
+            if with_nodes.contains(id) && before.accounts.contains_key(&token.account) {
+                self.api_tokens.update(id, |token| token.expires = api_tokens::ENDED);
+            } else {
                 self.api_tokens.0.remove(id);
-            } else if token.expires != 0 {
-                self.api_tokens
-                    .0
-                    .insert(id.clone(), crate::ApiToken { expires: 0, ..token.clone() });
             }
         }
         self.join_tokens.0.retain_keys(|hash| is_intact(Credential::JoinToken(hash.to_owned())));

@@ -202,12 +202,15 @@ impl NodeKeys {
         {
             return Err(NodeKeyRejection::NodeExists { node: new.node, by: by.clone() });
         }
+
         let is_own = |(_, key): &(&String, &NodeKey)| key.creator.accounts == new.creator.accounts;
+        // The first test avoids a scan of the table while no account can be at its limit.
         if self.0.len() >= MAX_KEYS_PER_ACCOUNT
             && self.iter().filter(is_own).count() >= MAX_KEYS_PER_ACCOUNT
         {
             return Err(NodeKeyRejection::TooManyKeys { by: new.by });
         }
+
         let replaced = replaces.and_then(|id| self.get(id)).cloned();
         self.revoke(new.when, |key| key.node == new.node || Some(key) == replaced.as_ref());
         self.0.insert(id.to_owned(), new);
@@ -232,6 +235,7 @@ pub(crate) fn apply(
             register(state, registration, sender, now).map_err(Rejection::NodeKey)
         }
         NodeKeyChange::Revoke { node, key: allowed } => {
+            // The sender was authorized for one key. A newer one may belong to another subcluster.
             if let Some((current, _)) = state.node_keys.of_node(node)
                 && !allowed.as_ref().is_some_and(|allowed| allowed == current || allowed == ANY_KEY)
             {
@@ -279,9 +283,9 @@ fn use_token(
     registration: &NodeRegistration,
 ) -> Result<JoinToken, NodeKeyRejection> {
     let mut token = state.join_tokens.get(hash).ok_or(NodeKeyRejection::InvalidToken)?.clone();
-    if *token.used_by.get_or_insert_with(|| registration.key.clone()) != registration.key
-        || token.subcluster != registration.own_subcluster()
-    {
+    // The same key may use the token again, because its node may have missed the response.
+    let used_by = token.used_by.get_or_insert_with(|| registration.key.clone());
+    if *used_by != registration.key || token.subcluster != registration.own_subcluster() {
         return Err(NodeKeyRejection::InvalidToken);
     }
     if token.node != registration.node {

@@ -160,8 +160,8 @@ fn command() -> impl Strategy<Value = Command> {
             .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member, changes_rules: false, options: None, transitions: Vec::new() }),
         1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster, is_retained: true }),
         2 => (one_of(SUBCLUSTERS), id()).prop_map(|(subcluster, boot)| {
-            let (refs, overrides) = ([(BOOT.into(), boot)].into(), Overrides::default());
-            Command::AdoptRepository { subcluster, refs, overrides }
+            let refs = [(BOOT.into(), boot)].into();
+            Command::AdoptRepository { subcluster, refs, overrides: Overrides::default() }
         }),
         2 => account_change().prop_map(Command::ChangeAccount),
         4 => node_command(),
@@ -200,7 +200,8 @@ proptest! {
     /// and occasionally restarts from them.
     #[test]
     fn members_agree(log in log(), restarts in vec(any::<bool>(), 40)) {
-        let (mut leader, mut follower) = (State::default(), State::default());
+        let mut leader = State::default();
+        let mut follower = State::default();
         let mut disk = BTreeMap::<String, BTreeMap<String, Vec<u8>>>::new();
         for ((index, command), restarts) in log.iter().zip(restarts) {
             let on_leader = apply_command(&leader, *index, command);
@@ -224,7 +225,8 @@ proptest! {
     /// Repositories that receive only the effects end up with the state's references, and git can store them.
     #[test]
     fn effects_reproduce_the_state(log in log()) {
-        let (mut state, mut repositories) = (State::default(), BTreeMap::<String, Refs>::new());
+        let mut state = State::default();
+        let mut repositories = BTreeMap::<String, Refs>::new();
         for (index, command) in log.iter().filter(|entry| !matches!(entry.1, Command::AdoptRepository { .. })) {
             let effects;
             (state, _, effects) = apply_command(&state, *index, command);

@@ -170,6 +170,7 @@ impl WaitingChange {
             RefCommand { old: state.value_of(subcluster, &name), name, new }
         };
         match step {
+            // This moves nothing, but is rejected if the branch has moved.
             TransitionStep::Approve { .. } => vec![open(commit)],
             TransitionStep::Commit => vec![open(Id::ZERO)],
             TransitionStep::Cancel { .. } => vec![open(Id::ZERO), cancelled(commit)],

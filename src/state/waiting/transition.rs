@@ -142,6 +142,7 @@ fn apply_push(
         contributions: push.contributions.clone(),
         is_first_seen: push.is_first_seen,
     };
+
     for ChangePart { subcluster, .. } in &parts {
         match state.changes.named(subcluster, name).cloned() {
             Some(earlier) if earlier.is_open() => {
@@ -157,15 +158,13 @@ fn apply_push(
     for ChangePart { subcluster, commit, .. } in parts {
         record.pushes.insert(Contribution { account: account.clone(), subcluster, commit });
     }
+
     if record.contributions.len() > MAX_CONTRIBUTIONS {
         return Err(Rejection::TooManyContributions(name.clone()));
     }
-    for earlier in &push.builds_on {
-        let current = state.changes.named(&earlier.subcluster, &earlier.name);
-        if !current.is_some_and(|current| current.is_open() && current.version == earlier.version) {
-            return Err(Rejection::PredecessorEnded(earlier.name.clone()));
-        }
-    }
+    check_predecessors(state, &push.builds_on)?;
+
+    // Count after storing, so that an update of an existing change does not count twice.
     state.changes.store(&record);
     for part in &record.change.parts {
         check_budget(state, &part.subcluster, &account)?;
@@ -173,11 +172,22 @@ fn apply_push(
     Ok(record)
 }
 
+/// Rejects a predecessor that has ended meanwhile, because [`release_successors`] would never mark it as deployed.
+fn check_predecessors(state: &State, predecessors: &[Predecessor]) -> Result<(), Rejection> {
+    for earlier in predecessors {
+        let current = state.changes.named(&earlier.subcluster, &earlier.name);
+        if !current.is_some_and(|current| current.is_open() && current.version == earlier.version) {
+            return Err(Rejection::PredecessorEnded(earlier.name.clone()));
+        }
+    }
+    Ok(())
+}
+
 fn pushed_parts(state: &State, operations: &[SubclusterChange], name: &str) -> Vec<ChangePart> {
     let branch = format!("{PROPOSALS}{name}");
     let mut parts = Vec::new();
     for operation in operations {
-        let mut updates = operation.transaction().into_iter().flat_map(|moved| &moved.updates);
+        let mut updates = operation.updates().iter();
         if let Some(update) = updates.find(|update| update.name == branch && !update.new.is_zero())
         {
             let subcluster = operation.subcluster.clone();
@@ -243,6 +253,7 @@ fn apply_step(
     Ok(record)
 }
 
+/// Marks a change as deployed in those that build on it. Only a scheduled change can have any.
 fn release_successors(state: &mut State, deployed: &WaitingChange) {
     if deployed.conditions.at.is_none() {
         return;
