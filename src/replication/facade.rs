@@ -283,9 +283,6 @@ impl Log {
     }
 
     /// The ID for a request that this member has received, and that the leader will submit.
-    ///
-    /// # Errors
-    /// If random numbers are unavailable.
     pub fn new_request_id(&self) -> Result<RequestId, Error> {
         Ok(submit::new_request_id(&self.member)?)
     }

@@ -44,9 +44,6 @@ pub(super) struct StaleLog {
 
 impl StaleLog {
     /// Compares the log file's identity with the recorded one. Blocks.
-    ///
-    /// # Errors
-    /// If the file or the database cannot be read.
     pub(super) fn check(database: Arc<Database>) -> io::Result<Self> {
         let actual = FileIdentity::of(database.path())?;
         let is_copy = match database.get::<FileIdentity>(FILE_IDENTITY)? {

@@ -197,9 +197,6 @@ fn remove_orphaned_packs(inbox: &Inbox, database: &Database) -> io::Result<()> {
 }
 
 /// This server's host name in the cluster and the names of all members, as saved on disk; `None` if standalone.
-///
-/// # Errors
-/// If the member list cannot be read or parsed.
 pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)>> {
     match fs::read(layout.introduction()) {
         Ok(content) => {
@@ -214,9 +211,6 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
 
 /// Moves aside the repositories and the audit log of a newly admitted server, which receives the cluster's instead.
 /// Returns the repositories' new location, if there were any. Must be called before they are opened.
-///
-/// # Errors
-/// If the write-ahead log cannot be read or the repositories cannot be moved.
 pub fn move_repositories_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
     let log = layout.cluster_log();
     // A member that has only lost its log keeps its repositories.
@@ -231,9 +225,6 @@ pub fn move_repositories_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
 
 /// Restores the member list from its second copy if the `cluster` directory is missing, so that the server rejoins
 /// instead of starting standalone. Returns whether it did.
-///
-/// # Errors
-/// If a file cannot be read or written.
 pub fn restore_membership(layout: &Layout) -> io::Result<bool> {
     let introduction = layout.introduction();
     if layout.cluster_log().exists() || introduction.exists() {

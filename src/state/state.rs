@@ -140,9 +140,6 @@ impl State {
     }
 
     /// The rows that have changed since the last call.
-    ///
-    /// # Errors
-    /// If a row cannot be serialized.
     pub fn take_changed_rows(&mut self) -> io::Result<Vec<StateRow>> {
         let mut rows = Vec::new();
         for (name, table) in self.tables() {

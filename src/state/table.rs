@@ -21,9 +21,6 @@ pub struct StateRow {
 
 impl StateRow {
     /// Serializes a row. A value of `None` deletes it.
-    ///
-    /// # Errors
-    /// If the value cannot be serialized.
     pub fn new(table: &str, key: &str, value: Option<&impl Serialize>) -> io::Result<Self> {
         let value = value.map(serde_json::to_vec).transpose()?;
         Ok(Self { table: table.to_owned(), key: key.to_owned(), value })

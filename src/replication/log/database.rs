@@ -58,9 +58,6 @@ struct LogWriter {
 }
 
 /// Creates a row of the log's own metadata.
-///
-/// # Errors
-/// If the value cannot be serialized.
 pub(crate) fn metadata_row(name: &str, value: &impl Serialize) -> io::Result<Row> {
     Row::new(METADATA, name, Some(value))
 }
@@ -145,17 +142,11 @@ impl Database {
     }
 
     /// Reads a metadata value.
-    ///
-    /// # Errors
-    /// If the value cannot be deserialized as `T`.
     pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         self.row(METADATA, name)
     }
 
     /// The value of the row with this table and key.
-    ///
-    /// # Errors
-    /// If the value cannot be deserialized as `T`.
     pub(crate) fn row<T: DeserializeOwned>(&self, table: &str, key: &str) -> io::Result<Option<T>> {
         let value = self.retry(|database| tables::row(database, table, key));
         value.map(|value| Ok(serde_json::from_slice(&value)?)).transpose()

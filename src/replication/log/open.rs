@@ -191,9 +191,6 @@ fn recreate(path: &Path, found: &WalContent, reason: &str) -> io::Result<Databas
 }
 
 /// Moves the files of a log aside, so that the next open creates a new log.
-///
-/// # Errors
-/// If a file cannot be renamed.
 pub(crate) fn discard(path: &Path) -> io::Result<()> {
     rename_aside(path, "damaged")?;
     discard_wal(path)

@@ -13,9 +13,6 @@ use crate::raft::MemberInfo;
 const MAX_FILE: usize = 1 << 20;
 
 /// The servers that the newest revision of `global` lists. Blocks.
-///
-/// # Errors
-/// If the repository cannot be read or the file is invalid.
 pub fn listed_peers(store: &Store) -> Result<Vec<Peer>, String> {
     let global = store.get(GLOBAL).map_err(|error| error.to_string())?;
     let revision = global.resolve_revision("boot", None).map_err(|error| error.to_string())?;

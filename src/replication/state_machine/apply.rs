@@ -333,9 +333,6 @@ impl StateMachine {
 
     /// The index of the last unapplied entry that commits to several repositories and has reached at least one of them;
     /// 0 if there is none. Such an entry is committed, so it will be replayed. Blocks.
-    ///
-    /// # Errors
-    /// If the log cannot be read.
     pub(crate) fn last_interrupted_joint_commit(&self) -> io::Result<u64> {
         let is_interrupted = |entry: &RaftEntry| {
             let EntryPayload::Normal(proposal) = &entry.payload else { return false };

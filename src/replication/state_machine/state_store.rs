@@ -101,9 +101,6 @@ impl StateStore {
 
     /// Publishes the state after an entry. Returns whether accounts or keys for secrets have changed. The next
     /// [`Self::save`] writes the changed rows; after a crash before that, the entry is replayed.
-    ///
-    /// # Errors
-    /// If a row cannot be serialized.
     pub(super) fn advance(&self, mut state: AppliedState) -> io::Result<bool> {
         let before = self.current();
         let rows = state.take_changed(&before)?;
@@ -207,9 +204,6 @@ impl StateStore {
     }
 
     /// Replaces the state with an unrelated one, such as a snapshot's, and writes all of it. Blocks.
-    ///
-    /// # Errors
-    /// If a row cannot be serialized.
     pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
         let _guard = self.saving.lock();
         let before = self.current();

@@ -17,9 +17,6 @@ use super::{node_keys, standalone};
 use crate::member::Member;
 
 /// Reads the state in a backup, or the one that `restore` or `recover` has left. `None` if there is no file. Blocks.
-///
-/// # Errors
-/// If the file is unreadable or damaged.
 pub fn read_state_file(path: &Path) -> io::Result<Option<State>> {
     let read = fs::read(path).and_then(|content| parse(&content));
     files::if_present(read)
