@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ecconfigd_api::{CertificateDates, Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::time::unix_now;
+use ecconfigd_state::ClusterTime;
 use ecconfigd_tls::{Pair, renewal_time};
 
 use openraft::rt::WatchReceiver;
@@ -20,7 +21,6 @@ use super::raft::{MemberInfo, RaftMetrics};
 use super::transport::PeerStatus;
 use crate::Error;
 use crate::proposal::submit::wait_applied_within;
-use ecconfigd_state::ClusterTime;
 
 /// The position of this server's log.
 pub struct LogStatus {

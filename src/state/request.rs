@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AuditEvent, Authority, Command, Rejection, StateTable};
 
-/// How long an outcome is kept, in seconds.
+/// How long an outcome is kept, in seconds. A later retry cannot learn whether its request took effect.
 const RETENTION: i64 = 10 * 60;
 /// Maximum number of outcomes. Beyond it, the oldest are dropped early.
 const MAX_OUTCOMES: usize = 5_000;

@@ -12,7 +12,7 @@ use super::entry_cache::EntryCache;
 
 /// The number of unapplied entries above which new entries are delayed, since they would have to wait anyway.
 const BACKLOG: u64 = 3;
-/// The maximum delay for a new entry.
+/// The maximum delay for a new entry, because the backlog never drains while an entry cannot be applied.
 const MAX_HOLD: Duration = Duration::from_millis(50);
 
 /// A view of the newest entries of the log.

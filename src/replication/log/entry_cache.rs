@@ -5,6 +5,7 @@ use std::ops::{Bound, RangeBounds};
 
 use crate::raft::RaftEntry;
 
+/// Bounds the memory, because entries contain packs. A member that is further behind is served from the database.
 const MAX_CACHED_ENTRIES: usize = 256;
 
 /// A contiguous suffix of the log.

@@ -25,6 +25,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 pub async fn initialize(local: &Member) -> io::Result<()> {
     let state = initial_state::load(local)?;
     local.machine.store.set_deleted(&state);
+    // The state goes first, because a log that is initialized never loads it again.
     local.machine.state.put(state.into())?;
     let members = BTreeMap::from([(local.id, own_info(local).await)]);
     local.raft.initialize(members).await.map_err(io::Error::other)?;

@@ -14,6 +14,7 @@ use crate::health::voters;
 use crate::member::Member;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// An older reading counts as unknown, so that a voter that is down does not keep confirming the time.
 const MAX_READING_AGE: Duration = Duration::from_secs(20);
 
 /// The last time on which a majority agreed.

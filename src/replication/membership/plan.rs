@@ -60,7 +60,7 @@ pub fn next_step(
     wanted: &BTreeMap<u64, MemberInfo>,
     view: &MembershipView,
 ) -> Option<MembershipStep> {
-    // A list without any admitted server is a mistake, and must not dissolve the cluster.
+    // A list without any admitted server is wrong, and must not dissolve the cluster.
     if wanted.is_empty() {
         return None;
     }

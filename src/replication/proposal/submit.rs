@@ -34,6 +34,7 @@ use crate::{Error, health};
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for a leader to be elected.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Added to the timeout of a forwarded commit, to leave the other member time to respond after its own.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long to wait for a committed change to be applied locally. The change is acknowledged even if this expires.

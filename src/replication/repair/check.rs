@@ -59,7 +59,7 @@ impl Repairer {
     pub async fn repair_loop(&self, has_caught_up: impl Future<Output = bool>) {
         let mut has_caught_up = pin!(has_caught_up);
         let mut backoff = RETRY;
-        // Until then, a repository may rightly be ahead of the state, so only one that matches no entry is repaired.
+        // During the replay, a repository may be ahead of the state, so only one that matches no entry is repaired.
         while timeout(backoff.next_delay(), &mut has_caught_up).await.is_err() {
             self.repair_diverged().await;
         }

@@ -68,7 +68,8 @@ impl StateMachine {
             }
         }
 
-        // No repository may change while the pack for another is still being fetched.
+        // No repository may change while the pack for another is still being fetched. The first change fetches its
+        // own.
         for change in proposal.request.command.subcluster_changes().iter().skip(1) {
             self.fetch_pack(proposal, change).await;
         }

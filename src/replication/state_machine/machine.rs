@@ -35,7 +35,7 @@ use crate::transport::Peers;
 /// The delay between a change and the next checkpoint, which also covers the changes made in between.
 static DELAY: Tunable = Tunable::new("CHECKPOINT_DELAY", Duration::from_secs(1));
 /// After this many entries without a checkpoint, a checkpoint is forced. This must be less than the number of entries
-/// that the log retains after a snapshot.
+/// that the log retains after a snapshot, or a restart would need entries that have been purged.
 const MAX_UNSAVED: u64 = 500;
 
 /// Why an entry cannot be applied for the moment.

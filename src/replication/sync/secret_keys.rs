@@ -214,7 +214,7 @@ struct MemberResponse {
     body: Result<Bytes, PeerError>,
 }
 
-/// Sends a request to each of the other members that may still have the private keys.
+/// Sends a request to each of the other members that are still trusted with private keys.
 fn call_others(local: &Member, path: &'static str, request: &[u8]) -> JoinSet<MemberResponse> {
     let state = local.machine.state.current();
     let mut calls = JoinSet::new();
