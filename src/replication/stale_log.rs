@@ -85,8 +85,8 @@ pub(super) async fn verify_log_loop(local: Arc<Member>) {
     }
     if local.stale_log.is_copy {
         tracing::warn!(
-            "replication log {} is a copy and may be out of date; this server will not vote until the other \
-             members confirm that it is complete",
+            "replication log {} is a copy and may be out of date; this server will not vote until \
+             the other members confirm that it is complete",
             local.stale_log.database.path().display(),
         );
     }

@@ -136,8 +136,8 @@ impl LogConfig {
             && !self.layout.introduction().exists()
         {
             tracing::error!(
-                "replication log {} {error}; moving it aside and creating a new log from the current \
-                 repositories and accounts",
+                "replication log {} {error}; moving it aside and creating a new log from the \
+                 current repositories and accounts",
                 path.display(),
             );
             discard(&path)?;
@@ -160,7 +160,8 @@ impl LogConfig {
         match fs::read(self.layout.introduction()) {
             Ok(content) => Ok(serde_json::from_slice(&content).unwrap_or_else(|error| {
                 tracing::warn!(
-                    "cannot parse the member list {}: {error}; it will be rewritten from the replication log",
+                    "cannot parse the member list {}: {error}; it will be rewritten from the \
+                     replication log",
                     self.layout.introduction().display(),
                 );
                 Introduction::default()

@@ -40,8 +40,8 @@ pub async fn step_aside_loop(local: Arc<Member>) {
                 "transferring leadership to {name} because this server is impaired ({impairment})"
             ),
             None if known.fitness(local.id) == Fitness::Unfit => tracing::warn!(
-                "transferring leadership to {name} because most members cannot connect to this server; \
-                 check the firewall"
+                "transferring leadership to {name} because most members cannot connect to this \
+                 server; check the firewall"
             ),
             None => tracing::info!("transferring leadership to {name}"),
         }
@@ -85,7 +85,8 @@ pub async fn before_stop(local: &Member) {
     match transfer(local, |_, _| true).await {
         Some(leader) => tracing::info!("transferred leadership to {}", leader.name),
         None => tracing::warn!(
-            "cannot transfer leadership; the other members will elect a leader if a majority of the cluster is up"
+            "cannot transfer leadership; the other members will elect a leader if a majority of \
+             the cluster is up"
         ),
     }
 }

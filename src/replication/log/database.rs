@@ -278,8 +278,8 @@ impl Database {
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
-                    "cannot access replication log {}: {error}; this server cannot take part in the cluster \
-                     until this is fixed; retrying; check whether the disk is full",
+                    "cannot access replication log {}: {error}; this server cannot take part in \
+                     the cluster until this is fixed; retrying; check whether the disk is full",
                     self.path.display(),
                 );
             }

@@ -129,8 +129,8 @@ pub(super) fn is_damage(error: &Error) -> bool {
 fn warn_if_wal_is_damaged(path: &Path, found: &WalContent) {
     if found.is_damaged {
         tracing::warn!(
-            "the write-ahead log of {} is damaged or incomplete, possibly after a power failure; recreating it \
-             (the replication log itself is intact)",
+            "the write-ahead log of {} is damaged or incomplete, possibly after a power failure; \
+             recreating it (the replication log itself is intact)",
             path.display(),
         );
     }
@@ -155,8 +155,8 @@ fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io:
     let Some(newest) = found.newest_own_record() else { return Ok(()) };
     if last_write_number(database).map_err(io::Error::other)? < newest.number {
         tracing::error!(
-            "replication log {} is missing entries that this server acknowledged; it will not vote until it \
-             has received them from the other members",
+            "replication log {} is missing entries that this server acknowledged; it will not vote \
+             until it has received them from the other members",
             path.display(),
         );
         record_loss(database, newest, found.last())?;
@@ -174,16 +174,16 @@ fn recreate(path: &Path, found: &WalContent, reason: &str) -> io::Result<Databas
     let database = create(path)?;
     if let Some(newest) = found.newest_own_record() {
         tracing::error!(
-            "replication log {} {reason}{moved}; this server will not vote until it has received the log from \
-             the other members",
+            "replication log {} {reason}{moved}; this server will not vote until it has received \
+             the log from the other members",
             path.display(),
         );
         record_loss(&database, newest, found.last())?;
         return Database::new(path, database, found);
     }
     tracing::error!(
-        "replication log {} {reason}{moved}, and its write-ahead log is unusable; this server will rejoin with \
-         an empty log and vote once it has caught up",
+        "replication log {} {reason}{moved}, and its write-ahead log is unusable; this server will \
+         rejoin with an empty log and vote once it has caught up",
         path.display(),
     );
     discard_wal(path)?;

@@ -217,8 +217,8 @@ impl WalFiles {
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
-                    "cannot write to write-ahead log {}: {error}; this server cannot take part in the \
-                     cluster until this is fixed; retrying; check whether the disk is full",
+                    "cannot write to write-ahead log {}: {error}; this server cannot take part in \
+                     the cluster until this is fixed; retrying; check whether the disk is full",
                     self.paths[self.next.file].display(),
                 );
             }

@@ -70,13 +70,14 @@ pub async fn announce_loop(local: Arc<Member>) {
         if started.elapsed() >= USUAL_JOIN_TIME && !std::mem::replace(&mut is_logged, true) {
             if has_response {
                 tracing::warn!(
-                    "waiting to join the cluster; check that global/msgc_server.conf lists {} with a \
-                     reachable address",
+                    "waiting to join the cluster; check that global/msgc_server.conf lists {} with \
+                     a reachable address",
                     local.name,
                 )
             } else {
                 tracing::warn!(
-                    "cannot join the cluster: no member is reachable, or none recognizes this server's key; retrying",
+                    "cannot join the cluster: no member is reachable, or none recognizes this \
+                     server's key; retrying",
                 )
             }
         }
@@ -112,9 +113,9 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
         let was_removed = local.membership.set_removed(is_removed);
         if is_removed && !was_removed {
             tracing::warn!(
-                "this server was removed from the cluster and no longer serves requests or receives \
-                 changes; list it in global/msgc_server.conf again, or stop it with `systemctl disable --now \
-                 ecconfigd.socket ecconfigd.service`",
+                "this server was removed from the cluster and no longer serves requests or \
+                 receives changes; list it in global/msgc_server.conf again, or stop it with \
+                 `systemctl disable --now ecconfigd.socket ecconfigd.service`",
             );
         }
     }

@@ -78,7 +78,8 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
         let is_wrong = agreed.abs_diff(unix_now()) > MAX_CLOCK_SKEW;
         if is_wrong && !was_wrong {
             tracing::warn!(
-                "this server's clock differs from the cluster's time ({}); to compare the clocks, run `ecconfigd members`",
+                "this server's clock differs from the cluster's time ({}); to compare the clocks, \
+                 run `ecconfigd members`",
                 utc(agreed)
             );
         }

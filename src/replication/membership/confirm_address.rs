@@ -70,13 +70,14 @@ fn check_key(member: &MemberInfo) -> (String, String) {
 fn log_unconfirmed(MemberInfo { name, address, .. }: &MemberInfo, known: Option<&MemberInfo>) {
     match known {
         Some(known) => tracing::warn!(
-            "cannot reach {name} at {address}, its address in global/msgc_server.conf (or mbus.conf); still \
-             using {}; if the listed address is wrong, commit the correct one",
+            "cannot reach {name} at {address}, its address in global/msgc_server.conf (or \
+             mbus.conf); still using {}; if the listed address is wrong, commit the correct one",
             known.address,
         ),
         None => tracing::warn!(
-            "cannot reach {name} at {address}, its address in global/msgc_server.conf (or mbus.conf), so it \
-             cannot join yet; if the listed address is wrong, commit the correct one",
+            "cannot reach {name} at {address}, its address in global/msgc_server.conf (or \
+             mbus.conf), so it cannot join yet; if the listed address is wrong, commit the correct \
+             one",
         ),
     }
 }

@@ -170,7 +170,8 @@ impl Repairer {
         if let Some(cause) = self.new_failure(name, cause) {
             tracing::error!(
                 subcluster = name,
-                "cannot repair the repository of subcluster {name}, which differs from the replication log: {cause}",
+                "cannot repair the repository of subcluster {name}, which differs from the \
+                 replication log: {cause}",
             );
         }
         repaired.is_ok()

@@ -151,8 +151,8 @@ impl RepairedFiles {
         };
         tracing::warn!(
             subcluster = name,
-            "repository of subcluster {name} was damaged ({what}) and has been repaired {from}; any damaged \
-             files were moved to its ecconfigd-damaged directory and can be deleted",
+            "repository of subcluster {name} was damaged ({what}) and has been repaired {from}; \
+             any damaged files were moved to its ecconfigd-damaged directory and can be deleted",
         );
         true
     }

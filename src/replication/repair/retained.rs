@@ -140,7 +140,8 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
         if failures >= QUIET_ATTEMPTS {
             for item in missing.iter().filter(|item| !reported.contains(*item)) {
                 tracing::error!(
-                    "{item} is missing or damaged, and no reachable member has a copy; extract it from a backup"
+                    "{item} is missing or damaged, and no reachable member has a copy; extract it \
+                     from a backup"
                 );
             }
             reported = missing;

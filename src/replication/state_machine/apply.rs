@@ -153,7 +153,8 @@ impl StateMachine {
             }
             Effect::ReportDropped(notification) => {
                 tracing::error!(
-                    "dropped the notification to {} about event {}: too many notifications are pending",
+                    "dropped the notification to {} about event {}: too many notifications are \
+                     pending",
                     notification.receiver,
                     notification.event.id
                 );
@@ -225,8 +226,8 @@ impl StateMachine {
 
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
-                    "cannot apply a committed change on this host, which blocks all later changes; retrying: \
-                     {error}",
+                    "cannot apply a committed change on this host, which blocks all later changes; \
+                     retrying: {error}",
                 );
             }
             self.obstacles.send_replace(Some(ApplyObstacle::Local(error)));
@@ -400,8 +401,8 @@ pub(crate) fn chain(error: &Error) -> String {
 pub(crate) fn log_manual_change(name: &str) {
     tracing::error!(
         subcluster = name,
-        "repository of subcluster {name} was modified outside the cluster; resetting its branches and tags to \
-         the cluster's state; make changes only with eccfg or `git push`",
+        "repository of subcluster {name} was modified outside the cluster; resetting its branches \
+         and tags to the cluster's state; make changes only with eccfg or `git push`",
     );
 }
 

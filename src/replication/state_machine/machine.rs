@@ -100,8 +100,9 @@ impl StateMachine {
             sleep(DELAY.get()).await;
             if let Err(error) = self.checkpoint().await {
                 tracing::error!(
-                    "cannot sync recent changes to disk: {error}; this server will exit on the next change and \
-                     recover them from its replication log when it restarts; check `dmesg` for disk errors",
+                    "cannot sync recent changes to disk: {error}; this server will exit on the \
+                     next change and recover them from its replication log when it restarts; check \
+                     `dmesg` for disk errors",
                 );
                 return;
             }

@@ -30,8 +30,8 @@ impl StateMachine {
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(
                     subcluster = change.subcluster,
-                    "cannot apply the latest change to subcluster {}: no reachable member has the data for it; \
-                     retrying; to see which members are down, run `ecconfigd members`",
+                    "cannot apply the latest change to subcluster {}: no reachable member has the \
+                     data for it; retrying; to see which members are down, run `ecconfigd members`",
                     change.subcluster,
                 );
             }

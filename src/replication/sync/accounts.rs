@@ -50,8 +50,8 @@ impl AccountsCopy {
             self.file.write(&current)?;
             if on_disk != *expected {
                 tracing::warn!(
-                    "rewrote {}, which was damaged, edited or replaced by an old copy; to change an account, run \
-                     `ecconfigd users` or `ecconfigd passwd NAME`",
+                    "rewrote {}, which was damaged, edited or replaced by an old copy; to change \
+                     an account, run `ecconfigd users` or `ecconfigd passwd NAME`",
                     self.file.path().display(),
                 );
             }

@@ -40,7 +40,8 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
             let copied = task::spawn_blocking(move || write_copy(&path, &keys)).await;
             if let Err(error) = copied.map_err(io::Error::other).flatten() {
                 tracing::warn!(
-                    "cannot update the copy of the node keys and API tokens in {}, will retry: {error}",
+                    "cannot update the copy of the node keys and API tokens in {}, will retry: \
+                     {error}",
                     local.layout.node_keys().display(),
                 );
                 sleep(RETRY_INTERVAL).await;
@@ -66,7 +67,8 @@ pub(crate) fn read_copy(path: &Path) -> CredentialsCopy {
     read.unwrap_or_else(|error: io::Error| {
         if error.kind() != io::ErrorKind::NotFound {
             tracing::error!(
-                "cannot read the node keys in {}: {error}; to register the nodes again, run `eccfg register` on each",
+                "cannot read the node keys in {}: {error}; to register the nodes again, run `eccfg \
+                 register` on each",
                 path.display(),
             );
         }
