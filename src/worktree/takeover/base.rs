@@ -29,6 +29,7 @@ impl SvnCheckout {
                 }
             })
         };
+
         let mut files = TreeFiles::new();
         for (path, BaseFile { revision: number, pristine }) in &self.files {
             let version = matching(repository, commit(*number)?, path, pristine.as_ref())?
@@ -43,11 +44,12 @@ impl SvnCheckout {
             let all = checkout.files(Some(commit(*number)?))?.into_iter();
             files.extend(all.filter(|(path, _)| path.starts_with(directory.as_bytes())));
         }
+
         let numbers = self.files.values().map(|file| file.revision).chain([self.revision]);
         let oldest = commit(numbers.clone().min().unwrap_or(0))?;
-        let newest = commit(numbers.max().unwrap_or(0))?;
-        if checkout.files(Some(newest))? == files {
-            return Ok(newest);
+        let latest_checked_out = commit(numbers.max().unwrap_or(0))?;
+        if checkout.files(Some(latest_checked_out))? == files {
+            return Ok(latest_checked_out);
         }
         let author = Signature::now("eccfg", "eccfg@localhost")?;
         let tree = repository.find_tree(write_tree(repository, &files)?)?;
@@ -74,6 +76,8 @@ fn matching(
     };
     let Ok(blob) = repository.find_blob(entry.id()) else { return Ok(None) };
     let version = FileVersion { id: entry.id(), mode: entry.filemode() as u32 };
+
+    // Subversion stores a symbolic link as the text `link TARGET`.
     let text = [if version.is_link() { &b"link "[..] } else { b"" }, blob.content()].concat();
     Ok(pristine.is_none_or(|pristine| pristine.is_source_of(&text)).then_some(version))
 }
@@ -83,10 +87,13 @@ impl Pristine {
     fn is_source_of(&self, imported: &[u8]) -> bool {
         let is_converted =
             |text: Vec<u8>| LineEnding::ALL.iter().any(|ending| ending.apply(&text) == imported);
-        self.is_checksum_of(imported)
+        if self.is_checksum_of(imported)
             || LineEnding::ALL.iter().any(|ending| self.is_checksum_of(&ending.apply(imported)))
-            // Mixed line endings cannot be reconstructed from the imported text.
-            || fs::read(&self.copy).is_ok_and(|text| self.is_checksum_of(&text) && is_converted(text))
+        {
+            return true;
+        }
+        // Mixed line endings cannot be reconstructed from the imported text.
+        fs::read(&self.copy).is_ok_and(|text| self.is_checksum_of(&text) && is_converted(text))
     }
 
     fn is_checksum_of(&self, text: &[u8]) -> bool {

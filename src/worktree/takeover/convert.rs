@@ -50,6 +50,7 @@ pub fn take_over(
     for (checkout, files, svn) in trees {
         normalize(working_copy, checkout, &files, svn, &mut modes)?;
     }
+
     let aside = working_copy.paths.subversion();
     remove_tree(&aside)?;
     fs::create_dir(&aside).map_err(Error::file(&aside))?;
@@ -57,7 +58,8 @@ pub fn take_over(
     restrict_directory(&aside)?;
     let commits: String = bases.iter().map(|(commit, _)| format!("{commit}\n")).collect();
     fs::write(aside.join(COMMITS), commits).map_err(Error::file(&aside))?;
-    // The root checkout is converted last.
+
+    // The root checkout is converted last, because its `.git` file makes the tree a working copy.
     for (checkout, (base, svn)) in working_copy.checkouts.iter().zip(bases).rev() {
         record(working_copy, checkout, *base, svn)?;
     }
@@ -92,18 +94,21 @@ fn normalize(
             _ => repository.blob(&text)?,
         };
         let is_program = text.starts_with(b"#!") || text.starts_with(b"\x7fELF");
-        let mode = match properties.is_executable {
-            true => EXECUTABLE,
-            false if is_program && current.mode == EXECUTABLE => {
-                modes.kept.push(checkout.tree_path(path));
-                EXECUTABLE
-            }
-            false => FILE,
+        let mode = if properties.is_executable {
+            EXECUTABLE
+        } else if is_program && current.mode == EXECUTABLE {
+            modes.kept.push(checkout.tree_path(path));
+            EXECUTABLE
+        } else {
+            FILE
         };
+
         if (id, mode) != (current.id, current.mode) {
             TreeEditor { working_copy }.restore(checkout, path, FileVersion { id, mode })?;
         }
-        modes.changed.extend((mode != current.mode).then(|| checkout.tree_path(path)));
+        if mode != current.mode {
+            modes.changed.push(checkout.tree_path(path));
+        }
     }
     Ok(())
 }
@@ -127,14 +132,17 @@ fn record(
     let mut files = checkout.files(Some(base))?;
     files.retain(|path, _| !svn.is_deleted(path));
     for path in svn.added.iter().map(String::as_bytes) {
-        files.extend(
-            store_file(&checkout.repository, &root, path)?.map(|version| (path.to_vec(), version)),
-        );
+        if let Some(version) = store_file(&checkout.repository, &root, path)? {
+            files.insert(path.to_vec(), version);
+        }
     }
     files.into_iter().try_for_each(|(path, version)| index.add(&index_entry(path, version, 0)))?;
     index.write()?;
+
     let install = || {
         fs::create_dir_all(&root)?;
+
+        // Otherwise a power failure could leave a `.git` file without the metadata that it names.
         nix::unistd::syncfs(File::open(&root)?)?;
         fs::rename(link, root.join(".git"))
     };
@@ -153,17 +161,11 @@ impl WorkingCopyPaths {
     }
 
     /// Moves the `.svn` directories aside. Idempotent.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the tree cannot be changed.
     pub fn set_subversion_aside(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
         move_directories(&self.tree, &self.subversion())
     }
 
     /// Converts the tree back to a Subversion working copy without changing its files. Idempotent.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the tree cannot be changed.
     pub fn restore_subversion(&self, lock: &WorkingCopyLock) -> Result<(), Error> {
         move_directories(&self.subversion(), &self.tree)?;
         remove_file(&self.tree.join(".git"))?;
@@ -172,9 +174,6 @@ impl WorkingCopyPaths {
     }
 
     /// Deletes the saved `.svn` directories.
-    ///
-    /// # Errors
-    /// [`Error::File`] if they cannot be deleted.
     pub fn remove_saved_subversion(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
         remove_tree(&self.subversion())
     }

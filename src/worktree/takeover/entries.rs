@@ -55,6 +55,7 @@ fn read_directory(
     if metadata.join("log").exists() {
         return Err("an svn command is running or was interrupted".into());
     }
+
     let entries: Vec<Entry<'_>> = entries.split_terminator("\x0c\n").map(Entry).collect();
     let own = entries.first().ok_or_else(|| format!("{prefix}{SVN}/entries is empty"))?;
     let directory = Directory {
@@ -63,20 +64,26 @@ fn read_directory(
     };
     let own_path = prefix.trim_end_matches('/');
     if prefix.is_empty() {
-        (checkout.url, checkout.revision) = (own.field(URL).to_owned(), directory.revision);
+        checkout.url = own.field(URL).to_owned();
+        checkout.revision = directory.revision;
     } else if !directory.is_new && own.is_switched(&checkout.url, own_path) {
         // A checkout of the `global` repository is read separately.
-        checkout.switched.extend((own_path != GLOBAL).then(|| own_path.to_owned()));
+        if own_path != GLOBAL {
+            checkout.switched.push(own_path.to_owned());
+        }
         return Ok(());
     } else if !parent.is_new && directory.is_new && own.field(SCHEDULE) == "replace" {
         checkout.replaced.insert(prefix.to_owned(), parent.revision);
     }
+
     for entry in &entries {
         let name = entry.field(NAME).replace("\\x5c", "\\");
         let path = format!("{prefix}{name}");
         let schedule = entry.field(SCHEDULE);
-        checkout.conflicts.extend(entry.has(&CONFLICTS).then(|| path.clone()));
-        let is_added = schedule == "add" || entry.has(&[COPIED]) && schedule != "replace";
+        if entry.has(&CONFLICTS) {
+            checkout.conflicts.push(path.clone());
+        }
+        let is_added = schedule == "add" || (entry.has(&[COPIED]) && schedule != "replace");
         match entry.field(KIND) {
             _ if matches!(&*name, "" | "." | "..") || entry.has(&[FILE_EXTERNAL]) => {}
             _ if entry.has(&ABSENT) && schedule != "add" => {}
@@ -84,7 +91,9 @@ fn read_directory(
             "dir" if !root.join(&path).exists() => {}
             "dir" => read_directory(checkout, root, &format!("{path}/"), directory)?,
             _ if directory.is_new || is_added => {
-                checkout.added.extend((schedule != "delete").then(|| path.clone()));
+                if schedule != "delete" {
+                    checkout.added.insert(path.clone());
+                }
             }
             _ if entry.is_switched(&checkout.url, &path) => checkout.switched.push(path.clone()),
             _ => {
@@ -93,7 +102,9 @@ fn read_directory(
                     checksum: entry.field(CHECKSUM).to_owned(),
                     copy: metadata.join(format!("text-base/{name}.svn-base")),
                 });
-                checkout.deleted.extend((schedule == "delete").then(|| path.clone()));
+                if schedule == "delete" {
+                    checkout.deleted.insert(path.clone());
+                }
                 let revision = entry.field(REVISION).parse().unwrap_or(directory.revision);
                 checkout.files.insert(path.clone(), BaseFile { revision, pristine });
             }

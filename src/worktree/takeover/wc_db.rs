@@ -18,6 +18,10 @@ const FILES: &str = "SELECT local_relpath, op_depth, presence, revision, checksu
     CAST(coalesce(actual_node.properties, nodes.properties) AS BLOB)
     FROM nodes LEFT JOIN actual_node USING (wc_id, local_relpath)
     WHERE kind IN ('file', 'symlink') AND file_external IS NULL ORDER BY op_depth";
+const REVISION_COLUMN: usize = 3;
+const CHECKSUM_COLUMN: usize = 4;
+const PROPERTIES_COLUMN: usize = 5;
+
 const SWITCHED: &str = "SELECT node.local_relpath FROM nodes AS node, nodes AS root
     WHERE root.local_relpath = '' AND root.op_depth = 0 AND node.op_depth = 0
     AND node.presence = 'normal' AND node.file_external IS NULL
@@ -31,13 +35,14 @@ pub(crate) fn read(metadata: &Path) -> Result<SvnCheckout, String> {
         Connection::open_with_flags(metadata.join("wc.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)
             .map_err(text)?;
     let number = |query| database.query_row(query, [], |row| row.get::<_, u32>(0)).map_err(text);
-    match number("PRAGMA user_version")? {
-        format if !FORMATS.contains(&format) => Err(format!("unsupported format {format}")),
-        _ if number("SELECT count(*) FROM work_queue")? > 0 => {
-            Err("an svn command is running or was interrupted".into())
-        }
-        _ => checkout(&database, metadata).map_err(text),
+    let format = number("PRAGMA user_version")?;
+    if !FORMATS.contains(&format) {
+        return Err(format!("unsupported format {format}"));
     }
+    if number("SELECT count(*) FROM work_queue")? > 0 {
+        return Err("an svn command is running or was interrupted".into());
+    }
+    checkout(&database, metadata).map_err(text)
 }
 
 fn checkout(database: &Connection, metadata: &Path) -> rusqlite::Result<SvnCheckout> {
@@ -63,33 +68,31 @@ fn checkout(database: &Connection, metadata: &Path) -> rusqlite::Result<SvnCheck
 
 fn add_file(checkout: &mut SvnCheckout, row: &Row<'_>, metadata: &Path) -> rusqlite::Result<()> {
     let (path, layer, presence): (String, u32, String) = row.try_into()?;
-    if presence == "normal" {
-        let skel = row.get::<_, Option<Vec<u8>>>(5)?.unwrap_or_default();
-        checkout.properties.insert(path.clone(), FileProperties::from_skel(&skel));
-    } else {
+    let is_checked_out = layer == 0;
+    if presence != "normal" {
         checkout.properties.remove(&path);
-    }
-    match (layer, presence == "normal") {
-        (0, true) => {
-            let checksum =
-                row.get::<_, Option<String>>(4)?.map(|checksum| checksum.replace("$sha1$", ""));
-            let pristine = checksum.map(|checksum| Pristine {
-                copy: metadata.join(format!("pristine/{checksum:.2}/{checksum}.svn-base")),
-                checksum,
-            });
-            checkout
-                .files
-                .insert(path, BaseFile { revision: row.get::<_, u32>(3)? as usize, pristine });
-        }
-        (0, false) => {}
-        (_, true) => {
-            checkout.deleted.remove(&path);
-            checkout.added.insert(path);
-        }
-        (_, false) => {
+        if !is_checked_out {
             checkout.added.remove(&path);
             checkout.deleted.insert(path);
         }
+        return Ok(());
     }
+
+    let skel: Option<Vec<u8>> = row.get(PROPERTIES_COLUMN)?;
+    checkout.properties.insert(path.clone(), FileProperties::from_skel(&skel.unwrap_or_default()));
+    if !is_checked_out {
+        checkout.deleted.remove(&path);
+        checkout.added.insert(path);
+        return Ok(());
+    }
+
+    let checksum: Option<String> = row.get(CHECKSUM_COLUMN)?;
+    let pristine = checksum.map(|checksum| {
+        let checksum = checksum.replace("$sha1$", "");
+        let copy = metadata.join(format!("pristine/{checksum:.2}/{checksum}.svn-base"));
+        Pristine { checksum, copy }
+    });
+    let revision: u32 = row.get(REVISION_COLUMN)?;
+    checkout.files.insert(path, BaseFile { revision: revision as usize, pristine });
     Ok(())
 }
