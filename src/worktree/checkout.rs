@@ -27,6 +27,30 @@ pub const UPSTREAM: &str = "refs/remotes/origin/boot";
 const SUBCLUSTER_KEY: &str = "eccfg.subcluster";
 const ORIGIN_KEY: &str = "remote.origin.url";
 
+/// Where in the tree a checkout is.
+#[derive(Clone, Copy)]
+pub(crate) enum CheckoutLocation {
+    /// The working copy's own subcluster, which can be `global` too.
+    Root,
+    GlobalDirectory,
+}
+
+impl CheckoutLocation {
+    fn repository(self) -> &'static str {
+        match self {
+            Self::Root => ROOT_REPOSITORY,
+            Self::GlobalDirectory => "global.git",
+        }
+    }
+
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Root => "",
+            Self::GlobalDirectory => "global/",
+        }
+    }
+}
+
 /// A repository and the location of its files in the tree.
 pub struct Checkout {
     /// The subcluster's name on the server.
@@ -42,26 +66,34 @@ pub struct Checkout {
 }
 
 impl Checkout {
-    /// Opens the repository in the directory `state`.
-    pub(crate) fn open(
-        state: &Path,
-        is_global: bool,
-        generation: Generation,
-    ) -> Result<Self, Error> {
-        let (directory, prefix) = location(state, is_global);
-        let repository = Repository::open_bare(&directory)
-            .map_err(|_| Error::damaged(&directory, "is not a git repository"))?;
-        let name = repository.config().and_then(|config| config.get_string(SUBCLUSTER_KEY));
-        let name = generation.subcluster(&directory).map_or(name, Ok);
-        let subcluster =
-            name.map_err(|_| Error::damaged(&directory, "does not name a subcluster"))?;
-        Ok(Self {
+    fn new(subcluster: String, prefix: &'static str, repository: Repository) -> Self {
+        Self {
             subcluster,
             prefix,
             repository,
             index: RefCell::default(),
             plain_index: RefCell::default(),
-        })
+        }
+    }
+
+    /// Opens the repository in the directory `state`.
+    pub(crate) fn open(
+        state: &Path,
+        location: CheckoutLocation,
+        generation: Generation,
+    ) -> Result<Self, Error> {
+        let directory = state.join(location.repository());
+        let repository = Repository::open_bare(&directory)
+            .map_err(|_| Error::damaged(&directory, "is not a git repository"))?;
+        let configured = repository.config().and_then(|config| config.get_string(SUBCLUSTER_KEY));
+        // The generation wins, because it is swapped with the tree. After a switch, the configuration follows later.
+        let subcluster = match generation.subcluster(&directory) {
+            Some(subcluster) => subcluster,
+            None => {
+                configured.map_err(|_| Error::damaged(&directory, "does not name a subcluster"))?
+            }
+        };
+        Ok(Self::new(subcluster, location.prefix(), repository))
     }
 
     /// Creates an empty repository, replacing any existing one. `server` is the server's base URL.
@@ -69,9 +101,9 @@ impl Checkout {
         state: &Path,
         subcluster: &str,
         server: &str,
-        is_global: bool,
+        location: CheckoutLocation,
     ) -> Result<Self, Error> {
-        let (directory, prefix) = location(state, is_global);
+        let directory = state.join(location.repository());
         remove_tree(&directory)?;
         let repository = create_repository(&directory, subcluster)?;
         // These settings also let plain git fetch from the server.
@@ -79,29 +111,13 @@ impl Checkout {
         config.set_str(SUBCLUSTER_KEY, subcluster)?;
         config.set_str(ORIGIN_KEY, &format!("{server}/config/{subcluster}"))?;
         config.set_str("remote.origin.fetch", "+refs/heads/boot:refs/remotes/origin/boot")?;
-        let subcluster = subcluster.to_owned();
-        Ok(Self {
-            subcluster,
-            prefix,
-            repository,
-            index: RefCell::default(),
-            plain_index: RefCell::default(),
-        })
+        Ok(Self::new(subcluster.to_owned(), location.prefix(), repository))
     }
 
     /// Creates an empty repository in `directory` that belongs to no working copy.
-    ///
-    /// # Errors
-    /// If it cannot be written.
     pub fn without_tree(directory: &Path, subcluster: &str) -> Result<Self, Error> {
         let repository = create_repository(directory, subcluster)?;
-        Ok(Self {
-            subcluster: subcluster.into(),
-            prefix: "",
-            repository,
-            index: RefCell::default(),
-            plain_index: RefCell::default(),
-        })
+        Ok(Self::new(subcluster.to_owned(), "", repository))
     }
 
     /// Removes a lock file left by a killed command.
@@ -110,18 +126,13 @@ impl Checkout {
     }
 
     /// Keeps all objects written from now on in memory, so that read-only commands do not modify the repository.
-    ///
-    /// # Errors
-    /// [`Error::Git`] if the repository cannot be read.
     pub fn keep_new_objects_in_memory(&self) -> Result<(), Error> {
+        // libgit2 writes to the backend with the highest priority.
         self.repository.odb()?.add_new_mempack_backend(i32::MAX)?;
         Ok(())
     }
 
     /// The URL that the repository is fetched from.
-    ///
-    /// # Errors
-    /// [`Error::Git`] if the repository's configuration cannot be read.
     pub fn origin(&self) -> Result<String, Error> {
         let url = self.repository.config()?.get_string(ORIGIN_KEY)?;
         let server = url.rsplit_once("/config/").map_or(&url[..], |(server, _)| server);
@@ -163,7 +174,8 @@ impl Checkout {
         path: &[u8],
         version: FileVersion,
     ) -> Result<Option<&'static str>, Error> {
-        let link = version.is_link().then(|| self.repository.find_blob(version.id)).transpose()?;
+        let link =
+            if version.is_link() { Some(self.repository.find_blob(version.id)?) } else { None };
         Ok(checkout_obstacle(&self.subcluster, path, link.as_ref().map(Blob::content)))
     }
 
@@ -218,9 +230,6 @@ impl Checkout {
     }
 
     /// The files in a commit. Empty if `commit` is `None`.
-    ///
-    /// # Errors
-    /// [`Error::Git`] if the commit cannot be read.
     pub fn files(&self, commit: Option<Oid>) -> Result<TreeFiles, Error> {
         Ok(read_tree(&self.repository, commit.map(|id| self.tree(id)).transpose()?)?)
     }
@@ -249,9 +258,6 @@ impl Checkout {
     }
 
     /// Records the server's latest commit in a reference, so that git keeps its objects.
-    ///
-    /// # Errors
-    /// [`Error::Git`] if the reference cannot be written.
     pub fn set_upstream(&self, commit: Oid) -> Result<(), Error> {
         if self.upstream() == Some(commit) {
             return Ok(());
@@ -266,15 +272,6 @@ impl Checkout {
     }
 }
 
-/// The repository's directory and its path prefix.
-fn location(state: &Path, is_global: bool) -> (PathBuf, &'static str) {
-    if is_global {
-        (state.join("global.git"), "global/")
-    } else {
-        (state.join(ROOT_REPOSITORY), "")
-    }
-}
-
 /// Creates a repository that stores files byte for byte, regardless of the user's git configuration.
 fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, Error> {
     let mut options = RepositoryInitOptions::new();
@@ -282,11 +279,13 @@ fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, E
     let repository = Repository::init_opts(directory, &options)?;
     // The history may contain private keys.
     restrict_directory(&directory.join("objects"))?;
+
     let mut config = repository.config()?;
     config.set_str("core.autocrlf", "false")?;
     config.set_str("core.safecrlf", "false")?;
     // Every update creates and removes hard links, which changes each file's ctime.
     config.set_bool("core.trustctime", false)?;
+
     let info = directory.join("info");
     std::fs::create_dir_all(&info).map_err(Error::file(&info))?;
     // This takes precedence over `.gitattributes`. The server rejects attributes that would convert files.
@@ -302,17 +301,11 @@ fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, E
 }
 
 /// The commits of all revisions up to `newest`, newest first.
-///
-/// # Errors
-/// If a commit cannot be read.
 pub fn revisions(repository: &Repository, newest: Oid) -> Result<Vec<Oid>, git2::Error> {
     first_parents(repository, newest)?.collect()
 }
 
 /// Walks from `newest` along first parents.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn first_parents(repository: &Repository, newest: Oid) -> Result<Revwalk<'_>, git2::Error> {
     let mut walk = repository.revwalk()?;
     walk.set_sorting(Sort::TOPOLOGICAL)?;

@@ -1,14 +1,15 @@
-//! Looks up files on disk and computes their git versions.
+//! Looks up files on disk, computes their git versions, and syncs them.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, Metadata, OpenOptions};
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use git2::{ObjectType, Oid, Repository};
 use nix::fcntl::OFlag;
+use nix::unistd::syncfs;
 
 use crate::Error;
 use crate::tree_files::{EXECUTABLE, FILE, FileVersion, LINK, parent_directories, split_name};
@@ -16,6 +17,11 @@ use crate::tree_files::{EXECUTABLE, FILE, FileVersion, LINK, parent_directories,
 /// Appends a git path to `root`.
 pub fn join(root: &Path, path: &[u8]) -> PathBuf {
     root.join(OsStr::from_bytes(path))
+}
+
+/// A git path in the form that libgit2's index takes.
+pub fn as_path(path: &[u8]) -> &Path {
+    Path::new(OsStr::from_bytes(path))
 }
 
 /// The git mode of a file, or `None` if git cannot track this type of file.
@@ -47,6 +53,29 @@ pub fn version(file: &Path, metadata: &Metadata) -> Result<Option<FileVersion>, 
         Err(Error::File { source, .. }) if is_absent(&source) => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Like [`version`], for a path below `root`.
+pub fn version_at(root: &Path, path: &[u8]) -> Result<Option<FileVersion>, Error> {
+    let Some(metadata) = file_at(root, path)? else { return Ok(None) };
+    version(&join(root, path), &metadata)
+}
+
+/// Makes a file's content or a directory's entries durable.
+pub fn sync(path: &Path) -> Result<(), Error> {
+    File::open(path).and_then(|opened| opened.sync_all()).map_err(Error::file(path))
+}
+
+/// Makes everything durable that has been written to the file system of `path`.
+pub fn sync_file_system(path: &Path) -> Result<(), Error> {
+    let opened = File::open(path).map_err(Error::file(path))?;
+    syncfs(opened).map_err(|errno| Error::file(path)(errno.into()))
+}
+
+/// Creates a directory and its parents, accessible only to their owner.
+pub fn create_private_directory(directory: &Path) -> Result<(), Error> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
+    created.map_err(Error::file(directory))
 }
 
 /// Writes a file's content to the repository.

@@ -13,6 +13,8 @@ use crate::WorkingCopyPaths;
 
 /// The file that occupies the reserve.
 const BALLAST: &str = "ballast";
+/// A disk counts as full if a file of this size does not fit.
+const SPACE_TEST_BYTES: usize = 16 << 10;
 // The limits of the reserve, in bytes.
 const MIN_RESERVE: u64 = 2 << 20;
 const MAX_RESERVE: u64 = 16 << 20;
@@ -21,7 +23,7 @@ impl WorkingCopyPaths {
     /// Whether a small file no longer fits on the disk. Only a write takes quotas and root's reserve into account.
     pub fn is_disk_full(&self) -> bool {
         let path = self.state.join("space-test");
-        let written = create(&path).and_then(|mut file| file.write_all(&[0; 16 << 10]));
+        let written = create(&path).and_then(|mut file| file.write_all(&[0; SPACE_TEST_BYTES]));
         // A file that stays is deleted the next time.
         let _ = fs::remove_file(&path);
         written.is_err_and(|error| {
@@ -30,9 +32,6 @@ impl WorkingCopyPaths {
     }
 
     /// Allocates the reserve, unless it exists or space is short.
-    ///
-    /// # Errors
-    /// If the file system cannot allocate it.
     pub fn reserve_space(&self) -> io::Result<()> {
         let path = self.state.join(BALLAST);
         let existing = path.metadata().map_or(0, |metadata| metadata.len());
@@ -54,9 +53,6 @@ impl WorkingCopyPaths {
     }
 
     /// Frees half of what is left of the reserve. Whatever has filled the disk may take that before the next step.
-    ///
-    /// # Errors
-    /// If the disk cannot be written.
     pub fn release_space(&self) -> io::Result<()> {
         let ballast = create(&self.state.join(BALLAST))?;
         ballast.set_len(ballast.metadata()?.len() / 2)

@@ -22,9 +22,6 @@ pub struct TreeEditor<'a> {
 
 impl TreeEditor<'_> {
     /// Removes files, given as tree paths, and schedules their deletion for the next commit.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if a file or the index cannot be changed.
     pub fn delete(&self, paths: &[Vec<u8>]) -> Result<(), Error> {
         for (number, checkout) in self.working_copy.checkouts.iter().enumerate() {
             let root = checkout.root_in(&self.working_copy.paths.tree);
@@ -34,7 +31,7 @@ impl TreeEditor<'_> {
             checkout.change_index(self.working_copy.generation, |index| {
                 in_checkout.iter().try_for_each(|path| {
                     remove_from_tree(&root, path)?;
-                    Ok(index.remove_path(&disk::join("".as_ref(), path))?)
+                    Ok(index.remove_path(disk::as_path(path))?)
                 })
             })?;
             self.sync_after(checkout, in_checkout)?;
@@ -66,9 +63,6 @@ impl TreeEditor<'_> {
     }
 
     /// Marks a conflict as resolved. The next commit includes the file as it is on disk, or its deletion.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the file cannot be read or the index cannot be changed.
     pub fn resolve(&self, change: &LocalChange) -> Result<(), Error> {
         let checkout = &self.working_copy.checkouts[change.checkout];
         checkout.change_index(self.working_copy.generation, |index| {
@@ -83,9 +77,6 @@ impl TreeEditor<'_> {
     }
 
     /// Schedules an untracked file for the next commit.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the file cannot be read or the index cannot be changed.
     pub fn add(&self, change: &LocalChange) -> Result<(), Error> {
         // Adding and resolving both copy the file's current state to the index.
         self.resolve(change)
@@ -153,6 +144,7 @@ impl TreeEditor<'_> {
         if secrets.is_placed(checkout, path)? {
             secrets.cache().save_if_edited(&file, &checkout.tree_path(path))?;
         }
+
         let blob = checkout.repository.find_blob(version.id)?;
         let write = || {
             fs::create_dir_all(file.parent().expect("every file in a tree has a parent"))?;
@@ -171,22 +163,24 @@ impl TreeEditor<'_> {
             metadata.is_ok_and(|metadata| !metadata.is_dir())
         };
         let file = disk::join(&root, path);
-        let blocking_parent = parent_directories(path).find(is_not_directory);
-        let is_blocked = || !file.is_symlink() && file.is_dir() && fs::remove_dir(&file).is_err();
-        match blocking_parent.or_else(|| is_blocked().then_some(path)) {
-            None => Ok(()),
-            Some(other) => Err(Error::Blocked {
-                tree: self.working_copy.paths.tree.clone(),
-                path: checkout.tree_path(path),
-                by: checkout.tree_path(other),
-            }),
-        }
+        let obstacle = match parent_directories(path).find(is_not_directory) {
+            Some(parent) => parent,
+            None => {
+                let is_directory = !file.is_symlink() && file.is_dir();
+                if !is_directory || fs::remove_dir(&file).is_ok() {
+                    return Ok(());
+                }
+                path
+            }
+        };
+        Err(Error::Blocked {
+            tree: self.working_copy.paths.tree.clone(),
+            path: checkout.tree_path(path),
+            by: checkout.tree_path(obstacle),
+        })
     }
 
     /// Resolves a conflict by taking one side of each conflicting hunk. Merged hunks and later edits are preserved.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the file or the index cannot be read or changed.
     pub fn resolve_with(&self, change: &LocalChange, side: ConflictSide) -> Result<(), Error> {
         let checkout = &self.working_copy.checkouts[change.checkout];
         let content = self.working_copy.content(change)?.unwrap_or_default();
@@ -227,27 +221,28 @@ impl TreeEditor<'_> {
 
     /// Records that the server accepted these edits. `head` is the new commit, provided that it contains no other
     /// changes. Otherwise the node uses a local commit with only these edits until the next pull.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the index or the commit cannot be written.
     pub fn record_commit(
         &self,
         checkout: &Checkout,
         edits: &FileEdits,
         head: Option<Oid>,
     ) -> Result<(), Error> {
-        let head = head.map_or_else(|| self.create_local_commit(checkout, edits), Ok)?;
+        let head = match head {
+            Some(head) => head,
+            None => self.create_local_commit(checkout, edits)?,
+        };
         checkout.change_index(self.working_copy.generation, |index| {
             for (path, version) in edits {
-                let file = disk::join("".as_ref(), path);
+                let file = disk::as_path(path);
                 match version {
                     Some(version) => index.add(&index_entry(path.clone(), *version, 0))?,
-                    None if index.get_path(&file, 0).is_some() => index.remove(&file, 0)?,
+                    None if index.get_path(file, 0).is_some() => index.remove(file, 0)?,
                     None => {}
                 }
             }
             Ok(())
         })?;
+
         // Until the head moves, a deleted secret counts as committed, so its plaintext is not saved.
         let synced = self.sync_after(checkout, edits.keys().map(Vec::as_slice));
         let root = checkout.root_in(&self.working_copy.paths.tree);
@@ -256,6 +251,8 @@ impl TreeEditor<'_> {
         }
         let generation =
             self.working_copy.generation.expect("an opened working copy has a generation");
+
+        // The server has the commit, so the head moves even if a plaintext could not be updated.
         generation.set_head(checkout.repository.path(), head).and(synced)
     }
 
@@ -272,12 +269,12 @@ impl TreeEditor<'_> {
 
     /// Schedules the added and deleted files for the next commit, like `eccfg add` and `eccfg delete`.
     pub(crate) fn schedule(&self, updated: &UpdatedFiles) -> Result<(), Error> {
-        let with = |wanted: FileStatus| {
+        let paths_with = |wanted: FileStatus| {
             let found = updated.files.iter().filter(move |(status, _)| *status == wanted);
             found.map(|(_, path)| path.clone()).collect::<Vec<_>>()
         };
-        self.delete(&with(FileStatus::Deleted))?;
-        let added = with(FileStatus::Added);
+        self.delete(&paths_with(FileStatus::Deleted))?;
+        let added = paths_with(FileStatus::Added);
         let is_added = |change: &LocalChange| {
             change.status == FileStatus::Unknown
                 && added.contains(&self.working_copy.path_of(change))
@@ -293,10 +290,10 @@ pub(crate) fn remove_index_entries(index: &mut Index, path: &[u8]) -> Result<(),
     let of_file = conflicts.iter().filter(|conflict| conflict.path() == path);
     let names: BTreeSet<&[u8]> = of_file.flat_map(MergeConflict::paths).chain([path]).collect();
     for name in names {
-        let file = disk::join("".as_ref(), name);
+        let file = disk::as_path(name);
         for stage in 0..=3 {
-            if index.get_path(&file, stage).is_some() {
-                index.remove(&file, stage)?;
+            if index.get_path(file, stage).is_some() {
+                index.remove(file, stage)?;
             }
         }
     }
@@ -339,17 +336,14 @@ pub fn with_edits(files: &TreeFiles, edits: &FileEdits) -> TreeFiles {
     let mut files = files.clone();
     for (path, version) in edits {
         match version {
-            Some(version) => _ = files.insert(path.clone(), *version),
-            None => _ = files.remove(path),
-        }
+            Some(version) => files.insert(path.clone(), *version),
+            None => files.remove(path),
+        };
     }
     files
 }
 
 /// Writes the file at a path below `root` to the repository. Returns `None` if it does not exist.
-///
-/// # Errors
-/// [`Error::File`] or [`Error::Git`] if the file cannot be read or stored.
 pub fn store_file(
     repository: &Repository,
     root: &Path,

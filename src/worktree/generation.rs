@@ -10,9 +10,9 @@ use std::path::{Component, Path, PathBuf};
 use ecconfigd_base::files::if_present;
 use git2::{Index, Oid};
 
-use crate::Error;
 use crate::paths::remove_file;
 use crate::plain_index::PlainIndex;
+use crate::{Error, disk};
 
 /// The checked-out commit, as a per-worktree reference so that git never prunes it.
 const BASE: &str = "refs/worktree/eccfg";
@@ -169,13 +169,16 @@ impl Generation {
         let directory = self.directory(repository);
         let file = directory.join("index");
         let new = directory.join("index.new");
+
+        // libgit2 would refuse to write if a killed command had left this lock.
         remove_file(&directory.join("index.new.lock"))?;
         remove_file(&new)?;
         if_present(fs::copy(&file, &new)).map_err(Error::file(&new))?;
         let mut index = open_index(&new)?;
         change(&mut index)?;
         index.write()?;
-        File::open(&new).and_then(|file| file.sync_all()).map_err(Error::file(&new))
+        // Otherwise a power failure after the rename could leave an empty index.
+        disk::sync(&new)
     }
 
     /// Like [`Generation::prepare_index`], for a complete index file.

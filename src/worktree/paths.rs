@@ -97,6 +97,7 @@ impl WorkingCopyPaths {
         // For a directory inside a working copy, `state` is a path among the committed files. Only the `.git` file is
         // evidence, because no commit can contain one. The `.git` file of `global` names another repository.
         let names_root_repository = |link: String| {
+            // The link ends with `REPOSITORY/worktrees/GENERATION`.
             let repository = Path::new(link.trim_end()).ancestors().nth(2);
             repository.is_some_and(|repository| repository.ends_with(ROOT_REPOSITORY))
         };
@@ -117,9 +118,6 @@ impl WorkingCopyPaths {
     }
 
     /// A number that distinguishes this working copy from others that currently exist on this machine.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the state directory is missing.
     pub fn instance(&self) -> Result<u64, Error> {
         Ok(fs::metadata(&self.state).map_err(Error::file(&self.state))?.ino())
     }
@@ -184,17 +182,11 @@ pub struct WorkingCopyLock(#[expect(dead_code, reason = "held, not used")] Flock
 
 impl WorkingCopyLock {
     /// Acquires the lock, or returns `None` if another process holds it.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the lock file cannot be created.
     pub fn try_acquire(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
         acquire(paths, FlockArg::LockExclusiveNonblock)
     }
 
     /// Acquires the lock, blocking until it is available.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the lock file cannot be created.
     pub fn acquire(paths: &WorkingCopyPaths) -> Result<Self, Error> {
         Ok(acquire(paths, FlockArg::LockExclusive)?.expect("a blocking lock always succeeds"))
     }

@@ -55,12 +55,16 @@ impl PlainIndex {
         let mut start = HEADER_BYTES;
         for _ in 0..u32::from_be_bytes(*count) {
             let flags = content.get(start + FLAGS.start..)?.first_chunk()?;
-            let length =
-                Some(usize::from(u16::from_be_bytes(*flags))).filter(|n| *n < LONG_PATH)?;
+            let length = usize::from(u16::from_be_bytes(*flags));
+            if length >= LONG_PATH {
+                return None;
+            }
             paths.push(start + FLAGS.end..start + FLAGS.end + length);
             // The path is padded with at least one zero byte.
             start += (FLAGS.end + length + 1).next_multiple_of(8);
         }
+
+        // Anything between the last entry and the checksum is an extension.
         let is_intact = start == verified(&content)?.len();
         is_intact.then_some(Self { content, paths })
     }

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::edit::remove_from_tree;
 use crate::merge::revision::tree_of;
 use crate::merge::{MergeStrategy, merge};
+use crate::swap::plan::CheckoutPlan;
 use crate::tree_files::{FileVersion, TreeFiles, difference, write_tree};
 use crate::{
     Checkout, Error, FileEdits, FileStatus, LocalChange, MergeConflict, TreeEditor, UpdatedFiles,
@@ -35,9 +36,23 @@ const INCOMPLETE_RETENTION: Duration = Duration::from_secs(3600);
 const PENDING: &str = "pending";
 const INCOMPLETE: &str = "new";
 const RECORD: &str = "proposal.json";
-/// The directories of the versions in [`ProposedFile::versions`].
-const SIDES: [&str; 2] = ["base", "files"];
 const SECRETS: &str = "secrets";
+
+/// One of the two versions of a proposed file.
+#[derive(Clone, Copy)]
+enum Side {
+    Base,
+    Proposed,
+}
+
+impl Side {
+    fn directory(self) -> &'static str {
+        match self {
+            Self::Base => "base",
+            Self::Proposed => "files",
+        }
+    }
+}
 
 /// The local copy of a proposal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,8 +81,16 @@ struct ProposedFile {
 }
 
 impl ProposedFile {
+    fn version(&self, side: Side) -> Option<&(String, u32)> {
+        let [base, proposed] = &self.versions;
+        match side {
+            Side::Base => base.as_ref(),
+            Side::Proposed => proposed.as_ref(),
+        }
+    }
+
     fn proposed(&self) -> Option<FileVersion> {
-        let (id, mode) = self.versions[1].as_ref()?;
+        let (id, mode) = self.version(Side::Proposed)?;
         Some(FileVersion { id: id.parse().ok()?, mode: *mode })
     }
 }
@@ -84,9 +107,6 @@ pub enum RestoredProposal {
 impl SavedProposal {
     /// Durably saves the changes of one commit per checkout. The next [`TreeEditor::reset_proposed`]
     /// removes them from the tree, unless the copy is [discarded](Self::discard) first.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the commits cannot be read or the copy cannot be written.
     pub fn save(
         working_copy: &WorkingCopy,
         name: &str,
@@ -111,24 +131,22 @@ impl SavedProposal {
         let saved = Self { name: name.to_owned(), subcluster, message, when: unix_now(), files };
         let record = serde_json::to_vec(&saved).map_err(|error| Error::file(&new)(error.into()))?;
         write_private(&new.join(RECORD), &record)?;
+
+        // The rename allows the edits to be removed from the tree, so their copy must be durable first.
         sync_tree(&new).map_err(Error::file(&new))?;
         rename_copy(&new, &saved.pending_directory(paths))?;
+
+        // The directory of all copies may be new.
         sync_dir(&paths.state).map_err(Error::file(&paths.state))?;
         Ok(saved)
     }
 
     /// Removes the copy of a proposal that the server has not stored, so that its changes stay in the tree.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the copy cannot be removed.
     pub fn discard(self, paths: &WorkingCopyPaths) -> Result<(), Error> {
         remove_copy(&self.pending_directory(paths))
     }
 
     /// The copies, oldest first. Omits those whose changes may still be in the tree.
-    ///
-    /// # Errors
-    /// [`Error::File`] if their directory cannot be read.
     pub fn list(paths: &WorkingCopyPaths) -> Result<Vec<Self>, Error> {
         read_copies(paths, None)
     }
@@ -140,7 +158,7 @@ impl SavedProposal {
 
     /// The directory that holds the proposed files.
     pub fn files_directory(&self, paths: &WorkingCopyPaths) -> PathBuf {
-        self.directory(paths).join(SIDES[1])
+        self.directory(paths).join(Side::Proposed.directory())
     }
 
     /// The tree path of each changed file, and whether its change was a local edit.
@@ -149,9 +167,6 @@ impl SavedProposal {
     }
 
     /// The tree paths of the proposed files that differ from their checked-out versions.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
     pub fn edited_paths(&self, working_copy: &WorkingCopy) -> Result<Vec<Vec<u8>>, Error> {
         let committed = committed_files(working_copy)?;
         let mut edited = Vec::new();
@@ -175,14 +190,11 @@ impl SavedProposal {
     fn cache_plaintexts(&self, working_copy: &WorkingCopy) -> Result<(), Error> {
         let directory = self.directory(&working_copy.paths).join(SECRETS);
         for file in &self.files {
-            if let Some((secret, version)) = secret_path::decrypted(&file.path).zip(file.proposed())
-            {
-                let saved = disk::join(&directory, secret);
-                if let Some(plaintext) =
-                    if_present(fs::read(&saved)).map_err(Error::file(&saved))?
-                {
-                    working_copy.secrets().cache().insert(version.id, &plaintext)?;
-                }
+            let Some(secret) = secret_path::decrypted(&file.path) else { continue };
+            let Some(version) = file.proposed() else { continue };
+            let saved = disk::join(&directory, secret);
+            if let Some(plaintext) = if_present(fs::read(&saved)).map_err(Error::file(&saved))? {
+                working_copy.secrets().cache().insert(version.id, &plaintext)?;
             }
         }
         Ok(())
@@ -193,21 +205,23 @@ impl SavedProposal {
         &self,
         working_copy: &WorkingCopy,
         number: usize,
-        side: usize,
+        side: Side,
     ) -> Result<FileEdits, Error> {
-        let directory = self.directory(&working_copy.paths).join(SIDES[side]);
+        let directory = self.directory(&working_copy.paths).join(side.directory());
         let mut edits = FileEdits::new();
         for file in &self.files {
             let (position, path) = working_copy.locate_index(&file.path);
-            let store = |(_, mode): &(String, u32)| -> Result<_, Error> {
+            if position != number {
+                continue;
+            }
+            let mut version = None;
+            if let Some(&(_, mode)) = file.version(side) {
                 let saved = disk::join(&directory, &file.path);
                 let content = fs::read(&saved).map_err(Error::file(&saved))?;
                 let id = working_copy.checkouts[number].repository.blob(&content)?;
-                Ok(FileVersion { id, mode: *mode })
-            };
-            if position == number {
-                edits.insert(path.to_vec(), file.versions[side].as_ref().map(store).transpose()?);
+                version = Some(FileVersion { id, mode });
             }
+            edits.insert(path.to_vec(), version);
         }
         Ok(edits)
     }
@@ -225,19 +239,20 @@ fn save_file(
         return Ok(None);
     }
     let path = checkout.tree_path(path);
-    for (side, version) in SIDES.into_iter().zip(versions) {
+    let [base, proposed] = versions;
+    for (side, version) in [(Side::Base, base), (Side::Proposed, proposed)] {
         if let Some(version) = version {
             let blob = checkout.repository.find_blob(version.id)?;
-            write_private(&disk::join(&directory.join(side), &path), blob.content())?;
+            write_private(&disk::join(&directory.join(side.directory()), &path), blob.content())?;
         }
     }
     // The servers decrypt only revisions, so this may be the only plaintext that is left.
-    if let (Some(secret), Some(version)) = (secret_path::decrypted(&path), versions[1])
+    if let (Some(secret), Some(version)) = (secret_path::decrypted(&path), proposed)
         && let Some(plaintext) = working_copy.secrets().cached(version.id)?
     {
         write_private(&disk::join(&directory.join(SECRETS), secret), &plaintext)?;
     }
-    let is_local = version_on_disk(working_copy, &path)? == versions[1];
+    let is_local = version_on_disk(working_copy, &path)? == proposed;
     let on_disk = disk::file_at(&working_copy.paths.tree, &path)?;
     let permissions = on_disk.filter(|file| is_local && file.is_file());
     Ok(Some(ProposedFile {
@@ -271,8 +286,8 @@ impl TreeEditor<'_> {
             for file in files {
                 self.reset_file(file, committed.get(&file.path).copied())?;
             }
-            let sync = |tree: File| Ok(nix::unistd::syncfs(tree)?);
-            File::open(&paths.tree).and_then(sync).map_err(Error::file(&paths.tree))?;
+            // Otherwise a power failure could bring the files back after the copy has stopped being pending.
+            disk::sync_file_system(&paths.tree)?;
             rename_copy(&saved.pending_directory(paths), &saved.directory(paths))?;
         }
         Ok(pending)
@@ -281,7 +296,7 @@ impl TreeEditor<'_> {
     fn reset_file(&self, file: &ProposedFile, before: Option<FileVersion>) -> Result<(), Error> {
         let current = version_on_disk(self.working_copy, &file.path)?;
         // An interrupted reset may have changed the file, but not the index or a secret's plaintext.
-        let is_unedited = current == file.proposed() || file.is_local && current == before;
+        let is_unedited = current == file.proposed() || (file.is_local && current == before);
         if !is_unedited || before == file.proposed() {
             return Ok(());
         }
@@ -381,21 +396,15 @@ impl Updater<'_> {
         for (number, part) in plan.checkouts.iter_mut().enumerate() {
             let checkout = &working_copy.checkouts[number];
             let tree = &working_copy.paths.tree;
-            let side = |side| -> Result<Oid, Error> {
+            let tree_with = |side| -> Result<Oid, Error> {
                 let files = with_edits(&part.base, &saved.edits(working_copy, number, side)?);
                 Ok(write_tree(&checkout.repository, &files)?)
             };
-            let trees = [side(0)?, part.local_tree, side(1)?];
+            let trees = [tree_with(Side::Base)?, part.local_tree, tree_with(Side::Proposed)?];
             part.merged = merge(&checkout.repository, trees, strategy)?;
             let files = &part.merged.files;
-            for path in part.scanned.untracked.keys() {
-                let path_in_tree = checkout.tree_path(path);
-                let is_overwritten = files.contains_key(path)
-                    && files.get(path).copied() != version_on_disk(working_copy, &path_in_tree)?;
-                if is_overwritten || blocking_file(files, path).is_some() {
-                    return Err(Error::UntrackedFile { tree: tree.clone(), path: path_in_tree });
-                }
-            }
+            ensure_untracked_files_survive(working_copy, checkout, part)?;
+
             let conflicting = part.merged.conflicting_paths();
             let is_new = |path: &&Vec<u8>| {
                 !part.local_files.contains_key(*path) && !conflicting.contains(&path[..])
@@ -415,6 +424,7 @@ impl Updater<'_> {
         if plan.file_statuses(working_copy).is_empty() {
             return Ok(RestoredProposal::Updated(UpdatedFiles::default()));
         }
+
         let updated = self.apply(plan, Validators::default())?;
         let editor = TreeEditor { working_copy: self.working_copy };
         let deleted = updated.files.iter().filter(|(status, _)| *status == FileStatus::Deleted);
@@ -422,6 +432,25 @@ impl Updater<'_> {
         added.iter().try_for_each(|path| editor.add_restored(saved, path))?;
         Ok(RestoredProposal::Updated(updated))
     }
+}
+
+/// An untracked file is not part of the merge, so overwriting it would lose its content.
+fn ensure_untracked_files_survive(
+    working_copy: &WorkingCopy,
+    checkout: &Checkout,
+    plan: &CheckoutPlan,
+) -> Result<(), Error> {
+    let files = &plan.merged.files;
+    for path in plan.scanned.untracked.keys() {
+        let tree_path = checkout.tree_path(path);
+        let is_overwritten = files.contains_key(path)
+            && files.get(path).copied() != version_on_disk(working_copy, &tree_path)?;
+        if is_overwritten || blocking_file(files, path).is_some() {
+            let tree = working_copy.paths.tree.clone();
+            return Err(Error::UntrackedFile { tree, path: tree_path });
+        }
+    }
+    Ok(())
 }
 
 /// The files of the checked-out commits, by tree path.
@@ -440,9 +469,7 @@ fn version_on_disk(working_copy: &WorkingCopy, path: &[u8]) -> Result<Option<Fil
     if working_copy.secrets().is_placed(checkout, within)? {
         return Ok(None);
     }
-    let tree = &working_copy.paths.tree;
-    let found = disk::file_at(tree, path)?;
-    found.map_or(Ok(None), |metadata| disk::version(&disk::join(tree, path), &metadata))
+    disk::version_at(&working_copy.paths.tree, path)
 }
 
 fn copies(paths: &WorkingCopyPaths) -> PathBuf {

@@ -39,6 +39,8 @@ impl ReservedFile {
         if size >= (length + SLACK) as u64 {
             return Ok(());
         }
+
+        // More than the minimum, so that content that grows a little does not need a new spare each time.
         files::replace(&self.spare, &vec![b' '; length + SLACK + SLACK / 2], 0o644, None)
     }
 
@@ -47,11 +49,16 @@ impl ReservedFile {
     /// # Errors
     /// If it cannot be written, or the disk is full and the content has outgrown the spare.
     pub fn replace(&self, json: &[u8]) -> io::Result<()> {
+        // On a full disk this can fail while the existing spare is still large enough.
         let reserved = self.reserve(json.len());
         let mut spare = self.open_spare().map_err(|error| reserved.err().unwrap_or(error))?;
+
+        // The spaces overwrite the rest of the old content. Truncating would give up the reserved blocks.
         let mut padded = json.to_vec();
         padded.resize(json.len().max(spare.metadata()?.len() as usize), b' ');
         spare.write_all(&padded)?;
+
+        // Otherwise a power failure after the exchange could leave the file with the spare's old content.
         spare.sync_data()?;
         match exchange_files(&self.spare, &self.path) {
             // A user's checkout may be on a file system that cannot exchange files.
@@ -65,6 +72,8 @@ impl ReservedFile {
             }
             exchanged => exchanged?,
         }
+
+        // Until the exchange is durable, overwriting the new spare could damage what a reboot shows as the file.
         files::sync_dir(self.path.parent().unwrap_or(&self.path))?;
         // The next replacement tries again.
         let _ = self.reserve(json.len());

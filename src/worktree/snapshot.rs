@@ -1,6 +1,7 @@
 //! Records the local edits that a mail server has worked with, and sets aside the ones that were made since.
 
 use std::collections::BTreeSet;
+use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -11,9 +12,9 @@ use ecconfigd_git::protocol::Id;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
+use crate::disk::create_private_directory;
 use crate::merge::merge;
 use crate::recover::set_aside::link_file;
-use crate::swap::single_file::create_private_directory;
 use crate::{
     Checkout, Error, FileStatus, FileVersion, LINK, LocalChange, MergeStrategy, TreeFiles,
     WorkingCopy, WorkingCopyPaths, disk, read_tree, write_tree,
@@ -101,9 +102,6 @@ impl EditSnapshot {
 
 impl WorkingCopy {
     /// Records the local edits. `None` if a tracked file has been modified after `time`.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree cannot be read, or a repository cannot be written.
     pub fn snapshot_edits(&self, time: SystemTime) -> Result<Option<EditSnapshot>, Error> {
         let changes = self.changes()?;
         let mut parts = Vec::new();
@@ -114,17 +112,8 @@ impl WorkingCopy {
             for change in changes.iter().filter(|change| change.checkout == number) {
                 let metadata = disk::file_at(&self.paths.tree, &self.path_of(change))?;
                 if change.status == FileStatus::Unknown {
-                    // A file that changes with the reload is generated, or is a log.
-                    let is_recorded = metadata.is_some_and(|metadata| {
-                        metadata.len() <= MAX_UNTRACKED
-                            && metadata.mode() & libc::S_IROTH != 0
-                            && metadata.modified().is_ok_and(|modified| modified <= time)
-                    });
-                    let version = if is_recorded { self.store(change)? } else { None };
-                    untracked.insert(
-                        change.path.clone(),
-                        version.map_or_else(|| name_only(checkout), Ok)?,
-                    );
+                    let version = untracked_version(self, change, metadata, time)?;
+                    untracked.insert(change.path.clone(), version);
                     continue;
                 }
                 if metadata.and_then(|metadata| metadata.modified().ok()) > Some(time) {
@@ -148,9 +137,6 @@ impl WorkingCopy {
     }
 
     /// The local changes that the snapshot does not have.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
     pub fn edits_since(&self, snapshot: &EditSnapshot) -> Result<Vec<NewEdit>, Error> {
         let mut edits = Vec::new();
         for changes in self.changes()?.chunk_by(|one, next| one.checkout == next.checkout) {
@@ -164,13 +150,14 @@ impl WorkingCopy {
             for change in changes {
                 let as_untracked = untracked.as_ref().and_then(|files| files.get(&change.path));
                 let recorded = tracked.get(&change.path).or(as_untracked).copied();
+                // Without its earlier content, a file cannot be shown to have changed, so it stays in the tree.
                 let is_unknown = match recorded {
-                    Some(version) => {
-                        version.is_link() && checkout.repository.find_blob(version.id)?.size() == 0
-                    }
+                    Some(version) => is_name_only(checkout, version)?,
                     None => change.status == FileStatus::Unknown && untracked.is_none(),
                 };
-                if is_unknown || version_on_disk(self, change)? == recorded {
+                if is_unknown
+                    || disk::version_at(&self.paths.tree, &self.path_of(change))? == recorded
+                {
                     continue;
                 }
                 let earlier =
@@ -197,28 +184,44 @@ fn has_discarded(
     let committed = read_comparable(repository, committed.id)?;
     let recorded = read_comparable(repository, recorded.id)?;
     let current = working_copy.content(change)?.unwrap_or_default();
-    let Some((committed, recorded)) = committed.zip(recorded).filter(|_| is_comparable(&current))
-    else {
-        // Any line may have been taken back.
+    // If the lines cannot be compared, any of them may have been taken back.
+    let (Some(committed), Some(recorded)) = (committed, recorded) else { return Ok(true) };
+    if !is_comparable(&current) {
         return Ok(true);
-    };
-    let [committed, recorded, current] =
-        [committed.content(), recorded.content(), &current].map(lines);
+    }
+
+    let committed = lines(committed.content());
+    let recorded = lines(recorded.content());
+    let current = lines(&current);
     Ok(recorded
         .symmetric_difference(&committed)
         .any(|line| current.contains(line) != recorded.contains(line)))
 }
 
-fn version_on_disk(
+/// What a snapshot at `time` records for an untracked file.
+fn untracked_version(
     working_copy: &WorkingCopy,
     change: &LocalChange,
-) -> Result<Option<FileVersion>, Error> {
-    let path = working_copy.path_of(change);
-    let Some(metadata) = disk::file_at(&working_copy.paths.tree, &path)? else { return Ok(None) };
-    disk::version(&disk::join(&working_copy.paths.tree, &path), &metadata)
+    metadata: Option<Metadata>,
+    time: SystemTime,
+) -> Result<FileVersion, Error> {
+    // A file that changes with the reload is generated, or is a log.
+    let is_recorded = metadata.is_some_and(|metadata| {
+        metadata.len() <= MAX_UNTRACKED
+            && metadata.mode() & libc::S_IROTH != 0
+            && metadata.modified().is_ok_and(|modified| modified <= time)
+    });
+    if is_recorded && let Some(version) = working_copy.store(change)? {
+        return Ok(version);
+    }
+    name_only(&working_copy.checkouts[change.checkout])
 }
 
 /// A link without a target, which cannot exist on disk.
 fn name_only(checkout: &Checkout) -> Result<FileVersion, Error> {
     Ok(FileVersion { id: checkout.repository.blob(b"")?, mode: LINK })
+}
+
+fn is_name_only(checkout: &Checkout, version: FileVersion) -> Result<bool, Error> {
+    Ok(version.is_link() && checkout.repository.find_blob(version.id)?.size() == 0)
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ecconfigd_momentum::Address;
 use git2::Oid;
 
+use crate::checkout::CheckoutLocation;
 use crate::generation::Generation;
 use crate::{
     Checkout, Error, GLOBAL, LocalChange, TreeEditor, TreeSecrets, Updater, WorkingCopyLock,
@@ -32,13 +33,18 @@ impl WorkingCopy {
     /// # Errors
     /// [`Error::Damaged`], [`Error::Foreign`] if eccfg did not create the tree, or [`Error::File`] if reading fails.
     pub fn open(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
+        // Read first, or `is_current` would miss a change that is made while the repositories are being opened.
         let configured_at = configured_at(paths);
         let Some(generation) = Generation::of(&paths.tree)? else { return Ok(None) };
-        let subcluster = Checkout::open(&paths.state, false, generation)?;
+        let subcluster = Checkout::open(&paths.state, CheckoutLocation::Root, generation)?;
         let is_global = subcluster.subcluster == GLOBAL;
         let mut checkouts = vec![subcluster];
         if !is_global {
-            checkouts.push(Checkout::open(&paths.state, true, generation)?);
+            checkouts.push(Checkout::open(
+                &paths.state,
+                CheckoutLocation::GlobalDirectory,
+                generation,
+            )?);
         }
         let paths = paths.clone();
         let generation = Some(generation);
@@ -61,18 +67,21 @@ impl WorkingCopy {
     }
 
     /// Creates the repositories for a working copy of `subcluster`, replacing any orphaned ones. `server` is a URL.
-    ///
-    /// # Errors
-    /// [`Error::Git`] or [`Error::File`] if the repositories cannot be written.
     pub fn create(
         _lock: &WorkingCopyLock,
         paths: &WorkingCopyPaths,
         subcluster: &str,
         server: &str,
     ) -> Result<Self, Error> {
-        let mut checkouts = vec![Checkout::create(&paths.state, subcluster, server, false)?];
+        let mut checkouts =
+            vec![Checkout::create(&paths.state, subcluster, server, CheckoutLocation::Root)?];
         if subcluster != GLOBAL {
-            checkouts.push(Checkout::create(&paths.state, GLOBAL, server, true)?);
+            checkouts.push(Checkout::create(
+                &paths.state,
+                GLOBAL,
+                server,
+                CheckoutLocation::GlobalDirectory,
+            )?);
         }
         Ok(Self {
             paths: paths.clone(),
@@ -84,9 +93,6 @@ impl WorkingCopy {
     }
 
     /// Records the URL of the server that the working copy is checked out from.
-    ///
-    /// # Errors
-    /// [`Error::Git`] if the repositories cannot be written.
     pub fn set_server(&self, _lock: &WorkingCopyLock, server: &str) -> Result<(), Error> {
         self.checkouts.iter().try_for_each(|checkout| checkout.set_server(server))
     }
@@ -144,17 +150,11 @@ impl WorkingCopy {
     }
 
     /// The checked-out commit of each checkout, or `None` before the first checkout.
-    ///
-    /// # Errors
-    /// The same as for [`WorkingCopy::head`].
     pub fn heads(&self) -> Result<Vec<Option<Oid>>, Error> {
         self.checkouts.iter().map(|checkout| checkout.head(self.generation)).collect()
     }
 
     /// Whether `targets` are checked out and no interrupted update is pending.
-    ///
-    /// # Errors
-    /// The same as for [`WorkingCopy::head`].
     pub fn is_at(&self, targets: &[Oid]) -> Result<bool, Error> {
         let heads = self.heads()?;
         let is_same = heads.iter().zip(targets).all(|(head, target)| *head == Some(*target));
@@ -180,9 +180,6 @@ impl WorkingCopy {
     }
 
     /// The tree paths of all files in the checked-out commits.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if a repository cannot be read.
     pub fn tracked_files(&self) -> Result<Vec<Vec<u8>>, Error> {
         let mut tracked = Vec::new();
         for checkout in &self.checkouts {
@@ -207,9 +204,6 @@ impl WorkingCopy {
     }
 
     /// A changed file's content on disk, or `None` if it does not exist or is the plaintext of a secret.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the file cannot be read.
     pub fn content(&self, change: &LocalChange) -> Result<Option<Vec<u8>>, Error> {
         let checkout = &self.checkouts[change.checkout];
         if self.secrets().is_placed(checkout, &change.path)? {
@@ -222,9 +216,6 @@ impl WorkingCopy {
 
     /// Whether a fetched commit equals or descends from the last known upstream commit or the checked-out one. Always
     /// true before the first checkout, and when switching to another subcluster.
-    ///
-    /// # Errors
-    /// [`Error::Git`] if the repository cannot be read.
     pub fn is_fast_forward(&self, checkout: &Checkout, commit: Oid) -> Result<bool, Error> {
         if self.is_moving && checkout.prefix.is_empty() {
             return Ok(true);

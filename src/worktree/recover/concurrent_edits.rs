@@ -40,36 +40,35 @@ pub fn carry_over(
     if !old.is_dir() {
         return Ok(Vec::new());
     }
-    let overlapping = Vec::new();
-    let set_aside = Vec::new();
-    let old = &old;
-    let new = &new;
-    let carry = &mut CarryOver {
+    let mut carry = CarryOver {
         paths,
         checkout,
         tracked,
         untracked,
         plaintexts,
-        old,
-        new,
-        overlapping,
-        set_aside,
+        old: &old,
+        new: &new,
+        overlapping: Vec::new(),
+        set_aside: Vec::new(),
     };
-    let found = walk(old, checkout.excluded_directory())?;
-    let mut in_new = LastDirectory::below(new);
+
+    let found = walk(&old, checkout.excluded_directory())?;
+    let mut in_new = LastDirectory::below(&new);
     for (path, metadata) in &found.files {
         if !is_linked(&mut in_new, path, metadata) {
             carry.file(path, metadata)?;
         }
     }
+
     let present: BTreeSet<&[u8]> = found.files.iter().map(|(path, _)| &path[..]).collect();
     for path in tracked.keys().chain(untracked.keys()) {
         if !present.contains(&path[..])
-            && disk::file_at(old, path)?.is_none_or(|metadata| metadata.is_dir())
+            && disk::file_at(&old, path)?.is_none_or(|metadata| metadata.is_dir())
         {
             carry.deletion(path)?;
         }
     }
+
     let holds_files = |directory: &[u8]| {
         let inside = [directory, b"/"].concat();
         present.range(&inside[..]..).next().is_some_and(|path| path.starts_with(&inside))
@@ -77,11 +76,12 @@ pub fn carry_over(
     for path in found.directories.iter().filter(|path| !holds_files(path)) {
         carry.empty_directory(path)?;
     }
+
     // Do this last, so that no backup takes a name that another edited file needs.
     for path in std::mem::take(&mut carry.overlapping) {
         carry.set_aside(&path)?;
     }
-    Ok(std::mem::take(&mut carry.set_aside))
+    Ok(carry.set_aside)
 }
 
 struct CarryOver<'a> {
@@ -129,14 +129,18 @@ impl CarryOver<'_> {
             PathState::Occupied(metadata) => self.is_unchanged_since_scan(path, metadata, current),
             _ => false,
         };
+
+        // The file at the time of the scan, now in the replaced tree, and now in the new tree.
         match (scanned, edited, current) {
+            // The new tree already has the edit, for example from an interrupted run.
             (_, Some(_), _) if edited == current => Ok(()),
+            // The update has not changed this file, so there is nothing to merge.
             (_, _, Some(current)) if is_unchanged_since_scan => {
                 self.stage_link(path)?;
                 self.replace(path, current)
             }
             (Some(scanned), Some(edited), Some(current)) => {
-                self.merge(path, [scanned, edited, current])
+                self.merge(path, scanned, edited, current)
             }
             // Upstream deleted the file, so do not silently restore it.
             (Some(_), Some(_), None) => self.record_conflict(path),
@@ -167,7 +171,9 @@ impl CarryOver<'_> {
     fn merge(
         &mut self,
         path: &[u8],
-        [scanned, edited, current]: [FileVersion; 3],
+        scanned: FileVersion,
+        edited: FileVersion,
+        current: FileVersion,
     ) -> Result<(), Error> {
         let old = disk::join(self.old, path);
         let new = disk::join(self.new, path);
@@ -177,6 +183,7 @@ impl CarryOver<'_> {
         let Some(merged) = merge_file(repository, versions)? else {
             return self.record_conflict(path);
         };
+
         let mode = if edited.mode == scanned.mode { current.mode } else { edited.mode };
         let content = repository.find_blob(merged.id)?;
         let staged = self.free_staged_file()?;
@@ -199,6 +206,8 @@ impl CarryOver<'_> {
     fn replace(&mut self, path: &[u8], expected: FileVersion) -> Result<(), Error> {
         let staged = &self.paths.staged_file;
         let new = disk::join(self.new, path);
+
+        // Swaps first and compares afterwards. In the other order, an edit between the two steps would be lost.
         match exchange_files(staged, &new) {
             Ok(()) => {}
             Err(error) if disk::is_absent(&error) => return self.add(path),

@@ -14,6 +14,9 @@ use crate::tree_files::FileVersion;
 use crate::{Error, ReservedFile};
 
 /// A swap that is about to happen, or a completed swap whose concurrent edits have not been carried over yet.
+///
+/// The record cannot be written atomically with the swap, so it does not say whether that has happened. For a tree, the
+/// generation in the live `.git` file does.
 #[derive(Clone, Debug)]
 pub enum UpdateIntent {
     /// Swaps the entire tree.
@@ -172,7 +175,8 @@ impl UpdateIntent {
         serde_json::to_vec(&IntentRecord::of(self)).expect("the record serializes to JSON")
     }
 
-    /// Deletes the record once the update is finished.
+    /// Deletes the record once the update is finished. The replaced files must be deleted only afterwards, or a
+    /// recovery would take the missing ones for concurrent deletions, and delete them from the live tree too.
     pub fn clear(paths: &WorkingCopyPaths) -> Result<(), Error> {
         remove_file(&paths.intent())
     }

@@ -25,11 +25,26 @@ pub struct RecoveredUpdate {
 
 impl Updater<'_> {
     /// Finishes or discards an update left by a killed command.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the working copy cannot be read or written.
     pub fn recover(&mut self) -> Result<RecoveredUpdate, Error> {
+        // This comes first, because it replaces the record of a trial with that of the swap back.
         let has_reverted = self.undo_trial()?;
+        let set_aside = self.finish_swap()?;
+
+        // Nothing is deleted before this point, so that the next command can repeat a recovery that has failed.
+        // This also deletes an incomplete record. In that case nothing was swapped.
+        UpdateIntent::clear(&self.working_copy.paths)?;
+        self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
+        self.working_copy.paths.clear_staged_file()?;
+        remove_tree(&self.working_copy.paths.removed_files())?;
+        discard_other_tree(&self.working_copy.paths)?;
+        Ok(RecoveredUpdate { set_aside, has_reverted })
+    }
+
+    /// Takes the steps that follow the recorded swap, and returns the backup files for conflicting edits.
+    ///
+    /// If the live tree has another generation than the record, the swap has not happened. The other tree is then the
+    /// unfinished new one, whose files must not be carried over as edits.
+    fn finish_swap(&self) -> Result<Vec<Vec<u8>>, Error> {
         let current = self.working_copy.generation;
         let checkouts = self.working_copy.checkouts.len();
         let set_aside = match UpdateIntent::read(&self.working_copy.paths)? {
@@ -58,13 +73,7 @@ impl Updater<'_> {
             }
             _ => Vec::new(),
         };
-        // This also deletes an incomplete record. In that case nothing was swapped.
-        UpdateIntent::clear(&self.working_copy.paths)?;
-        self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
-        self.working_copy.paths.clear_staged_file()?;
-        remove_tree(&self.working_copy.paths.removed_files())?;
-        discard_other_tree(&self.working_copy.paths)?;
-        Ok(RecoveredUpdate { set_aside, has_reverted })
+        Ok(set_aside)
     }
 
     /// Carries concurrent edits over to restored files. The mail server has to load those even if that fails, so the next
@@ -95,9 +104,12 @@ impl Updater<'_> {
         }
         match UpdateIntent::read(&self.working_copy.paths)? {
             Some(UpdateIntent::Trial { generation, new, .. }) if generation == current => {
+                // Written first. After the swap back, the trial's record would look as if nothing had been swapped, and
+                // the edits that were made during the trial would be deleted with its tree.
                 UpdateIntent::Restore { generation: before, seen: new }
                     .write(&self.working_copy.paths)?;
             }
+            // An earlier command was killed between that record and the swap back.
             Some(UpdateIntent::Restore { generation, .. }) if generation == before => {}
             Some(UpdateIntent::SingleTrial { generation, change, spare_inode, is_restore })
                 if generation == current && change.checkout < self.working_copy.checkouts.len() =>
@@ -107,6 +119,7 @@ impl Updater<'_> {
             }
             _ => return Ok(false),
         }
+
         timed("restore the old tree", || exchange_trees(&self.working_copy.paths))?;
         sync_exchange(&self.working_copy.paths)?;
         // The restored tree may belong to another subcluster.

@@ -32,16 +32,16 @@ pub fn remove_tree(tree: &Path) -> Result<(), Error> {
 
 /// Removes the replaced or unfinished tree. Files that cannot be removed are moved out of the way, and each later
 /// update tries again.
-///
-/// # Errors
-/// [`Error::File`] if the tree can be neither removed nor moved.
 pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let leftovers = paths.leftovers();
     if leftovers.exists() {
         // Any failure was already reported when the files were moved here.
         let _ = remove_tree(&leftovers);
     }
+
     let Err(error) = remove_tree(&paths.other_tree) else { return Ok(()) };
+
+    // Every update builds at this path, so one file that cannot be deleted would otherwise block them all.
     fs::create_dir_all(&leftovers).map_err(Error::file(&leftovers))?;
     let is_free = |path: &PathBuf| path.symlink_metadata().is_err();
     let mut destinations = (1..u32::MAX).map(|number| leftovers.join(number.to_string()));
@@ -66,7 +66,7 @@ fn remove(file: &Path, path: &Path, mount: Option<u64>) -> Result<(), Error> {
     let removed = match fs::symlink_metadata(file) {
         Ok(metadata) if metadata.is_dir() => {
             let (directory, mount) = open_directory(file, mount).map_err(Error::file(path))?;
-            empty(&directory, path, mount)?;
+            remove_entries(&directory, path, mount)?;
             fs::remove_dir(file)
         }
         Ok(_) => fs::remove_file(file),
@@ -78,7 +78,7 @@ fn remove(file: &Path, path: &Path, mount: Option<u64>) -> Result<(), Error> {
     }
 }
 
-fn empty(directory: &File, path: &Path, mount: u64) -> Result<(), Error> {
+fn remove_entries(directory: &File, path: &Path, mount: u64) -> Result<(), Error> {
     let entries = fs::read_dir(opened_path(directory)).map_err(Error::file(path))?;
     let mut first_failure = Ok(());
     for entry in entries {

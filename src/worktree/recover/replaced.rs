@@ -1,20 +1,15 @@
 //! Keeps the files of a revision that no server has any more. After a restore, nodes may hold the only copy, and the
 //! only plaintext of a secret whose key was lost.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use nix::unistd::syncfs;
-
-use crate::{Error, WorkingCopy};
+use crate::{Error, WorkingCopy, disk};
 
 /// Copies all files of the tree into a private directory that is named after the checked-out commits, and returns it.
 /// A repeated call adds what is missing.
-///
-/// # Errors
-/// [`Error::File`] if the tree cannot be read or the copy cannot be written.
 pub fn keep_replaced_tree(working_copy: &WorkingCopy) -> Result<PathBuf, Error> {
     let mut commits = Vec::new();
     for checkout in &working_copy.checkouts {
@@ -23,13 +18,13 @@ pub fn keep_replaced_tree(working_copy: &WorkingCopy) -> Result<PathBuf, Error> 
     let copy = working_copy.paths.replaced().join(commits.join("-"));
 
     copy_directory(&working_copy.paths.tree, &copy)?;
-    let directory = File::open(&copy).map_err(Error::file(&copy))?;
-    syncfs(&directory).map_err(io::Error::from).map_err(Error::file(&copy))?;
+    // The update that follows deletes the originals.
+    disk::sync_file_system(&copy)?;
     Ok(copy)
 }
 
 fn copy_directory(source: &Path, copy: &Path) -> Result<(), Error> {
-    DirBuilder::new().recursive(true).mode(0o700).create(copy).map_err(Error::file(copy))?;
+    disk::create_private_directory(copy)?;
     for entry in fs::read_dir(source).map_err(Error::file(source))? {
         let entry = entry.map_err(Error::file(source))?;
         let name = entry.file_name();
@@ -53,6 +48,8 @@ fn copy_file(source: &Path, copy: &Path) -> io::Result<()> {
     if source.is_symlink() {
         return symlink(fs::read_link(source)?, copy);
     }
+
+    // Renamed when it is complete, because a repeated call skips every file that exists.
     let partial = copy.with_file_name(".partial");
     // A leftover may be read-only.
     let _ = fs::remove_file(&partial);

@@ -32,6 +32,7 @@ impl TreeEditor<'_> {
             let file = disk::join(&root, &change.path);
             return secrets.cache().save(&file, &self.working_copy.path_of(change)).map(|()| None);
         }
+
         let last = backup_name(&root, &change.path, MAX_BACKUPS)?;
         if disk::file_at(&root, &last)?.is_some() {
             return Err(Error::TooManyEdits {
@@ -62,6 +63,7 @@ pub fn set_aside(
         let file = disk::join(new, &name);
         match disk::path_state(new, &name)? {
             PathState::Free => match link_file(old, new, path, &name) {
+                // Somebody has just taken this name.
                 Err(error) if is_occupied(&error) => continue,
                 linked => linked.map_err(Error::file(&file))?,
             },

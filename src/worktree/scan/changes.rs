@@ -34,9 +34,6 @@ pub struct LocalChange {
 
 impl WorkingCopy {
     /// All local changes, sorted by path within each checkout.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
     pub fn changes(&self) -> Result<Vec<LocalChange>, Error> {
         let mut all = Vec::new();
         for (number, checkout) in self.checkouts.iter().enumerate() {
@@ -46,15 +43,15 @@ impl WorkingCopy {
     }
 
     /// The on-disk versions of the tracked files in checkout `number`. Writes changed files to the repository.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree or the repository cannot be read.
     pub fn current_files(&self, number: usize) -> Result<TreeFiles, Error> {
         let checkout = &self.checkouts[number];
         let mut files = checkout.files(checkout.head(self.generation)?)?;
         for change in self.changes_of(number, checkout)? {
-            match self.store(&change)? {
-                _ if change.status == FileStatus::Unknown => None,
+            let stored = self.store(&change)?;
+            if change.status == FileStatus::Unknown {
+                continue;
+            }
+            match stored {
                 Some(version) => files.insert(change.path, version),
                 None => files.remove(&change.path),
             };
@@ -63,9 +60,6 @@ impl WorkingCopy {
     }
 
     /// The files that git ignores, which [`WorkingCopy::changes`] omits.
-    ///
-    /// # Errors
-    /// The same as for [`WorkingCopy::changes`].
     pub fn ignored_files(&self) -> Result<Vec<LocalChange>, Error> {
         let mut all = Vec::new();
         for (number, checkout) in self.checkouts.iter().enumerate() {
@@ -73,12 +67,15 @@ impl WorkingCopy {
             let index = checkout.index(self.generation)?;
             let scanned = checkout.scan(&self.paths.tree, self.generation, &base, &index)?;
             let plaintexts = scanned.plaintexts.iter().filter(|path| !base.contains_key(*path));
-            let paths = self.untracked_files(checkout, &base, &scanned, true)?.into_iter();
+            let paths =
+                self.untracked_files(checkout, &base, &scanned, FileStatus::Ignored)?.into_iter();
             let paths = paths.chain(plaintexts.cloned());
-            let status = FileStatus::Ignored;
-            let checkout = number;
-            let before = None;
-            all.extend(paths.map(|path| LocalChange { status, checkout, path, before }));
+            all.extend(paths.map(|path| LocalChange {
+                status: FileStatus::Ignored,
+                checkout: number,
+                path,
+                before: None,
+            }));
         }
         Ok(all)
     }
@@ -96,6 +93,7 @@ impl WorkingCopy {
     pub fn ensure_no_conflicts(&self) -> Result<(), Error> {
         let mut paths = Vec::new();
         for checkout in &self.checkouts {
+            // A plain index has no conflicts.
             if checkout.plain_index(self.generation).is_some() {
                 continue;
             }
@@ -107,9 +105,6 @@ impl WorkingCopy {
     }
 
     /// The outermost directory that contains this untracked file but no tracked files.
-    ///
-    /// # Errors
-    /// [`Error::Git`] if the repository cannot be read.
     pub fn new_directory_of(&self, change: &LocalChange) -> Result<Option<Vec<u8>>, Error> {
         let checkout = &self.checkouts[change.checkout];
         let base = checkout.files(checkout.head(self.generation)?)?;
@@ -124,9 +119,6 @@ impl WorkingCopy {
 
     /// Writes a changed file to the repository. Returns `None` if it does not exist on disk or is the plaintext of a
     /// secret.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the file cannot be read or stored.
     pub fn store(&self, change: &LocalChange) -> Result<Option<FileVersion>, Error> {
         let checkout = &self.checkouts[change.checkout];
         if self.secrets().is_placed(checkout, &change.path)? {
@@ -143,9 +135,10 @@ impl WorkingCopy {
             index_conflicts(&index)?.iter().map(|conflict| conflict.path().to_vec()).collect();
         let in_index: BTreeSet<Vec<u8>> = index.iter().map(|entry| entry.path).collect();
         let current = scanned.tracked_files();
-        let unknown = self.untracked_files(checkout, &base, &scanned, false)?;
+        let unknown = self.untracked_files(checkout, &base, &scanned, FileStatus::Unknown)?;
         let paths: BTreeSet<&Vec<u8>> =
             base.keys().chain(current.keys()).chain(&unknown).chain(&conflicting).collect();
+
         let change = |path: &Vec<u8>| {
             let before = base.get(path).copied();
             let after = current.get(path).copied();
@@ -163,13 +156,13 @@ impl WorkingCopy {
         Ok(paths.into_iter().filter_map(change).collect())
     }
 
-    /// The untracked files that git could track. `is_ignored` selects whether ignored or non-ignored files are listed.
+    /// The untracked files that git could track, and that have the `wanted` status: `Ignored` or `Unknown`.
     fn untracked_files(
         &self,
         checkout: &Checkout,
         base: &TreeFiles,
         scanned: &ScannedTree,
-        is_ignored: bool,
+        wanted: FileStatus,
     ) -> Result<Vec<Vec<u8>>, Error> {
         if scanned.untracked.is_empty() {
             return Ok(Vec::new());
@@ -186,7 +179,12 @@ impl WorkingCopy {
             let is_secret = base.contains_key(&encrypted)
                 || scanned.tracked.contains_key(&encrypted)
                 || scanned.untracked.contains_key(&encrypted);
-            if is_trackable && (is_secret || rules.is_ignored(path)?) == is_ignored {
+            if !is_trackable {
+                continue;
+            }
+            let is_ignored = is_secret || rules.is_ignored(path)?;
+            let status = if is_ignored { FileStatus::Ignored } else { FileStatus::Unknown };
+            if status == wanted {
                 found.push(path.clone());
             }
         }
@@ -194,9 +192,6 @@ impl WorkingCopy {
     }
 
     /// The local changes, excluding untracked files.
-    ///
-    /// # Errors
-    /// The same as for [`WorkingCopy::changes`].
     pub fn tracked_changes(&self) -> Result<Vec<LocalChange>, Error> {
         if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
             return Ok(Vec::new());
@@ -280,7 +275,7 @@ fn tree_id(root: &Path, directory: &OwnedFd, entries: &[IndexEntry], prefix: usi
     let mut tree = Vec::new();
     for same in entries.chunk_by(|one, next| first_name(one, prefix) == first_name(next, prefix)) {
         let entry = &same[0];
-        let name = first_name(&same[0], prefix);
+        let name = first_name(entry, prefix);
         let (mode, name, id) = match name.strip_suffix(b"/") {
             Some(name) => {
                 let below = open_directory(directory, name)?;
@@ -292,7 +287,9 @@ fn tree_id(root: &Path, directory: &OwnedFd, entries: &[IndexEntry], prefix: usi
             None => return None,
         };
         write!(tree, "{mode:o} ").ok()?;
-        [name, b"\0", id.as_bytes()].iter().for_each(|part| tree.extend_from_slice(part));
+        tree.extend_from_slice(name);
+        tree.push(0);
+        tree.extend_from_slice(id.as_bytes());
     }
     Oid::hash_object(ObjectType::Tree, &tree).ok()
 }

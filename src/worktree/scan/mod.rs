@@ -89,6 +89,8 @@ pub fn scan(
 
 /// The coarsest timestamp resolution, apart from file systems that store only whole seconds.
 const RESOLUTION: Duration = Duration::from_millis(10);
+/// The coarsest resolution among those file systems.
+const WHOLE_SECONDS_RESOLUTION: Duration = Duration::from_secs(2);
 /// How long it takes for a new file's metadata to become reliable. The file system clock ticks at least every 10 ms.
 pub const RELIABLE_AFTER: Duration = RESOLUTION.saturating_mul(2);
 
@@ -115,16 +117,19 @@ impl FileStat {
     pub fn matches_index_entry(&self, entry: &IndexEntry) -> bool {
         let modified = (i64::from(entry.mtime.seconds()), i64::from(entry.mtime.nanoseconds()));
         // The index stores only the lower 32 bits of the inode and size.
-        (self.modified, self.inode as u32, self.size as u32)
-            == (modified, entry.ino, entry.file_size)
-            && self.size > 0
+        let is_same = self.modified == modified
+            && self.inode as u32 == entry.ino
+            && self.size as u32 == entry.file_size;
+        // Git sets the size to 0 in an entry whose timestamp it does not trust.
+        is_same && self.size > 0
     }
 
     /// Whether any later write is certain to change these values. A very recent file could get the same mtime again.
     pub fn is_reliable(&self, now: Duration) -> bool {
         let (seconds, nanoseconds) = self.modified;
         let modified = Duration::new(seconds.max(0) as u64, nanoseconds.max(0) as u32);
-        modified + if nanoseconds == 0 { Duration::from_secs(2) } else { RESOLUTION } < now
+        let resolution = if nanoseconds == 0 { WHOLE_SECONDS_RESOLUTION } else { RESOLUTION };
+        modified + resolution < now
     }
 }
 

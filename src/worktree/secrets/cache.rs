@@ -41,25 +41,16 @@ impl SecretCache {
     }
 
     /// Stores the plaintext of a ciphertext durably.
-    ///
-    /// # Errors
-    /// [`Error::File`] if it cannot be written.
     pub fn insert(&self, blob: Oid, plaintext: &[u8]) -> Result<(), Error> {
         write_private(&self.directory, &self.file(blob), plaintext)
     }
 
     /// Records that a `*.age` file is not a secret, because its subcluster has no key.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the record cannot be written.
     pub fn mark_ordinary(&self, subcluster: &str, blob: Oid) -> Result<(), Error> {
         write_private(&self.directory, &self.marker(subcluster, blob), b"")
     }
 
     /// Records which recipient a cached plaintext was encrypted to. The ciphertext does not show that.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the record cannot be written.
     pub fn mark_recipient(&self, blob: Oid, recipient: &str) -> Result<(), Error> {
         if !self.has(blob) {
             return Ok(());
@@ -73,9 +64,6 @@ impl SecretCache {
     }
 
     /// Every cached plaintext.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the cache cannot be read.
     pub fn plaintexts(&self) -> Result<Vec<Vec<u8>>, Error> {
         self.plaintexts_except(&BTreeSet::new())
     }
@@ -114,7 +102,8 @@ impl SecretCache {
     pub(crate) fn save_if_edited(&self, file: &Path, tree_path: &[u8]) -> Result<(), Error> {
         if let Ok(Some(content)) = content_of(file) {
             for cached in self.files()? {
-                let has_size = cached.metadata().is_ok_and(|it| it.len() == content.len() as u64);
+                let has_size =
+                    cached.metadata().is_ok_and(|metadata| metadata.len() == content.len() as u64);
                 if has_size && read(&cached)?.as_ref() == Some(&content) {
                     return Ok(());
                 }
@@ -138,7 +127,8 @@ impl SecretCache {
             let copy = [name, format!(".{number}").as_bytes()].concat();
             let copy = disk::join(&self.displaced, &copy);
             match (disk::metadata(&copy)?, &content) {
-                (Some(_), Some(content)) if fs::read(&copy).is_ok_and(|it| it == *content) => {}
+                (Some(_), Some(content))
+                    if fs::read(&copy).is_ok_and(|saved| saved == *content) => {}
                 (Some(_), _) => continue,
                 (None, Some(content)) => write_private(&self.displaced, &copy, content)?,
                 (None, None) => {

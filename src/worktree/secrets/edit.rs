@@ -44,9 +44,6 @@ impl TreeEditor<'_> {
     }
 
     /// Removes a secret and its plaintext, and schedules the deletion. `tree_path` lacks `.age`.
-    ///
-    /// # Errors
-    /// The same as for [`Self::delete`].
     pub fn remove_secret(&self, tree_path: &[u8]) -> Result<(), Error> {
         self.delete(&[secret_path::encrypted(tree_path)])
     }
@@ -66,9 +63,6 @@ impl TreeEditor<'_> {
 
     /// Deletes the cached plaintexts that neither the tree nor these releases need. A release has one commit per
     /// checkout. `retire` gets the plaintexts first, and they are kept if it fails.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the cache cannot be changed or a repository cannot be read.
     pub fn prune_secrets<E: From<Error>>(
         &self,
         releases: &[Vec<Oid>],
@@ -138,6 +132,7 @@ impl TreeEditor<'_> {
         let after = wanted.keys().cloned().collect();
         placed::write(checkout, generation, &(&before | &after))?;
         secrets.exclude(checkout, BTreeSet::new())?;
+
         let mut changed = Vec::new();
         for path in before.difference(&after) {
             if !secrets.is_placed(checkout, path)? || disk::file_at(&root, path)?.is_none() {
@@ -155,6 +150,7 @@ impl TreeEditor<'_> {
             remove_from_tree(&root, path)?;
             changed.push(tree_path);
         }
+
         for (path, content) in secrets.outdated(checkout, wanted)? {
             self.ensure_free(checkout, &path)?;
             let file = disk::join(&root, &path);
@@ -164,12 +160,14 @@ impl TreeEditor<'_> {
             let write = || {
                 fs::create_dir_all(file.parent().expect("every file in a tree has a parent"))?;
                 create_plaintext(&paths.staged_file, &content)?;
+                // Otherwise a power failure after the rename could leave the mail server an empty key.
                 File::open(&paths.staged_file)?.sync_all()?;
                 fs::rename(&paths.staged_file, &file)
             };
             write().map_err(Error::file(&file))?;
             changed.push(tree_path);
         }
+
         placed::write(checkout, generation, &after)?;
         secrets.exclude(checkout, BTreeSet::new())?;
         Ok(changed)

@@ -80,9 +80,6 @@ pub struct UncachedSecret {
 
 impl TreeSecrets<'_> {
     /// All secrets, sorted by path within each checkout.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
     pub fn list(&self) -> Result<Vec<LocalSecret>, Error> {
         let working_copy = self.working_copy;
         let mut all = Vec::new();
@@ -90,7 +87,8 @@ impl TreeSecrets<'_> {
         for (number, checkout) in working_copy.checkouts.iter().enumerate() {
             let base = checkout.files(checkout.head(working_copy.generation)?)?;
             let changes = changes.iter().filter(|change| change.checkout == number);
-            let statuses: BTreeMap<_, _> = changes.map(|it| (&it.path, it.status)).collect();
+            let statuses: BTreeMap<_, _> =
+                changes.map(|change| (&change.path, change.status)).collect();
             let names: BTreeSet<&Vec<u8>> = base.keys().chain(statuses.keys().copied()).collect();
             let root = checkout.root_in(&working_copy.paths.tree);
             for name in names {
@@ -114,18 +112,12 @@ impl TreeSecrets<'_> {
     }
 
     /// The cached plaintext of a ciphertext.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the cache cannot be read.
     pub fn cached(&self, blob: Oid) -> Result<Option<Vec<u8>>, Error> {
         self.cache().get(blob)
     }
 
     /// The secrets in a commit that have to be fetched before it is checked out. This does not list the commit's files
     /// unless the checkout has secrets.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the repository cannot be read.
     pub fn uncached(&self, checkout: &Checkout, commit: Oid) -> Result<Vec<UncachedSecret>, Error> {
         let files = match checkout.head(self.working_copy.generation)? {
             Some(head) if !self.has_encrypted_files(checkout)? => {
@@ -149,9 +141,6 @@ impl TreeSecrets<'_> {
     }
 
     /// Whether this path is reserved for the plaintext of a secret.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the repository cannot be read.
     pub fn is_plaintext(&self, tree_path: &[u8]) -> Result<bool, Error> {
         let (checkout, path) = self.working_copy.locate(tree_path);
         let index = checkout.index(self.working_copy.generation)?;
@@ -195,9 +184,6 @@ impl TreeSecrets<'_> {
     }
 
     /// Whether [`crate::TreeEditor::sync_secrets`] has anything to do.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
     pub fn need_repair(&self) -> Result<bool, Error> {
         if !self.cache().exists() {
             return Ok(false);
@@ -249,7 +235,7 @@ impl TreeSecrets<'_> {
         let mut paths = self.placed(checkout)?;
         let index = checkout.index(self.working_copy.generation)?;
         paths.extend(
-            index.iter().filter_map(|it| plaintext_path(checkout, &it.path).map(Vec::from)),
+            index.iter().filter_map(|entry| plaintext_path(checkout, &entry.path).map(Vec::from)),
         );
         paths.retain(|path| !is_in_index(&index, path));
         Ok(paths)
@@ -271,8 +257,9 @@ impl TreeSecrets<'_> {
             let name = secret_path::encrypted(&path);
             let committed = blob_of(base.get(&name)).filter(|_| is_in_index(&index, &name));
             let versions = [blob_on_disk(&root, &name)?, committed];
-            let chosen = choose(&self.cache(), versions, placed.contains(&path));
-            wanted.extend(chosen.map(|blob| (path, blob)));
+            if let Some(blob) = choose(&self.cache(), versions, placed.contains(&path)) {
+                wanted.insert(path, blob);
+            }
         }
         Ok(wanted)
     }
@@ -286,7 +273,8 @@ impl TreeSecrets<'_> {
         let root = checkout.root_in(&self.working_copy.paths.tree);
         let mut outdated = BTreeMap::new();
         for (path, blob) in wanted {
-            if let Some(content) = blob.map(|blob| self.cached(blob)).transpose()?.flatten()
+            if let Some(blob) = blob
+                && let Some(content) = self.cached(*blob)?
                 && !is_intact(&root, path, &content)?
             {
                 outdated.insert(path.clone(), content);
@@ -304,7 +292,8 @@ impl TreeSecrets<'_> {
             for (path, current) in self.wanted(checkout)? {
                 let committed = blob_of(base.get(&secret_path::encrypted(&path)));
                 for blob in [committed, current].into_iter().flatten() {
-                    let content = self.cached(blob)?.filter(|it| it.len() >= MIN_COPY_BYTES);
+                    let content =
+                        self.cached(blob)?.filter(|content| content.len() >= MIN_COPY_BYTES);
                     found.extend(content.map(|content| (content, checkout.tree_path(&path))));
                 }
             }
@@ -322,8 +311,11 @@ fn plaintext_path<'p>(checkout: &Checkout, name: &'p [u8]) -> Option<&'p [u8]> {
 /// The entry of [`Plaintexts`] for a secret with these versions, the preferred one first. If none is cached, an
 /// existing plaintext stays, because the mail server may need it.
 fn choose(cache: &SecretCache, versions: [Option<Oid>; 2], is_placed: bool) -> Option<Option<Oid>> {
-    let cached = versions.into_iter().flatten().find(|blob| cache.has(*blob));
-    (cached.is_some() || is_placed && versions != [None, None]).then_some(cached)
+    if let Some(cached) = versions.into_iter().flatten().find(|blob| cache.has(*blob)) {
+        return Some(Some(cached));
+    }
+    let is_still_secret = versions.iter().any(Option::is_some);
+    if is_placed && is_still_secret { Some(None) } else { None }
 }
 
 /// A symbolic link is never a secret.
@@ -332,18 +324,18 @@ fn blob_of(version: Option<&FileVersion>) -> Option<Oid> {
 }
 
 fn blob_on_disk(root: &Path, path: &[u8]) -> Result<Option<Oid>, Error> {
-    let Some(metadata) = disk::file_at(root, path)? else { return Ok(None) };
-    Ok(blob_of(disk::version(&disk::join(root, path), &metadata)?.as_ref()))
+    Ok(blob_of(disk::version_at(root, path)?.as_ref()))
 }
 
 fn is_in_index(index: &Index, path: &[u8]) -> bool {
-    let file = disk::join("".as_ref(), path);
-    !path.is_empty() && (0..=3).any(|stage| index.get_path(&file, stage).is_some())
+    let file = disk::as_path(path);
+    !path.is_empty() && (0..=3).any(|stage| index.get_path(file, stage).is_some())
 }
 
 /// Whether a file has this content, and the permissions of a plaintext.
 fn is_intact(root: &Path, path: &[u8], content: &[u8]) -> Result<bool, Error> {
     let is_private = disk::file_at(root, path)?
         .is_some_and(|found| found.is_file() && found.mode() & 0o7777 == PLAINTEXT_MODE);
-    Ok(is_private && disk::content(&disk::join(root, path), FILE).is_ok_and(|it| it == content))
+    Ok(is_private
+        && disk::content(&disk::join(root, path), FILE).is_ok_and(|found| found == content))
 }

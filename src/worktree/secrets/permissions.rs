@@ -22,9 +22,6 @@ const MAX_LISTED: usize = 3;
 impl TreeSecrets<'_> {
     /// Restricts the committed private keys that eccfg has not written itself. Their group and ACL keep their access,
     /// because a running mail server may depend on it.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if a repository cannot be read.
     pub fn restrict_private_keys(&self) -> Result<(), Error> {
         let tree = &self.working_copy.paths.tree;
         let mut keys = self.working_copy.tracked_files()?;
@@ -40,9 +37,6 @@ impl TreeSecrets<'_> {
     }
 
     /// Fails if the current user cannot read the history. libgit2 would report its objects as missing.
-    ///
-    /// # Errors
-    /// [`Error::PrivateHistory`].
     pub fn ensure_history_access(&self) -> Result<(), Error> {
         match eaccess(&objects(&self.working_copy.checkouts[0]), AccessFlags::X_OK) {
             Err(nix::Error::EACCES) => {

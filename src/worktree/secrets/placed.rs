@@ -82,7 +82,9 @@ fn with_section(text: &[u8], paths: &PlacedPaths) -> Vec<u8> {
         }
     }
     if !paths.is_empty() {
-        result.extend(result.last().is_some_and(|&last| last != b'\n').then_some(b'\n'));
+        if !result.is_empty() && !result.ends_with(b"\n") {
+            result.push(b'\n');
+        }
         result.extend(BEGIN);
         result.extend(paths.iter().flat_map(|path| pattern(path)));
         result.extend(END);

@@ -21,14 +21,18 @@ impl TreeSecrets<'_> {
     pub(crate) fn withhold_edits(
         &self,
         checkout: &Checkout,
-        [base, upstream]: [&TreeFiles; 2],
+        base: &TreeFiles,
+        upstream: &TreeFiles,
         scanned: &mut ScannedTree,
     ) {
         for (name, version) in upstream {
             if let Some(path) = plaintext_path(checkout, name)
                 && !base.contains_key(name)
                 && !upstream.contains_key(path)
-                && scanned.tracked.get(path).is_some_and(|it| Some(&it.version) != base.get(path))
+                && scanned
+                    .tracked
+                    .get(path)
+                    .is_some_and(|file| Some(&file.version) != base.get(path))
                 && blob_of(Some(version)).is_some_and(|blob| self.cache().has(blob))
             {
                 scanned.tracked.remove(path);
@@ -49,10 +53,11 @@ impl TreeSecrets<'_> {
         let names = merged.keys().chain(plan.upstream.keys());
         let paths = names.filter_map(|name| plaintext_path(checkout, name));
         let paths: BTreeSet<&[u8]> =
-            paths.chain(scanned.plaintexts.iter().map(|it| &it[..])).collect();
+            paths.chain(scanned.plaintexts.iter().map(Vec::as_slice)).collect();
         if paths.is_empty() {
             return Ok(planned);
         }
+
         let tree = &self.working_copy.paths.tree;
         let placed = self.placed(checkout)?;
         let root = checkout.root_in(tree);
@@ -95,7 +100,8 @@ impl CheckoutPlan {
     /// Whether the old or the new tree has anything to do with secrets.
     pub(crate) fn involves_secrets(&self) -> bool {
         let mut names = self.base.keys().chain(self.merged.files.keys());
-        !self.scanned.plaintexts.is_empty() || names.any(|it| secret_path::decrypted(it).is_some())
+        !self.scanned.plaintexts.is_empty()
+            || names.any(|name| secret_path::decrypted(name).is_some())
     }
 
     /// The paths of the plaintexts in the new tree.

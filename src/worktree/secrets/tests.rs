@@ -50,7 +50,7 @@ impl Tree {
         let repository = &self.working_copy.checkouts[0].repository;
         let store = |&(path, content): &(&str, &str)| {
             let id = repository.blob(content.as_bytes()).unwrap();
-            if let Some(name) = content.strip_prefix('<').and_then(|it| it.strip_suffix('>')) {
+            if let Some(name) = content.strip_prefix('<').and_then(|rest| rest.strip_suffix('>')) {
                 let cache = self.working_copy.secrets().cache();
                 cache.insert(id, format!("plaintext {name}").as_bytes()).unwrap();
             }
@@ -224,7 +224,10 @@ fn private_keys_and_the_history_are_restricted_in_new_and_existing_working_copie
     tree.update(&[("a", KEY), ("b", KEY)]);
     let objects = tree.working_copy.checkouts[0].repository.path().join("objects");
     let assert_restricted = |modes: [u32; 2]| {
-        assert_eq!(["a", "b"].map(|it| tree.path(it).metadata().unwrap().mode() & 0o777), modes);
+        assert_eq!(
+            ["a", "b"].map(|name| tree.path(name).metadata().unwrap().mode() & 0o777),
+            modes
+        );
         assert_eq!(objects.metadata().unwrap().mode() & 0o777, 0o700);
     };
     assert_restricted([0o600, 0o600]);

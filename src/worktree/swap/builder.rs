@@ -32,8 +32,8 @@ pub struct TreeBuilder<'a> {
     scanned: &'a ScannedTree,
     /// The directories created so far, relative to `new`.
     directories: BTreeSet<Vec<u8>>,
-    /// The source and target directories of the last link.
-    linked: [LastDirectory<'a>; 2],
+    last_source: LastDirectory<'a>,
+    last_target: LastDirectory<'a>,
 }
 
 impl<'a> TreeBuilder<'a> {
@@ -44,15 +44,23 @@ impl<'a> TreeBuilder<'a> {
         new: &'a Path,
         scanned: &'a ScannedTree,
     ) -> Self {
-        let linked = [old, new].map(LastDirectory::below);
-        Self { repository, old, new, scanned, directories: BTreeSet::new(), linked }
+        Self {
+            repository,
+            old,
+            new,
+            scanned,
+            directories: BTreeSet::new(),
+            last_source: LastDirectory::below(old),
+            last_target: LastDirectory::below(new),
+        }
     }
 
     /// Puts `files`, `plaintexts` and all untracked files into the new tree. Returns the on-disk state of `files`.
     pub fn build(
         mut self,
         files: &TreeFiles,
-        (plaintexts, cache): (&Plaintexts, &SecretCache),
+        plaintexts: &Plaintexts,
+        cache: &SecretCache,
     ) -> Result<BTreeMap<Vec<u8>, ScannedFile>, Error> {
         self.create_directory(b"")?;
         let mut placed = self.link_unchanged(files)?;
@@ -69,7 +77,9 @@ impl<'a> TreeBuilder<'a> {
             }
         }
         for path in self.empty_directories(files) {
-            if !parent_directories(path).chain([&path[..]]).any(|it| plaintexts.contains_key(it)) {
+            let is_replaced = plaintexts.contains_key(path)
+                || parent_directories(path).any(|parent| plaintexts.contains_key(parent));
+            if !is_replaced {
                 self.create_directory(path)?;
             }
         }
@@ -113,10 +123,10 @@ impl<'a> TreeBuilder<'a> {
 
     /// Writes the files that are new or have changed.
     fn write_changed(&mut self, files: &TreeFiles) -> Result<Vec<(Vec<u8>, ScannedFile)>, Error> {
-        let is_new = |&(path, &version): &(&Vec<u8>, &FileVersion)| {
-            self.in_old_tree(path, version).is_none()
-        };
-        let new: Vec<(&Vec<u8>, &FileVersion)> = files.iter().filter(is_new).collect();
+        let new: Vec<(&Vec<u8>, &FileVersion)> = files
+            .iter()
+            .filter(|(path, version)| self.in_old_tree(path, **version).is_none())
+            .collect();
         thread::scope(|scope| {
             let mut writer = ParallelWriter::start(scope, new.len());
             for (path, &version) in new {
@@ -138,8 +148,10 @@ impl<'a> TreeBuilder<'a> {
 
     fn link(&mut self, path: &[u8]) -> Result<(), Error> {
         self.create_parents(path)?;
-        let [from, to] = &mut self.linked;
-        if let (Some((from, name)), Some((to, _))) = (from.of(path), to.of(path))
+        let source = self.last_source.of(path);
+        let target = self.last_target.of(path);
+        if let Some((from, name)) = source
+            && let Some((to, _)) = target
             && linkat(from, name, to, name, AtFlags::empty()).is_ok()
         {
             return Ok(());
@@ -204,6 +216,8 @@ impl<'a> TreeBuilder<'a> {
                 return Err(Error::file(&new)(error));
             }
         }
+
+        // This cannot wait for the other metadata, because files inherit the default ACL only when they are created.
         extended_attributes::copy_inherited(&disk::join(self.old, path), &new);
         self.directories.insert(path.to_owned());
         Ok(())
@@ -243,7 +257,8 @@ fn copy(old: &Path, new: &Path) -> io::Result<()> {
     if !metadata.is_file() {
         return Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
-            "cannot copy a special file that belongs to another user; move it out of the working copy",
+            "cannot copy a special file that belongs to another user; move it out of \
+             the working copy",
         ));
     }
     fs::copy(old, new)?;

@@ -6,13 +6,12 @@ use std::{env, io};
 
 use ecconfigd_base::files::{mount_id, mount_points_below};
 use nix::sys::statfs::{NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC, statfs};
-use nix::unistd::syncfs;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use tempfile::tempdir_in;
 
-use crate::Error;
 use crate::paths::WorkingCopyPaths;
+use crate::{Error, disk};
 
 pub fn exchange_files(one: &Path, other: &Path) -> io::Result<()> {
     renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(io::Error::from)
@@ -23,7 +22,9 @@ pub fn exchange_files(one: &Path, other: &Path) -> io::Result<()> {
 pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let new = &paths.other_tree;
     let tree = &paths.tree;
-    sync_file_system(new)?;
+    // Otherwise a power failure could keep the swap but lose the content of the new files. This also covers git's
+    // metadata and objects.
+    disk::sync_file_system(new)?;
     match renameat_with(CWD, new, CWD, tree, RenameFlags::EXCHANGE) {
         Ok(()) => Ok(()),
         Err(Errno::NOENT) => fs::rename(new, tree).map_err(Error::file(tree)),
@@ -55,9 +56,6 @@ pub enum ExchangeSupport {
 
 /// Finds out whether the tree can be swapped, without writing anywhere near it. The swap is tried in a temporary
 /// directory on the same type of file system.
-///
-/// # Errors
-/// [`Error::File`] if the tree or the table of mounts cannot be read.
 pub fn test_exchange(paths: &WorkingCopyPaths) -> Result<ExchangeSupport, Error> {
     let tree = &paths.tree;
     let mount_of =
@@ -69,10 +67,12 @@ pub fn test_exchange(paths: &WorkingCopyPaths) -> Result<ExchangeSupport, Error>
         Err(error @ Error::MountInTree { .. }) => return Ok(ExchangeSupport::Unsupported(error)),
         other => other?,
     }
+
     let kind = statfs(tree).map_err(|errno| Error::file(tree)(errno.into()))?.filesystem_type();
     if kind == NFS_SUPER_MAGIC {
         return Ok(ExchangeSupport::Unsupported(exchange_error(tree, Errno::INVAL)));
     }
+
     // An overlay can swap new directories even if it cannot swap those of its image.
     let is_alike = |directory: &PathBuf| {
         kind != OVERLAYFS_SUPER_MAGIC
@@ -101,13 +101,7 @@ pub fn ensure_no_mount_points(tree: &Path) -> Result<(), Error> {
     }
 }
 
-/// Makes the swap durable.
+/// Makes the swap durable. Without that, a power failure could bring back the old tree after its files were deleted.
 pub fn sync_exchange(paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let parent = paths.parent();
-    File::open(parent).and_then(|parent| parent.sync_all()).map_err(Error::file(parent))
-}
-
-pub fn sync_file_system(tree: &Path) -> Result<(), Error> {
-    let directory = File::open(tree).map_err(Error::file(tree))?;
-    syncfs(directory).map_err(|errno| Error::file(tree)(errno.into()))
+    disk::sync(paths.parent())
 }

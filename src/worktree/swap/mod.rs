@@ -23,11 +23,14 @@ use ecconfigd_api::NodeFailure;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
+use self::plan::UpdatePlan;
 use self::single_file::FileSwap;
 use crate::recover::remove_tree::remove_tree;
 use crate::{Error, FileStatus, MergeConflict, MergeStrategy, NewEdit, SavedEdits, WorkingCopy};
 
 /// Updates a locked working copy atomically, and recovers from interrupted updates.
+///
+/// Without the lock, another eccfg would take an update in progress for an interrupted one, and undo it.
 pub struct Updater<'a> {
     pub(crate) working_copy: &'a mut WorkingCopy,
 }
@@ -63,36 +66,23 @@ impl Updater<'_> {
         let working_copy = &*self.working_copy;
         let mut plan = working_copy.plan(targets, MergeStrategy::Abort)?;
         let mut edits = edits.to_vec();
-        for conflict in plan.conflicts.drain(..) {
-            // After a rename, the local file has another path.
-            let local = conflict.local.as_ref().map(|(path, _)| path.as_slice());
-            for path in local.into_iter().chain([conflict.path()]) {
-                let (number, inner) = working_copy.locate_index(path);
-                edits.push(NewEdit {
-                    path: path.to_vec(),
-                    earlier: plan.checkouts[number].upstream.get(inner).copied(),
-                });
-            }
-        }
+        edits.extend(take_conflicts(working_copy, &mut plan));
         for edit in &edits {
-            let (number, path) = working_copy.locate_index(&edit.path);
-            let part = &mut plan.checkouts[number];
-            part.merged.conflicts.clear();
-            part.merged.files.remove(path);
-            let upstream = part.upstream.get(path);
-            let version =
-                if upstream == part.base.get(path) { edit.earlier } else { upstream.copied() };
-            part.merged.files.extend(version.map(|version| (path.to_vec(), version)));
-            part.omitted.extend(part.scanned.untracked.remove_entry(path));
+            leave_out(working_copy, &mut plan, edit);
         }
 
+        // Saved before the swap, because the replaced tree is deleted with the edits in it.
         let paths: BTreeSet<Vec<u8>> = edits.into_iter().map(|edit| edit.path).collect();
         let mut saved =
-            (!paths.is_empty()).then(|| SavedEdits::save(working_copy, paths)).transpose()?;
+            if paths.is_empty() { None } else { Some(SavedEdits::save(working_copy, paths)?) };
         let generation = working_copy.generation;
         let outcome = self.apply(plan, validators).map(UpdateOutcome::Updated);
         let outcome = self.undo_if_rejected(outcome);
-        if let Some(unused) = saved.take_if(|_| self.working_copy.generation == generation) {
+
+        // An error can also follow the swap, so only the generation shows whether the edits are still in the tree.
+        if self.working_copy.generation == generation
+            && let Some(unused) = saved.take()
+        {
             // Copies that stay do no harm.
             let _ = remove_tree(&unused.directory);
         }
@@ -105,6 +95,7 @@ impl Updater<'_> {
     ) -> Result<UpdateOutcome, Error> {
         match outcome {
             Err(Error::Rejected(cause)) => {
+                // Called separately, because `finish_revert` would only log that the rejected files are still live.
                 self.undo_trial()?;
                 let set_aside = self.finish_revert();
                 Ok(UpdateOutcome::Rejected { cause, set_aside })
@@ -120,11 +111,14 @@ impl Updater<'_> {
         validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
         self.ensure_recovered()?;
+
+        // A switch to another subcluster needs a new generation, which records the name.
         if !self.working_copy.is_moving
             && let Some(updated) = FileSwap::update(self.working_copy, targets, validators)?
         {
             return Ok(UpdateOutcome::Updated(updated));
         }
+
         let plan = self.working_copy.plan(targets, strategy)?;
         let has_conflicts = !plan.conflicts.is_empty();
         if strategy == MergeStrategy::Abort && has_conflicts {
@@ -134,6 +128,41 @@ impl Updater<'_> {
         let needs_validation = !has_conflicts && !plan.file_statuses(self.working_copy).is_empty();
         let validators = if needs_validation { validators } else { Validators::default() };
         Ok(UpdateOutcome::Updated(self.apply(plan, validators)?))
+    }
+}
+
+/// Converts the conflicts of a plan to edits that the upstream versions replace.
+fn take_conflicts(working_copy: &WorkingCopy, plan: &mut UpdatePlan) -> Vec<NewEdit> {
+    let mut edits = Vec::new();
+    for conflict in plan.conflicts.drain(..) {
+        // After a rename, the local file has another path.
+        let local = conflict.local.as_ref().map(|(path, _)| path.as_slice());
+        for tree_path in local.into_iter().chain([conflict.path()]) {
+            let (number, path) = working_copy.locate_index(tree_path);
+            let earlier = plan.checkouts[number].upstream.get(path).copied();
+            edits.push(NewEdit { path: tree_path.to_vec(), earlier });
+        }
+    }
+    edits
+}
+
+/// Changes the plan so that the new tree does not get this edit.
+fn leave_out(working_copy: &WorkingCopy, plan: &mut UpdatePlan, edit: &NewEdit) {
+    let (number, path) = working_copy.locate_index(&edit.path);
+    let part = &mut plan.checkouts[number];
+    part.merged.conflicts.clear();
+
+    // If the update changes this file too, its earlier version would undo that change.
+    let upstream = part.upstream.get(path);
+    let version = if upstream == part.base.get(path) { edit.earlier } else { upstream.copied() };
+    match version {
+        Some(version) => part.merged.files.insert(path.to_vec(), version),
+        None => part.merged.files.remove(path),
+    };
+
+    // An untracked file is remembered, or it would be carried over as one that was created during the update.
+    if let Some((path, stat)) = part.scanned.untracked.remove_entry(path) {
+        part.omitted.insert(path, stat);
     }
 }
 
@@ -169,9 +198,6 @@ pub struct UpdatedFiles {
 /// Accepts or rejects the new tree before an update is final.
 pub trait TreeValidator {
     /// Validates the tree at this path.
-    ///
-    /// # Errors
-    /// If the tree is rejected.
     fn validate(&self, tree: &Path) -> Result<(), TreeRejection>;
 }
 

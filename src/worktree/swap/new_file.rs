@@ -54,16 +54,18 @@ pub fn create_file(
     replaces: Option<(&Path, &Metadata)>,
 ) -> io::Result<()> {
     let was_restricted = replaces.is_some_and(|(_, before)| before.mode() & OTHERS_READ == 0);
-    let is_restricted = was_restricted || mode != LINK && contains_private_key(content);
+    let is_restricted = was_restricted || (mode != LINK && contains_private_key(content));
     if mode == LINK {
         symlink(OsStr::from_bytes(content), path)?;
     } else {
+        // Restricted from the start, because whoever opens the file before a chmod can still read it afterwards.
         let permissions = if mode == EXECUTABLE { 0o777 } else { 0o666 };
         create_new(path, if is_restricted { permissions & OWNER_ONLY } else { permissions })?
             .write_all(content)?;
     }
     match replaces {
         None => Ok(()),
+        // The file has become a private key, which the old permissions and ACL would expose.
         Some((_, before)) if is_restricted && !was_restricted => copy_owner(path, before).map(drop),
         Some((old, before)) => {
             copy_metadata(path, old, before, with_execute_bits(before.mode(), mode))
@@ -85,17 +87,20 @@ fn create_new(path: &Path, permissions: u32) -> io::Result<File> {
 
 /// Adjusts the execute bits to match a git mode. An executable file gets them wherever it has read permission.
 fn with_execute_bits(permissions: u32, mode: u32) -> u32 {
-    let readers = (permissions & 0o444) >> 2;
-    match mode == EXECUTABLE {
-        true if permissions & 0o100 == 0 => permissions | readers,
-        true => permissions,
-        false => permissions & !0o111,
+    if mode != EXECUTABLE {
+        return permissions & !0o111;
     }
+    if permissions & libc::S_IXUSR != 0 {
+        return permissions;
+    }
+    let execute_for_readers = (permissions & 0o444) >> 2;
+    permissions | execute_for_readers
 }
 
 /// Sets the permissions to `mode`, and copies the owner and extended attributes from `old`, whose metadata is `before`.
 /// Links have no permissions, and their targets are not touched.
 pub fn copy_metadata(path: &Path, old: &Path, before: &Metadata, mode: u32) -> io::Result<()> {
+    // The mode is set last, because changing the owner or the ACL can alter it.
     let current = copy_owner(path, before)?;
     extended_attributes::copy(old, path);
     if current.is_symlink() || current.mode() & 0o7777 == mode & 0o7777 {
@@ -143,13 +148,17 @@ impl ParallelWriter {
         let (result_sender, results) = mpsc::channel();
         let (jobs, queue) = mpsc::sync_channel(MAX_QUEUED_FILES);
         let queue = Arc::new(Mutex::new(queue));
-        let start = |_: &usize| {
-            let queue = queue.clone();
-            let result_sender = result_sender.clone();
-            Builder::new().spawn_scoped(scope, move || write_queued(&queue, &result_sender)).is_ok()
-        };
+        let mut has_thread = false;
+        if threads > 1 {
+            for _ in 0..threads {
+                let queue = queue.clone();
+                let result_sender = result_sender.clone();
+                let write = move || write_queued(&queue, &result_sender);
+                has_thread |= Builder::new().spawn_scoped(scope, write).is_ok();
+            }
+        }
         // If no thread can be spawned, the calling thread writes the files.
-        let jobs = (threads > 1 && (0..threads).filter(start).count() > 0).then_some(jobs);
+        let jobs = has_thread.then_some(jobs);
         Self { jobs, results, written: Vec::with_capacity(files) }
     }
 
@@ -167,6 +176,7 @@ impl ParallelWriter {
 
     /// Waits until all files are written, and returns the first failure.
     pub fn finish(mut self) -> Result<Vec<(Vec<u8>, ScannedFile)>, Error> {
+        // The threads, and so the loop below, end only when the queue is closed.
         drop(self.jobs);
         for (path, result) in self.results {
             self.written.push((path, result?));
@@ -178,6 +188,7 @@ impl ParallelWriter {
 /// Writes queued files until the queue is closed or a file cannot be written.
 fn write_queued(queue: &Mutex<Receiver<Job>>, results: &Sender<JobResult>) {
     loop {
+        // The lock ends with this statement. In a `while let`, it would be held during the write.
         let next = queue.lock().recv();
         let Ok((path, file)) = next else { return };
         let result = file.write();

@@ -51,15 +51,15 @@ impl WorkingCopy {
     /// # Errors
     /// If something in the tree is in the way, or [`Error::File`] or [`Error::Git`] if the tree cannot be read.
     pub fn plan(&self, targets: &[Oid], strategy: MergeStrategy) -> Result<UpdatePlan, Error> {
-        let plans: Vec<CheckoutPlan> = (self.checkouts.iter().zip(targets))
-            .map(|(checkout, &target)| self.plan_checkout(checkout, target, strategy))
-            .collect::<Result<_, _>>()?;
-        let conflicts_of = |(checkout, plan): (&Checkout, &CheckoutPlan)| {
-            let prefix = checkout.prefix.as_bytes();
-            let conflicts = plan.merged.conflicts.iter().cloned();
-            conflicts.map(|conflict| conflict.with_prefix(prefix)).collect::<Vec<_>>()
-        };
-        let conflicts = self.checkouts.iter().zip(&plans).flat_map(conflicts_of).collect();
+        let mut plans = Vec::new();
+        let mut conflicts = Vec::new();
+        for (checkout, &target) in self.checkouts.iter().zip(targets) {
+            let plan = self.plan_checkout(checkout, target, strategy)?;
+            for conflict in &plan.merged.conflicts {
+                conflicts.push(conflict.clone().with_prefix(checkout.prefix.as_bytes()));
+            }
+            plans.push(plan);
+        }
         Ok(UpdatePlan { checkouts: plans, conflicts })
     }
 
@@ -73,16 +73,22 @@ impl WorkingCopy {
         let base = checkout.files(head)?;
         let upstream = checkout.files(Some(target))?;
         ensure_safe_paths(checkout, &upstream)?;
+
         let index = checkout.index(self.generation)?;
         let mut scanned = timed(format_args!("scan the files of {}", checkout.subcluster), || {
             checkout.scan(&self.paths.tree, self.generation, &base, &index)
         })?;
         drop(index);
-        self.secrets().withhold_edits(checkout, [&base, &upstream], &mut scanned);
+
+        // This comes first, because `local_files` would store those plaintexts in the repository.
+        self.secrets().withhold_edits(checkout, &base, &upstream, &mut scanned);
         let local_files = local_files(self, checkout, &base, &upstream, &mut scanned)?;
+
         let tree = |files: &TreeFiles| write_tree(&checkout.repository, files);
-        let base_tree =
-            head.map_or_else(|| Ok(tree(&TreeFiles::new())?), |id| checkout.tree(id))?;
+        let base_tree = match head {
+            Some(head) => checkout.tree(head)?,
+            None => tree(&TreeFiles::new())?,
+        };
         let local_tree = if local_files == base { base_tree } else { tree(&local_files)? };
         let trees = [base_tree, local_tree, checkout.tree(target)?];
         let merged = timed(format_args!("merge into {target}"), || {
@@ -92,6 +98,7 @@ impl WorkingCopy {
                 merge(&checkout.repository, trees, strategy).map_err(Error::from)
             }
         })?;
+
         let plaintexts = Plaintexts::new();
         let mut plan = CheckoutPlan {
             target,
@@ -104,6 +111,8 @@ impl WorkingCopy {
             merged,
             plaintexts,
         };
+
+        // An update that aborts reports its conflicts, which an error from here would hide.
         if strategy != MergeStrategy::Abort || plan.merged.conflicts.is_empty() {
             ensure_no_file_directory_conflict(
                 &self.paths.tree,
@@ -225,7 +234,7 @@ fn ensure_safe_paths(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Er
 
 /// Stores every changed file in the repository and returns the local side of the merge: the tracked files on disk,
 /// plus untracked files that collide with `upstream`. The colliding files are also marked as tracked in `scanned`.
-pub fn local_files(
+fn local_files(
     working_copy: &WorkingCopy,
     checkout: &Checkout,
     base: &TreeFiles,
@@ -239,6 +248,7 @@ pub fn local_files(
             file.version = disk::store_blob(&checkout.repository, &on_disk, file.version.mode)?;
         }
     }
+
     let untracked = std::mem::take(&mut scanned.untracked).into_iter();
     let (overlapping, others): (BTreeMap<_, _>, _) =
         untracked.partition(|(path, _)| !is_git_internal(path) && overlaps(path, upstream));

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{DirBuilder, File, Metadata, OpenOptions};
 use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::secret_path;
@@ -19,7 +19,7 @@ use nix::sys::stat::Mode;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::builder::duplicate;
-use super::new_file::{NewFile, OWNER_ONLY};
+use super::new_file::NewFile;
 use crate::generation::Generation;
 use crate::recover::concurrent_edits;
 use crate::recover::intent::{SingleFileChange, UpdateIntent};
@@ -30,6 +30,12 @@ use crate::{
     Checkout, Error, FileStatus, TreeValidator, UpdatedFiles, Validators, WorkingCopy,
     WorkingCopyPaths, disk,
 };
+
+#[derive(PartialEq, Eq)]
+enum TrialSwap {
+    Start,
+    Restore,
+}
 
 /// Swaps one file in a locked working copy.
 pub struct FileSwap<'a> {
@@ -56,8 +62,8 @@ impl<'a> FileSwap<'a> {
         targets: &[Oid],
         validators: Validators<'_>,
     ) -> Result<Option<UpdatedFiles>, Error> {
-        let change = single_change(working_copy, targets)?;
-        change.map_or(Ok(None), |change| Self::new(working_copy, change).apply(validators))
+        let Some(change) = single_change(working_copy, targets)? else { return Ok(None) };
+        Self::new(working_copy, change).apply(validators)
     }
 
     fn apply(&self, validators: Validators<'_>) -> Result<Option<UpdatedFiles>, Error> {
@@ -66,24 +72,29 @@ impl<'a> FileSwap<'a> {
         {
             return Ok(None);
         }
+
         let is_trial = !validators.live.is_empty();
         let exchanged = timed("swap one file", || self.exchange_file(is_trial));
         let Ok(Some(directory)) = exchanged else {
             // Fall back to a full swap, which reports the problem if it is also affected.
-            exchanged
-                .inspect_err(|error| tracing::debug!("cannot swap the single file: {error}"))
-                .ok();
+            if let Err(error) = exchanged {
+                tracing::debug!("cannot swap the single file: {error}");
+            }
             UpdateIntent::clear(self.paths)?;
             discard_other_tree(self.paths)?;
             return Ok(None);
         };
+
         let (generation, repository) = self.git_state();
         // The swap must be durable before anything on disk records it as done.
         directory.sync_all().map_err(Error::file(&self.paths.tree))?;
         if is_trial {
             validators.validate_live(&self.paths.tree)?;
+            // From here on, a recovery finishes the update instead of undoing it.
             UpdateIntent::SingleFile(generation, self.change.clone()).write(self.paths)?;
         }
+
+        // Git's metadata changes only now, because undoing a trial restores nothing but the file.
         generation.install_index(repository)?;
         generation.install_head(repository)?;
         let set_aside = timed("check for a concurrent edit", || self.carry_over_edit())?;
@@ -100,18 +111,21 @@ impl<'a> FileSwap<'a> {
             return Ok(None);
         }
         let Some(metadata) = self.unchanged_file()? else { return Ok(None) };
+
+        // The index and the head are written before the swap, so that a full disk fails while nothing has changed.
         let new = self.write_new_file(metadata)?;
         let (generation, repository) = self.git_state();
         self.prepare_index()?;
         generation.prepare_head(repository, self.change.target)?;
         if is_trial {
-            self.write_trial(false)?
+            self.write_trial(TrialSwap::Start)?;
         } else {
-            UpdateIntent::SingleFile(generation, self.change.clone()).write(self.paths)?
+            UpdateIntent::SingleFile(generation, self.change.clone()).write(self.paths)?;
         }
+
         // The directory may have been moved while waiting for the disk.
         let Some(directory) = self.open_directory()? else { return Ok(None) };
-        let name = disk::join("".as_ref(), &self.change.path);
+        let name = disk::as_path(&self.change.path);
         let name = name.file_name().expect("a file path ends with a name");
         renameat_with(CWD, &new, &directory, name, RenameFlags::EXCHANGE)
             .map_err(|errno| Error::file(&new)(errno.into()))?;
@@ -142,7 +156,7 @@ impl<'a> FileSwap<'a> {
         if let Some(index) = self.checkout.plain_index(generation) {
             return Ok(index.contains(path));
         }
-        Ok(self.checkout.index(generation)?.get_path(&disk::join("".as_ref(), path), 0).is_some())
+        Ok(self.checkout.index(generation)?.get_path(disk::as_path(path), 0).is_some())
     }
 
     /// Opens the file's directory without following links, so that concurrent changes cannot redirect the swap.
@@ -172,11 +186,11 @@ impl<'a> FileSwap<'a> {
         discard_other_tree(self.paths)?;
         let file = self.spare_file();
         let directory = file.parent().expect("every file in a tree has a parent");
-        create_private_directory(directory)?;
+        disk::create_private_directory(directory)?;
         let content = self.checkout.repository.find_blob(self.change.after.id)?.content().to_vec();
         let replaces = Some((self.file_on_disk(), metadata));
         NewFile { file: file.clone(), version: self.change.after, content, replaces }.write()?;
-        sync(&file)?;
+        disk::sync(&file)?;
         Ok(file)
     }
 
@@ -268,7 +282,8 @@ impl<'a> FileSwap<'a> {
     }
 
     /// Records the intent to swap the spare file into the tree, either to start a trial or to undo one.
-    fn write_trial(&self, is_restore: bool) -> Result<(), Error> {
+    fn write_trial(&self, swap: TrialSwap) -> Result<(), Error> {
+        let is_restore = swap == TrialSwap::Restore;
         let (generation, _) = self.git_state();
         let spare_inode = self.spare_inode()?.unwrap_or_default();
         let change = self.change.clone();
@@ -280,19 +295,27 @@ impl<'a> FileSwap<'a> {
     pub fn undo_trial(&self, spare_inode: u64, is_restore: bool) -> Result<bool, Error> {
         let Some(inode) = self.spare_inode()? else { return Ok(is_restore) };
         let is_exchanged = inode != spare_inode;
-        if is_exchanged == is_restore {
-            return Ok(is_restore);
-        }
         if is_restore {
-            return self.restore_old_file().map(|()| true);
+            // A second swap would bring the rejected file back.
+            if !is_exchanged {
+                self.restore_old_file()?;
+            }
+            return Ok(true);
         }
+        if !is_exchanged {
+            return Ok(false);
+        }
+
         let target = self.working_copy.head(self.checkout)?;
         let before = self.change.after;
         let after = self.change.before;
         let inverse = SingleFileChange { before, after, target, ..self.change.clone() };
         let inverse = Self::new(self.working_copy, inverse);
-        inverse.write_trial(true)?;
-        inverse.restore_old_file().map(|()| true)
+        // Written first. After the swap back, the trial's record would look as if nothing had been swapped, and an edit
+        // that was made during the trial would be deleted with the spare file.
+        inverse.write_trial(TrialSwap::Restore)?;
+        inverse.restore_old_file()?;
+        Ok(true)
     }
 
     fn restore_old_file(&self) -> Result<(), Error> {
@@ -307,6 +330,8 @@ impl<'a> FileSwap<'a> {
             renamed => renamed,
         };
         renamed.map_err(|errno| Error::file(&old)(errno.into()))?;
+
+        // Otherwise a power failure could bring the rejected file back after the record has been deleted.
         directory.sync_all().map_err(Error::file(&self.paths.tree))
     }
 
@@ -322,9 +347,12 @@ fn single_change(
     targets: &[Oid],
 ) -> Result<Option<SingleFileChange>, Error> {
     let heads = working_copy.heads()?;
-    let mut moved = (0..working_copy.checkouts.len()).filter(|&n| heads[n] != Some(targets[n]));
+    let mut moved =
+        (0..working_copy.checkouts.len()).filter(|&number| heads[number] != Some(targets[number]));
     let (Some(number), None) = (moved.next(), moved.next()) else { return Ok(None) };
-    let (Some(head), target) = (heads[number], targets[number]) else { return Ok(None) };
+    let Some(head) = heads[number] else { return Ok(None) };
+    let target = targets[number];
+
     let checkout = &working_copy.checkouts[number];
     let trees = [checkout.tree(head)?, checkout.tree(target)?];
     let mut changed = difference(&checkout.repository, trees)?.into_iter();
@@ -334,14 +362,4 @@ fn single_change(
     let is_regular =
         !before.is_link() && !after.is_link() && secret_path::decrypted(&path).is_none();
     Ok(is_regular.then_some(SingleFileChange { checkout: number, path, before, after, target }))
-}
-
-/// Creates a directory and its parents, accessible only to their owner.
-pub fn create_private_directory(directory: &Path) -> Result<(), Error> {
-    let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
-    created.map_err(Error::file(directory))
-}
-
-fn sync(path: &Path) -> Result<(), Error> {
-    File::open(path).and_then(|opened| opened.sync_all()).map_err(Error::file(path))
 }

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use git2::Oid;
 
-use super::exchange::{ensure_no_mount_points, exchange_trees, sync_exchange, sync_file_system};
+use super::exchange::{ensure_no_mount_points, exchange_trees, sync_exchange};
 use super::plan::CheckoutPlan;
-use super::single_file::create_private_directory;
+use crate::disk::{create_private_directory, sync_file_system};
 use crate::generation::Generation;
 use crate::paths::remove_file;
 use crate::recover::intent::UpdateIntent;
@@ -36,9 +36,6 @@ impl<'a> Standby<'a> {
     }
 
     /// Builds the update to `targets`, unless that has been done or local edits conflict with it.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree cannot be read or written.
     pub fn prepare(&mut self, targets: &[Oid]) -> Result<(), Error> {
         if self.working_copy.is_moving || self.working_copy.has_standby(targets)? {
             return Ok(());
@@ -49,6 +46,7 @@ impl<'a> Standby<'a> {
         if !plan.conflicts.is_empty() {
             return Ok(());
         }
+
         let paths = &self.working_copy.paths;
         ensure_no_mount_points(&paths.tree)?;
         let directory = paths.standby();
@@ -61,15 +59,14 @@ impl<'a> Standby<'a> {
         let seen = plan.checkouts.iter().map(CheckoutPlan::scanned_files).collect();
         let intent = UpdateIntent::Trees { generation, seen };
         fs::write(directory.join(INTENT), intent.to_json()).map_err(Error::file(&directory))?;
+
+        // Otherwise a power failure could keep the label but lose files, and a revert would install what is left.
         sync_file_system(&directory)?;
         fs::write(directory.join(LABEL), self.working_copy.label(targets)?)
             .map_err(Error::file(&directory))
     }
 
     /// Applies the prepared update. `None` if there is none from the checked-out commits to `targets`.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the trees cannot be read or swapped.
     pub fn apply(&mut self, targets: &[Oid]) -> Result<Option<UpdatedFiles>, Error> {
         self.updater().ensure_recovered()?;
         if self.working_copy.is_moving || !self.working_copy.has_standby(targets)? {
@@ -79,11 +76,15 @@ impl<'a> Standby<'a> {
         let paths = &self.working_copy.paths;
         ensure_no_mount_points(&paths.tree)?;
         discard_other_tree(paths)?;
+
+        // The label goes first, or a crash would leave it on a standby that lacks some of its parts.
         remove_file(&paths.standby().join(LABEL))?;
         for part in self.parts() {
             remove_tree(&part.in_use)?;
             rename(&part.parked, &part.in_use)?;
         }
+
+        // As in any update, the record precedes the swap. `exchange_trees` syncs it along with the tree.
         rename(&paths.standby().join(INTENT), &paths.intent())?;
         exchange_trees(paths)?;
         self.working_copy.generation = Some(self.working_copy.next_generation());
@@ -93,9 +94,6 @@ impl<'a> Standby<'a> {
     }
 
     /// Deletes the prepared update, if there is one.
-    ///
-    /// # Errors
-    /// [`Error::File`] if it cannot be deleted.
     pub fn discard(&self) -> Result<(), Error> {
         let directory = self.working_copy.paths.standby();
         remove_file(&directory.join(LABEL))?;
@@ -144,9 +142,6 @@ impl WorkingCopy {
     }
 
     /// Whether the update from the checked-out commits to `targets` has been prepared.
-    ///
-    /// # Errors
-    /// The same as for [`WorkingCopy::head`].
     pub fn has_standby(&self, targets: &[Oid]) -> Result<bool, Error> {
         let stored = fs::read_to_string(self.paths.standby().join(LABEL));
         Ok(stored.ok() == Some(self.label(targets)?))

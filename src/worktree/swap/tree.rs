@@ -67,6 +67,8 @@ impl Updater<'_> {
         let generation = self.working_copy.next_generation();
         let seen: Vec<ScannedFiles> = plans.iter().map(CheckoutPlan::scanned_files).collect();
         let intent = UpdateIntent::Trees { generation, seen: seen.clone() };
+
+        // Git must ignore a new plaintext before it appears, or `git add` could store it.
         self.exclude_plaintexts(plans)?;
         if validators.live.is_empty() {
             self.build_and_exchange(plans, generation, validators.staged, &intent)?;
@@ -76,24 +78,31 @@ impl Updater<'_> {
             let trial = UpdateIntent::Trial { generation, seen, new };
             self.build_and_exchange(plans, generation, validators.staged, &trial)?;
             validators.validate_live(&self.working_copy.paths.tree)?;
+            // From here on, a recovery finishes the update instead of undoing it.
             intent.write(&self.working_copy.paths)?;
         }
         if std::mem::take(&mut self.working_copy.is_moving) {
             self.working_copy.checkouts[0].record_subcluster()?;
         }
+
+        // The replaced tree may have the only copy of an edit, so it and the record stay until that is carried over.
         let set_aside = timed("check for concurrent edits", || self.carry_over_edits(&seen))?;
         UpdateIntent::clear(&self.working_copy.paths)?;
         discard_other_tree(&self.working_copy.paths)?;
+
+        // This drops the patterns that only the replaced tree needed.
         self.exclude_plaintexts(plans)?;
         Ok(set_aside)
     }
 
     /// Makes git ignore the plaintexts of the current tree and of the planned one.
     pub(super) fn exclude_plaintexts(&self, plans: &[CheckoutPlan]) -> Result<(), Error> {
-        let checkouts = self.working_copy.checkouts.iter().zip(plans);
-        checkouts.filter(|(_, plan)| plan.involves_secrets()).try_for_each(|(checkout, plan)| {
-            self.working_copy.secrets().exclude(checkout, plan.plaintext_paths())
-        })
+        for (checkout, plan) in self.working_copy.checkouts.iter().zip(plans) {
+            if plan.involves_secrets() {
+                self.working_copy.secrets().exclude(checkout, plan.plaintext_paths())?;
+            }
+        }
+        Ok(())
     }
 
     /// Builds, validates and swaps in the new tree. On failure, nothing has been swapped.
@@ -104,21 +113,24 @@ impl Updater<'_> {
         validator: Option<&dyn TreeValidator>,
         intent: &UpdateIntent,
     ) -> Result<(), Error> {
-        let exchanged = self
-            .build_tree(plans, generation)
-            .and_then(|()| {
-                validator.map_or(Ok(()), |validator| {
-                    Ok(validator.validate(&self.working_copy.paths.other_tree)?)
-                })
-            })
-            .and_then(|()| intent.write(&self.working_copy.paths))
-            .and_then(|()| timed("swap the trees", || exchange_trees(&self.working_copy.paths)));
-        if let Err(error) = exchanged {
+        let paths = &self.working_copy.paths;
+        let exchange = || {
+            self.build_tree(plans, generation)?;
+            if let Some(validator) = validator {
+                validator.validate(&paths.other_tree)?;
+            }
+            // Without the record, a crash after the swap would lose concurrent edits, and leave a trial's files live.
+            intent.write(paths)?;
+            timed("swap the trees", || exchange_trees(paths))
+        };
+        if let Err(error) = exchange() {
             // The next command retries any cleanup that fails here.
             let _ = discard_other_tree(&self.working_copy.paths);
             let _ = UpdateIntent::clear(&self.working_copy.paths);
             return Err(error);
         }
+
+        // Set before the sync, because the new tree is live even if that fails.
         self.working_copy.generation = Some(generation);
         sync_exchange(&self.working_copy.paths)
     }
@@ -153,7 +165,7 @@ impl Updater<'_> {
             let new = checkout.root_in(new_tree);
             let builder = TreeBuilder::new(&checkout.repository, &old, &new, &plan.scanned);
             timed(format_args!("build the new tree of {}", checkout.subcluster), || {
-                let placed = builder.build(&plan.merged.files, (&plan.plaintexts, &cache))?;
+                let placed = builder.build(&plan.merged.files, &plan.plaintexts, &cache)?;
                 self.write_git_state(checkout, plan, generation, &placed)
             })?;
         }
@@ -175,12 +187,14 @@ impl Updater<'_> {
         let mut index =
             generation.create(repository, plan.target, &tree, &link, &checkout.subcluster)?;
         secrets::placed::write(checkout, generation, &plan.plaintext_paths())?;
+
+        // The new index starts empty, so it has to inherit what `eccfg add` and `eccfg delete` have scheduled.
         let now = wait_for_reliable_stats(placed);
         let conflicting: BTreeSet<&[u8]> = plan.merged.conflicting_paths();
         for (path, &version) in &plan.upstream {
             let is_scheduled_for_deletion = plan.base.contains_key(path)
                 && !placed.contains_key(path)
-                && old_index.get_path(&disk::join("".as_ref(), path), 0).is_none();
+                && old_index.get_path(disk::as_path(path), 0).is_none();
             let is_secret = plan.plaintexts.contains_key(path);
             if !conflicting.contains(&path[..]) && !is_scheduled_for_deletion && !is_secret {
                 index.add(&entry_with_stat(path, version, placed.get(path), now))?;
@@ -189,11 +203,13 @@ impl Updater<'_> {
         for (path, &version) in &plan.merged.files {
             let is_scheduled_for_addition = !plan.upstream.contains_key(path)
                 && !plan.base.contains_key(path)
-                && old_index.get_path(&disk::join("".as_ref(), path), 0).is_some();
+                && old_index.get_path(disk::as_path(path), 0).is_some();
             if is_scheduled_for_addition && !conflicting.contains(&path[..]) {
                 index.add(&index_entry(path.clone(), version, 0))?;
             }
         }
+
+        // Git stores the sides of a conflict as the stages 1 to 3.
         for conflict in &plan.merged.conflicts {
             let sides = [&conflict.base, &conflict.local, &conflict.upstream];
             for (stage, side) in (1..).zip(sides) {
@@ -224,7 +240,8 @@ impl Updater<'_> {
 
     /// The new tree's files at the time of the swap, used to detect edits if the old tree is restored.
     fn new_files(&self, plans: &[CheckoutPlan]) -> Result<Vec<ScannedFiles>, Error> {
-        let new_files = |(checkout, plan): (&Checkout, &CheckoutPlan)| {
+        let mut scanned = Vec::new();
+        for (checkout, plan) in self.working_copy.checkouts.iter().zip(plans) {
             let files = &plan.merged.files;
             let tracked = if *files == plan.upstream {
                 checkout.tree(plan.target)?
@@ -233,9 +250,9 @@ impl Updater<'_> {
             };
             let mut untracked = plan.untracked_files();
             untracked.retain(|path, _| !files.contains_key(path));
-            Ok(ScannedFiles { tracked, untracked })
-        };
-        self.working_copy.checkouts.iter().zip(plans).map(new_files).collect()
+            scanned.push(ScannedFiles { tracked, untracked });
+        }
+        Ok(scanned)
     }
 }
 

@@ -7,7 +7,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -16,10 +16,9 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
 use super::builder::TreeBuilder;
-use super::exchange::{ensure_no_mount_points, exchange_error, sync_file_system};
+use super::exchange::{ensure_no_mount_points, exchange_error};
 use super::plan::CheckoutPlan;
-use super::single_file::create_private_directory;
-use crate::disk::{self, PathState};
+use crate::disk::{self, PathState, create_private_directory, sync_file_system};
 use crate::edit::remove_empty_parents;
 use crate::generation::Generation;
 use crate::recover::concurrent_edits;
@@ -43,6 +42,7 @@ pub fn update(updater: &mut Updater<'_>, plans: &[CheckoutPlan]) -> Result<Vec<V
     }
     updater.working_copy.generation = Some(generation);
 
+    // The remaining steps are the same as after a crash at this point.
     let finished = updater.recover()?;
     updater.exclude_plaintexts(plans)?;
     Ok(finished.set_aside)
@@ -79,6 +79,7 @@ fn stage(
         moves.staged.push(StagedFile { path, inode: metadata.ino() });
     }
 
+    // A recovery moves these files into the tree without checking their content, so they must be durable first.
     sync_file_system(&paths.other_tree)?;
     let seen = plans.iter().map(CheckoutPlan::scanned_files).collect();
     UpdateIntent::InPlace { generation, seen, moves }.write(paths)
@@ -100,14 +101,18 @@ pub fn finish(
 ) -> Result<Vec<Vec<u8>>, Error> {
     let paths = &working_copy.paths;
     // No move may reach the disk before the `.git` file does.
-    File::open(&paths.tree).and_then(|tree| tree.sync_all()).map_err(Error::file(&paths.tree))?;
+    disk::sync(&paths.tree)?;
 
     let mut set_aside = Vec::new();
+
+    // Removals come first, because a removed file may be where a new one needs a directory.
     for path in &moves.removed {
         move_out(paths, path)?;
     }
     for file in &moves.staged {
         let found = disk::file_at(&paths.other_tree, &file.path)?;
+
+        // Another inode is the old file, which an interrupted run has swapped out and which must not be swapped back.
         if found.is_some_and(|found| found.ino() == file.inode) {
             set_aside.extend(make_room(&paths.tree, &file.path)?);
             move_in(paths, &file.path)?;
@@ -119,12 +124,16 @@ pub fn finish(
     for path in &moves.removed {
         remove_empty_parents(&paths.tree, path)?;
     }
+
+    // The caller deletes the record next, after which nothing would repeat a move that a power failure has lost.
     sync_file_system(&paths.tree)?;
     Ok(set_aside)
 }
 
 fn move_out(paths: &WorkingCopyPaths, path: &[u8]) -> Result<(), Error> {
     let removed = paths.removed_files();
+
+    // If an interrupted run has moved the file, whatever is at its path now is new, and must stay.
     let is_pending = matches!(disk::path_state(&removed, path)?, PathState::Free);
     if !is_pending || disk::file_at(&paths.tree, path)?.is_none_or(|found| found.is_dir()) {
         return Ok(());
