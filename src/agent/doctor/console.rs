@@ -58,6 +58,7 @@ pub fn check_console(
         }
         Some(Ok(output)) => output,
     };
+
     let answer = answer_of(output);
     let line = version_line(&answer);
     let result = if is_access_denied(&answer) {
@@ -65,10 +66,11 @@ pub fn check_console(
             check,
             "the console denies access",
             format!(
-                "let {SERVICE} run `{VERSION_REQUEST}`, `config` and `{ANNOUNCE_REQUEST}` without a password"
+                "let {SERVICE} run `{VERSION_REQUEST}`, `config` and \
+                 `{ANNOUNCE_REQUEST}` without a password"
             ),
         )
-    } else if !has_succeeded(output) || line.is_none() && known_product(context).is_some() {
+    } else if !has_succeeded(output) || (line.is_none() && known_product(context).is_some()) {
         DoctorResult::failed(check, "the console does not answer", start_it)
     } else if let Some(line) = line {
         let summary = match Product::of(line) {
@@ -89,31 +91,15 @@ pub fn check_health(
 ) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Health;
     if let Some(line) = configured_command(examination.context, HEALTH_VARIABLE)? {
-        if runs_summary(&line) {
-            let summary = format!("{HEALTH_VARIABLE} polls the console's counters");
-            let fix = format!("unset it, so that the health check is `{VERSION_REQUEST}`");
-            return Ok(DoctorResult::failed(check, summary, fix).with_output(SUMMARY_WARNING));
-        }
-        let summary = format!("{HEALTH_VARIABLE} fails, so a bad update would not be reverted");
-        let failed =
-            DoctorResult::failed(check, summary, "start the mail server, or correct that command");
-        return Ok(
-            match examination
-                .run_configured(HEALTH_VARIABLE, &examination.command(&line, HEALTH_TIMEOUT))
-            {
-                Ok(output) if has_succeeded(&output) => {
-                    DoctorResult::passed(check, format!("{HEALTH_VARIABLE} succeeds"))
-                }
-                Ok(output) => failed.with_output(&answer_of(&output)),
-                Err(NoAnswer(outcome)) => failed.with_output(&outcome),
-            },
-        );
+        return Ok(check_health_command(examination, &line));
     }
     let Some(version) = version.filter(|version| has_succeeded(version)) else {
         return Ok(DoctorResult::unknown(check, format!("needs the console or {HEALTH_VARIABLE}")));
     };
     let line = format!("{CONSOLE_PROGRAM} {MISSING_SOCKET} {VERSION_REQUEST}");
     let without_server = examination.run(&line, &examination.command(&line, HEALTH_TIMEOUT));
+
+    // Once the console has printed a version line, the health check requires one, whatever the exit status.
     let looks_healthy = |output: &Output| {
         has_succeeded(output) && (product_of(output).is_some() || product_of(version).is_none())
     };
@@ -129,6 +115,27 @@ pub fn check_health(
             format!("`{VERSION_REQUEST}` shows whether the mail server is running"),
         )
     })
+}
+
+fn check_health_command(examination: &Examination<'_>, line: &str) -> DoctorResult {
+    let check = DoctorCheck::Health;
+    if runs_summary(line) {
+        let summary = format!("{HEALTH_VARIABLE} polls the console's counters");
+        let fix = format!("unset it, so that the health check is `{VERSION_REQUEST}`");
+        return DoctorResult::failed(check, summary, fix).with_output(SUMMARY_WARNING);
+    }
+
+    let command = examination.command(line, HEALTH_TIMEOUT);
+    let evidence = match examination.run_configured(HEALTH_VARIABLE, &command) {
+        Ok(output) if has_succeeded(&output) => {
+            return DoctorResult::passed(check, format!("{HEALTH_VARIABLE} succeeds"));
+        }
+        Ok(output) => answer_of(&output),
+        Err(NoAnswer(outcome)) => outcome,
+    };
+    let summary = format!("{HEALTH_VARIABLE} fails, so a bad update would not be reverted");
+    let fix = "start the mail server, or correct that command";
+    DoctorResult::failed(check, summary, fix).with_output(&evidence)
 }
 
 pub fn check_process(product: Product) -> DoctorResult {
@@ -163,6 +170,7 @@ pub fn check_reload(examination: &Examination<'_>) -> DoctorResult {
     };
     let request = format!("{CONSOLE_PROGRAM} {RELOAD_REQUEST}");
     examination.keep(&request, "recorded by an earlier update", examination.masker.mask(&answer));
+
     let retry = "run `eccfg pull`, which tries again and shows the error";
     if confirms_reload(&answer) && duravip::is_due(context) {
         DoctorResult::failed(

@@ -70,10 +70,12 @@ pub fn check_files(examination: &Examination<'_>, product: Product) -> Result<Do
     {
         return Ok(result);
     }
+
     let policy = examination.settings.validation.of(&examination.subcluster);
     let mut found = validate_all(site, policy).diagnostics;
     found.retain(|found| found.diagnostic.severity != Severity::Note);
     found.sort_by_key(|found| Reverse(found.diagnostic.severity));
+
     let errors = found.iter().filter(|found| found.diagnostic.severity == Severity::Error).count();
     let warnings = counted(found.len() - errors, "warning");
     let result = if errors == 0 {
@@ -100,6 +102,8 @@ fn check_main_file(
     let check = DoctorCheck::Files;
     let layout = examination.context.layout;
     let name = &live.profile.main_file;
+
+    // The directories start with a slash, with which `join` would discard the root.
     let directories =
         live.profile.search_path.iter().map(|directory| layout.root().join(&directory[1..]));
     let first = directories.map(|directory| directory.join(name)).find(|file| file.exists());
@@ -154,6 +158,7 @@ pub fn check_with_vendor(
     } else {
         examination.run_configured(name, &command)
     };
+
     let output = match result {
         Ok(output) if has_accepted(&line, product, &output) => {
             return Ok(DoctorResult::passed(check, format!("{name} accepts the live files")));
@@ -184,13 +189,16 @@ pub fn check_with_vendor(
 pub fn check_permissions(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Permissions;
     let layout = examination.context.layout;
-    let user = User::from_uid(geteuid()).ok().flatten();
-    let user = user.map_or_else(|| geteuid().to_string(), |user| user.name);
+    let user = match User::from_uid(geteuid()) {
+        Ok(Some(user)) => user.name,
+        _ => geteuid().to_string(),
+    };
     // With `--root`, all programs run as the caller.
     if user != SERVICE && layout.root() == Path::new("/") {
         let summary = format!("the mail server runs as {SERVICE}, and this check as {user}");
         return Ok(DoctorResult::unknown(check, summary));
     }
+
     let conf = layout.working_copy();
     let fix = format!("run `chown -R {user}: {0} && chmod -R u+rX {0}`", conf.display());
     let live = match &examination.live {
@@ -206,6 +214,7 @@ pub fn check_permissions(examination: &Examination<'_>) -> Result<DoctorResult, 
             return Ok(result.with_output(&error.to_string()));
         }
     };
+
     let mut unreadable = live.paths();
     unreadable.retain(|path| File::open(live.locate(path)).is_err());
     unreadable.extend(live.unreadable.iter().cloned());

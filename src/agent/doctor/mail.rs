@@ -1,7 +1,7 @@
 //! The checks of the traffic counters and the SMTP probe.
 
 use ecconfigd_fleet::probe::rules_for;
-use ecconfigd_fleet::traffic::CounterFormat;
+use ecconfigd_fleet::traffic::{CounterFormat, CounterReading};
 use ecconfigd_momentum::assumptions::{DoctorCheck, STATS_PATH, STATS_SCRIPT, SUMMARY_WARNING};
 use ecconfigd_validation::{LoadSummary, counted, smtp_listeners};
 
@@ -33,15 +33,19 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
     {
         return polls_console;
     }
+
     let fix = match source {
         CounterSource::Command(_) => format!("correct {}", traffic::VARIABLE),
         CounterSource::Stats(_) => {
             format!(
-                "allow it without a password on Momentum 4.4.1 or later with Supercharger, or remove {STATS_SCRIPT}"
+                "allow it without a password on Momentum 4.4.1 or later with \
+                 Supercharger, or remove {STATS_SCRIPT}"
             )
         }
     };
     let text = source.fetch(examination.context, traffic::TIMEOUT);
+
+    // The output of a site's own command can be anything, so it stays out of the bundle.
     if let (CounterSource::Stats(_), Ok(text)) = (&source, &text) {
         examination.keep(
             &source.to_string(),
@@ -61,7 +65,12 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
                 .with_output(&error);
         }
     };
-    let totals = reading.totals;
+    check_completeness(&source, &reading)
+}
+
+fn check_completeness(source: &CounterSource, reading: &CounterReading) -> DoctorResult {
+    let check = DoctorCheck::Counters;
+    let totals = &reading.totals;
     let counts = [
         ("received", totals.received),
         ("rejected", totals.rejected),
@@ -92,6 +101,7 @@ pub fn check_probe(examination: &Examination<'_>) -> Result<DoctorResult, Error>
     let in_files = || Some(smtp_listeners(examination.site.as_ref()?.configuration()));
     let listeners = installed_listeners(examination.context)?.or_else(in_files);
     let found = survey(examination.context, &rules, &listeners.unwrap_or_default());
+
     let endpoints = counted(found.endpoints, "endpoint");
     Ok(if found.endpoints == 0 {
         DoctorResult::unknown(check, "no SMTP listener is on an address of this node")
@@ -102,7 +112,8 @@ pub fn check_probe(examination: &Examination<'_>) -> Result<DoctorResult, Error>
         DoctorResult::unknown(check, summary).with_details(found.failures)
     } else {
         let summary = "some checks already fail, so they cannot revert a bad update";
-        let fix = "repair the listener, or choose other endpoints in the probe stanza or with ECCFG_PROBE";
+        let fix = "repair the listener, or choose other endpoints in the probe stanza \
+                   or with ECCFG_PROBE";
         DoctorResult::failed(check, summary, fix).with_details(found.failures)
     })
 }

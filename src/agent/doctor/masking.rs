@@ -92,7 +92,10 @@ fn string_length(text: &str) -> usize {
     let mut letters = text.char_indices().skip(1);
     while let Some((index, letter)) = letters.next() {
         match letter {
-            '\\' => _ = letters.next(),
+            '\\' => {
+                // An escaped quotation mark does not end the string.
+                letters.next();
+            }
             '"' => return index + 1,
             _ => {}
         }

@@ -82,27 +82,13 @@ struct NoAnswer(String);
 
 /// Runs all checks that need no configuration server. `working_copy` is `None` before the migration.
 pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Diagnosis {
-    let mut live = LiveFiles::list(context);
-    let site = live.as_mut().ok().and_then(|files| {
-        files.evaluate().ok()?;
-        Site::read(files).ok()
-    });
-    let examination = Examination {
-        context,
-        site,
-        settings: working_copy.map(checked_out_settings).unwrap_or_default(),
-        subcluster: working_copy
-            .map(|copy| copy.checkouts[0].subcluster.clone())
-            .unwrap_or_default(),
-        masker: Masker::new(context, live.as_ref().ok()),
-        answers: RefCell::default(),
-        live,
-    };
+    let examination = Examination::new(context, working_copy);
     // Every other check depends on these settings, and would only repeat the problem.
     if let Some(failure) = files::invalid_settings(context) {
         let results = vec![failure.masked(&examination.masker)];
         return Diagnosis { results, disabled: Vec::new(), answers: Vec::new() };
     }
+
     let mut results = Vec::new();
     let mut add = |check: DoctorCheck, result: Result<DoctorResult, Error>| {
         let unknown = |error: Error| {
@@ -141,7 +127,26 @@ pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Dia
     Diagnosis { results, disabled, answers: examination.answers.into_inner() }
 }
 
-impl Examination<'_> {
+impl<'a> Examination<'a> {
+    fn new(context: Context<'a>, working_copy: Option<&WorkingCopy>) -> Self {
+        let mut live = LiveFiles::list(context);
+        let site = live.as_mut().ok().and_then(|files| {
+            // This adds the included files from elsewhere, which the site and the masker would otherwise miss.
+            files.evaluate().ok()?;
+            Site::read(files).ok()
+        });
+        let subcluster = working_copy.map(|copy| copy.checkouts[0].subcluster.clone());
+        Self {
+            context,
+            site,
+            settings: working_copy.map(checked_out_settings).unwrap_or_default(),
+            subcluster: subcluster.unwrap_or_default(),
+            masker: Masker::new(context, live.as_ref().ok()),
+            answers: RefCell::default(),
+            live,
+        }
+    }
+
     fn has_console(&self) -> bool {
         has_program(self.context, CONSOLE_PROGRAM)
     }
@@ -179,6 +184,7 @@ impl Examination<'_> {
         command: &ShellCommand<'_>,
         mask: fn(&Masker, &str) -> String,
     ) -> Result<Output, NoAnswer> {
+        // Each check evaluates the exit status itself, so only a command that does not finish is an error.
         let result = command.run(|_| true);
         let result =
             result.map_err(|failure| NoAnswer(failure.at_stage(FailureStage::Unknown).outcome()));

@@ -41,10 +41,13 @@ pub enum Running {
 }
 
 pub fn read_running(examination: &Examination<'_>, version: Option<&Output>) -> Running {
-    let line = console_command(examination.context, RUNNING_REQUEST).ok();
-    let Some(line) = line.filter(|_| version.is_some_and(has_succeeded)) else {
+    let Ok(line) = console_command(examination.context, RUNNING_REQUEST) else {
         return Running::NotAsked;
     };
+    if !version.is_some_and(has_succeeded) {
+        return Running::NotAsked;
+    }
+
     let request = format!("{CONSOLE_PROGRAM} {RUNNING_REQUEST}");
     let command = examination.command(&line, RUNNING_TIMEOUT);
     let output = match examination.run_masked(&request, &command, Masker::mask_configuration) {
@@ -81,6 +84,7 @@ pub fn check_running(
     let Some(site) = &examination.site else {
         return Ok(DoctorResult::unknown(check, "cannot read the live files"));
     };
+
     let files = match product {
         Product::MailServer => site.configuration(),
         Product::Manager => site.manager_configuration(),
@@ -132,6 +136,7 @@ pub fn check_eval(examination: &Examination<'_>, running: &Running) -> DoctorRes
             ));
         }
     }
+
     let values = counted(answered, "value");
     if !mismatches.is_empty() {
         let summary = format!("`eccfg eval` is wrong about {} of {values}", mismatches.len());
@@ -164,22 +169,9 @@ struct Query {
 /// numbers and booleans are queried, which are no secrets.
 fn queries(configuration: &Configuration) -> Vec<Query> {
     let Some(node) = configuration.nodes().all().first() else { return Vec::new() };
-    let mut stanzas_by_option = BTreeMap::<&str, Vec<MergedStanza<'_>>>::new();
-    for option in configuration.options() {
-        let Some(spec) = option.spec() else { continue };
-        let is_outbound = spec
-            .scopes
-            .iter()
-            .any(|scope| matches!(scope, OptionScope::Binding | OptionScope::Domain));
-        if is_outbound && matches!(spec.value_type, ValueType::Integer | ValueType::Boolean) {
-            stanzas_by_option.entry(spec.name).or_default().push(option.stanza());
-        }
-    }
-    let mut options = Vec::from_iter(stanzas_by_option);
-    options.sort_by_key(|(_, stanzas)| Reverse(stanzas.len()));
     let resolver = Resolver::new(configuration);
     let mut queries = Vec::new();
-    for (option, stanzas) in options {
+    for (option, stanzas) in queryable_options(configuration) {
         let bindings = sample(
             option,
             OptionScope::Binding,
@@ -206,6 +198,24 @@ fn queries(configuration: &Configuration) -> Vec<Query> {
     }
     queries.truncate(MAX_QUERIES);
     queries
+}
+
+/// The outbound numbers and booleans, each with the stanzas that set it. Those with the most stanzas come first, so
+/// that [`MAX_QUERIES`] cuts off the ones with the fewest overlaps.
+fn queryable_options(configuration: &Configuration) -> Vec<(&str, Vec<MergedStanza<'_>>)> {
+    let mut stanzas_by_option = BTreeMap::<&str, Vec<MergedStanza<'_>>>::new();
+    for option in configuration.options() {
+        let Some(spec) = option.spec() else { continue };
+        let is_outbound = spec.scopes.contains(&OptionScope::Binding)
+            || spec.scopes.contains(&OptionScope::Domain);
+        if is_outbound && matches!(spec.value_type, ValueType::Integer | ValueType::Boolean) {
+            stanzas_by_option.entry(spec.name).or_default().push(option.stanza());
+        }
+    }
+
+    let mut options = Vec::from_iter(stanzas_by_option);
+    options.sort_by_key(|(_, stanzas)| Reverse(stanzas.len()));
+    options
 }
 
 /// A binding to which the options of this stanza apply, if that needs a particular one.
