@@ -51,9 +51,9 @@ impl ServerAssignment {
     /// Finds a release among those that the server has named.
     pub fn find(&self, id: ReleaseId) -> Option<Release> {
         let Assignment { release, stable, newest, .. } = self.assignment;
-        let named = [Some(release), newest];
-        let stable = Some(stable).filter(|_| !self.is_derived);
-        named.into_iter().chain([stable]).flatten().find(|release| release.id() == id)
+        // A derived assignment only repeats its release as the stable one.
+        let stable = if self.is_derived { None } else { Some(stable) };
+        [Some(release), newest, stable].into_iter().flatten().find(|named| named.id() == id)
     }
 
     /// The heads of the response, with the revision numbers of a release that the node has.
@@ -61,10 +61,12 @@ impl ServerAssignment {
         let named = self.find(id);
         let head_at = |head: &SubclusterHead| {
             let number = working_copy.subclusters().iter().position(|name| *name == head.name)?;
+            let is_own = number == 0;
             let revision = match named {
-                Some(release) => [release.own, release.global][number].revision,
+                Some(release) if is_own => release.own.revision,
+                Some(release) => release.global.revision,
                 None => {
-                    let commit = [id.own, id.global][number].into();
+                    let commit = Oid::from(if is_own { id.own } else { id.global });
                     revisions(&working_copy.checkouts[number].repository, commit).ok()?.len() as u64
                 }
             };
@@ -75,6 +77,7 @@ impl ServerAssignment {
     }
 }
 
+/// Assigns the heads. The counters repeat those that the node has seen, or the run would reject them as older.
 fn derive(release: Release, memory: &AgentMemory) -> Assignment {
     let (epoch, generation) =
         memory.seen.as_ref().map_or((0, 0), |seen| (seen.epoch, seen.generation));
@@ -100,8 +103,10 @@ fn derive(release: Release, memory: &AgentMemory) -> Assignment {
 /// If a checkout has no revision.
 pub fn checked_out(working_copy: &WorkingCopy) -> Result<ReleaseId, Error> {
     let own = working_copy.head(&working_copy.checkouts[0])?;
-    let global =
-        working_copy.checkouts.get(1).map_or(Ok(own), |global| working_copy.head(global))?;
+    let global = match working_copy.checkouts.get(1) {
+        Some(global) => working_copy.head(global)?,
+        None => own,
+    };
     Ok(ReleaseId { own: own.into(), global: global.into() })
 }
 
@@ -112,18 +117,21 @@ pub fn commits_of(working_copy: &WorkingCopy, release: ReleaseId) -> Vec<Oid> {
 }
 
 /// A working copy and its checked-out release.
-pub struct CheckedOutFiles<'a>(pub &'a WorkingCopy, pub ReleaseId);
+pub struct CheckedOutFiles<'a> {
+    working_copy: &'a WorkingCopy,
+    current: ReleaseId,
+}
 
 impl NodeFiles for CheckedOutFiles<'_> {
     fn current(&self) -> ReleaseId {
-        self.1
+        self.current
     }
 
     fn is_newer(&self, release: ReleaseId, other: ReleaseId) -> bool {
         let pairs = [(release.own, other.own), (release.global, other.global)];
         // A copied subcluster shares its history, but a node that switches to it is not ahead.
-        !self.0.is_moving()
-            && self.0.checkouts.iter().zip(pairs).any(|(checkout, (commit, other))| {
+        !self.working_copy.is_moving()
+            && self.working_copy.checkouts.iter().zip(pairs).any(|(checkout, (commit, other))| {
                 let repository = &checkout.repository;
                 commit != other
                     && repository.graph_descendant_of(commit.into(), other.into()).unwrap_or(false)
@@ -135,8 +143,9 @@ impl NodeFiles for CheckedOutFiles<'_> {
     }
 
     fn may_need_restart(&self, before: ReleaseId, after: ReleaseId) -> bool {
-        may_need_restart(self.0, &commits_of(self.0, before), &commits_of(self.0, after))
-            .unwrap_or(false)
+        let before = commits_of(self.working_copy, before);
+        let after = commits_of(self.working_copy, after);
+        may_need_restart(self.working_copy, &before, &after).unwrap_or(false)
     }
 
     fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
@@ -146,7 +155,11 @@ impl NodeFiles for CheckedOutFiles<'_> {
     }
 }
 
-impl CheckedOutFiles<'_> {
+impl<'a> CheckedOutFiles<'a> {
+    pub fn new(working_copy: &'a WorkingCopy, current: ReleaseId) -> Self {
+        Self { working_copy, current }
+    }
+
     /// The tree paths of the files that differ between two releases, apart from the settings.
     ///
     /// # Errors
@@ -158,7 +171,7 @@ impl CheckedOutFiles<'_> {
     ) -> Result<BTreeSet<Vec<u8>>, git2::Error> {
         let mut paths = BTreeSet::new();
         let pairs = [(one.own, other.own), (one.global, other.global)];
-        for (checkout, (old, new)) in self.0.checkouts.iter().zip(pairs) {
+        for (checkout, (old, new)) in self.working_copy.checkouts.iter().zip(pairs) {
             let repository = &checkout.repository;
             let old = repository.find_commit(old.into())?.tree_id();
             let new = repository.find_commit(new.into())?.tree_id();

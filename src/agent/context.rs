@@ -90,9 +90,6 @@ impl Context<'_> {
     }
 
     /// Parses the node's cluster.boot, if it exists.
-    ///
-    /// # Errors
-    /// If the file is unreadable or invalid.
     pub fn cluster_boot(self) -> Result<Option<ClusterBoot>, Error> {
         let file = self.layout.cluster_boot();
         let text = match fs::read(&file) {

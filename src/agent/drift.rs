@@ -56,17 +56,15 @@ pub fn record_installed_edits(context: Context<'_>, output: &[u8]) {
 }
 
 /// Summarizes the changed paths in the working copy and among the installed copies.
-///
-/// # Errors
-/// If the tree or a repository cannot be read.
 pub fn local_edits(
     working_copy: &WorkingCopy,
     record: &AgentState,
 ) -> Result<Option<String>, Error> {
     let installed = fs::read_to_string(working_copy.paths.state.join(INSTALLED_FILE)).ok();
-    let summaries =
-        Vec::from_iter(working_copy_edits(working_copy, record)?.into_iter().chain(installed));
-    Ok((!summaries.is_empty()).then(|| summaries.join(", ")))
+    Ok(match (working_copy_edits(working_copy, record)?, installed) {
+        (Some(edited), Some(installed)) => Some(format!("{edited}, {installed}")),
+        (edited, installed) => edited.or(installed),
+    })
 }
 
 /// Summarizes the changed paths, ignoring untracked files. A new change can take five minutes to be detected, but a
@@ -83,7 +81,7 @@ fn working_copy_edits(
     if record.clean_scan.as_ref().is_some_and(|(ids, time)| *ids == commits && is_recent(*time)) {
         return Ok(None);
     }
-    let edits = timed("scan for local changes", || find(working_copy))?;
+    let edits = timed("scan for local changes", || scan_for_edits(working_copy))?;
     AgentState::update_if_possible(state, |record| {
         record.clean_scan = edits.is_none().then_some((commits, now))
     });
@@ -95,7 +93,7 @@ pub fn expire_scan(working_copy: &WorkingCopy) {
     AgentState::update_if_possible(&working_copy.paths.state, |record| record.clean_scan = None);
 }
 
-fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
+fn scan_for_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     let changes = working_copy.tracked_changes()?;
     let paths: Vec<Vec<u8>> = changes.iter().map(|change| working_copy.path_of(change)).collect();
     Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, MAX_LISTED)))
@@ -103,9 +101,6 @@ fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
 
 /// Uploads the patch of the uncommitted changes in the node's own working copy, unless it is empty or was already
 /// uploaded.
-///
-/// # Errors
-/// If the working copy cannot be read, or the server rejects the patch.
 pub fn save_edits(
     context: Context<'_>,
     remote: &mut Remote,
@@ -118,6 +113,7 @@ pub fn save_edits(
     let Some(node) = known_name(context)?.map(|name| name.to_ascii_lowercase()) else {
         return Ok(());
     };
+
     let subcluster = &working_copy.checkouts[0].subcluster;
     let patch = patch(context)?;
     let upload_key =
@@ -144,15 +140,12 @@ fn patch(context: Context<'_>) -> Result<RedactedFile, Error> {
 }
 
 /// Records which options of the running configuration differ from the committed files.
-///
-/// # Errors
-/// If the node's state cannot be written.
 pub fn compare_running(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     running: &[u8],
 ) -> Result<(), Error> {
-    let find = &mut |path: &str| committed(working_copy, path);
+    let find = &mut |path: &str| committed_target(working_copy, path);
     let drifted = if ignored_variables(context)?.is_empty() {
         drifted_options(running, &own_profile(context)?, find)
     } else {
@@ -173,18 +166,19 @@ pub fn compare_running(
     })
 }
 
-fn committed(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
+/// What an include of `path` would find in the checked-out commits.
+fn committed_target(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
     let (checkout, path) = working_copy.locate(path.as_bytes());
     let name = format!("{}:{}", working_copy.head(checkout).ok()?, String::from_utf8_lossy(path));
     let object = checkout.repository.revparse_single(&name).ok()?;
     let Some(directory) = object.as_tree() else {
         return Some(IncludeTarget::File(object.as_blob()?.content().to_vec()));
     };
-    let name = |entry: TreeEntry<'_>| {
+    let listed_name = |entry: TreeEntry<'_>| {
         let slash = if entry.kind() == Some(ObjectType::Tree) { "/" } else { "" };
         format!("{}{slash}", String::from_utf8_lossy(entry.name_bytes()))
     };
-    Some(IncludeTarget::Directory(directory.iter().map(name).collect()))
+    Some(IncludeTarget::Directory(directory.iter().map(listed_name).collect()))
 }
 
 /// Restores modified and deleted files, saving a backup next to each. Added files are left alone. Does nothing if any
@@ -202,14 +196,19 @@ pub fn restore_files(
     if undoable_changes(working_copy)?.is_empty() {
         return Ok(());
     }
-    let Some((lock, working_copy)) = lock::acquire_unless_busy(context, true)? else {
+    let Some((lock, working_copy)) = lock::acquire_unless_busy(context, lock::IfLocked::Skip)?
+    else {
         return Ok(());
     };
+
+    // The scan above only avoids the lock on a clean tree. Another eccfg may have changed the files since.
     let changes = undoable_changes(&working_copy)?;
     let is_quiet = |change| is_untouched(&working_copy, change, quiet_time);
     if changes.is_empty() || !changes.iter().all(is_quiet) {
         return Ok(());
     }
+
+    // Stored first, or a crash would leave the mail server on edits that are no longer in the files.
     let must_schedule_reload =
         reloads && !AgentState::load(&working_copy.paths.state).memory.reload_pending;
     if must_schedule_reload {
@@ -217,6 +216,8 @@ pub fn restore_files(
     }
     let undone = changes.iter().map(|change| undo(context, &lock, &working_copy, change));
     let undone: Vec<Result<(), Error>> = undone.collect();
+
+    // A lasting failure must not reload the mail server at every pull.
     if must_schedule_reload && undone.iter().all(Result::is_err) {
         set_pending(&working_copy.paths, false)?;
     }

@@ -76,9 +76,6 @@ pub fn newest_heads(
 }
 
 /// Requests the newest revisions of these subclusters without sending the node's report.
-///
-/// # Errors
-/// If the request fails.
 pub fn request_heads(
     remote: &mut Remote,
     names: &[&str],
@@ -109,13 +106,14 @@ pub fn head_release(
         })
     };
     let own = commit_of(&working_copy.checkouts[0])?;
-    Ok(Release { own, global: working_copy.checkouts.get(1).map_or(Ok(own), commit_of)? })
+    let global = match working_copy.checkouts.get(1) {
+        Some(global) => commit_of(global)?,
+        None => own,
+    };
+    Ok(Release { own, global })
 }
 
 /// Fetches a commit and its history, unless it is already present.
-///
-/// # Errors
-/// If the fetch fails.
 pub fn fetch_commit(
     context: Context<'_>,
     remote: &mut Remote,

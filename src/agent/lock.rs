@@ -5,25 +5,33 @@ use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock, WorkingCop
 use super::{AgentEvent, Context, Error};
 use crate::mail_server::reload;
 
+/// What to do if another eccfg holds the lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IfLocked {
+    Wait,
+    Skip,
+}
+
 /// Waits for the lock, and opens the working copy.
 ///
 /// # Errors
 /// If there is no working copy, or the recovery fails.
 pub fn acquire(context: Context<'_>) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
-    Ok(acquire_unless_busy(context, false)?.expect("a blocking lock is always acquired"))
+    Ok(acquire_unless_busy(context, IfLocked::Wait)?.expect("a blocking lock is always acquired"))
 }
 
-/// Like [`acquire`], but with `skips_if_locked` returns `None` instead of waiting for the lock.
+/// Like [`acquire`], but with [`IfLocked::Skip`] returns `None` instead of waiting for the lock.
 pub(crate) fn acquire_unless_busy(
     context: Context<'_>,
-    skips_if_locked: bool,
+    if_locked: IfLocked,
 ) -> Result<Option<(WorkingCopyLock, WorkingCopy)>, Error> {
     let paths = context.host.working_copy_paths()?;
     // Taking the lock creates directories, which must not happen if there is no working copy.
     if !WorkingCopy::exists_at(&paths)? {
+        // Opening it fails with the host's error for a missing working copy.
         drop(context.host.open_working_copy()?);
     }
-    let Some(lock) = take(context, &paths, skips_if_locked)? else { return Ok(None) };
+    let Some(lock) = take(context, &paths, if_locked)? else { return Ok(None) };
     // Open the working copy only after locking, because the previous lock holder may have swapped the tree.
     let mut working_copy = context.host.open_working_copy()?;
     recover(context, &lock, &mut working_copy)?;
@@ -34,9 +42,9 @@ pub(crate) fn acquire_unless_busy(
 pub(crate) fn acquire_opened(
     context: Context<'_>,
     working_copy: &mut WorkingCopy,
-    skips_if_locked: bool,
+    if_locked: IfLocked,
 ) -> Result<Option<WorkingCopyLock>, Error> {
-    let Some(lock) = take(context, &working_copy.paths, skips_if_locked)? else { return Ok(None) };
+    let Some(lock) = take(context, &working_copy.paths, if_locked)? else { return Ok(None) };
     refresh(context, working_copy)?;
     recover(context, &lock, working_copy)?;
     Ok(Some(lock))
@@ -53,11 +61,11 @@ pub(crate) fn refresh(context: Context<'_>, working_copy: &mut WorkingCopy) -> R
 fn take(
     context: Context<'_>,
     paths: &WorkingCopyPaths,
-    skips_if_locked: bool,
+    if_locked: IfLocked,
 ) -> Result<Option<WorkingCopyLock>, Error> {
     match WorkingCopyLock::try_acquire(paths)? {
         Some(lock) => Ok(Some(lock)),
-        None if skips_if_locked => {
+        None if if_locked == IfLocked::Skip => {
             context.emit(AgentEvent::SkippedWhileLocked);
             Ok(None)
         }
@@ -69,9 +77,6 @@ fn take(
 }
 
 /// Completes or reverts the work of an interrupted command.
-///
-/// # Errors
-/// If the working copy cannot be read or changed.
 pub fn recover(
     context: Context<'_>,
     lock: &WorkingCopyLock,

@@ -30,7 +30,8 @@ pub fn check_health(context: Context<'_>, max_age: Duration) -> Option<Finding> 
     let state = monitored_state(context)?;
     let memory = &state.memory;
     let is_recent = health_age(context).is_some_and(|age| age < max_age);
-    if is_recent && (state.watched_until.is_none() || memory.is_recovering) {
+    let needs_frequent_checks = state.watched_until.is_some() && !memory.is_recovering;
+    if is_recent && !needs_frequent_checks {
         return None;
     }
     if memory.trial.is_some() || memory.is_recovering {
@@ -40,9 +41,13 @@ pub fn check_health(context: Context<'_>, max_age: Duration) -> Option<Finding> 
     if memory.reload_pending || state.watched_until.as_ref().is_some_and(Moment::has_passed) {
         return None;
     }
+
     let failure = MailServer::of(context).ok()??.check_health().err();
     let health = if failure.is_some() { NodeHealth::Unhealthy } else { NodeHealth::Healthy };
-    (health != memory.health).then_some(Finding { failure, state })?.unless_outdated(context)
+    if health == memory.health {
+        return None;
+    }
+    Finding { failure, state }.unless_outdated(context)
 }
 
 /// Verifies the baseline of the SMTP probe, if the mail server runs an unproven release that has one.
@@ -85,8 +90,9 @@ impl Finding {
     /// An update may have caused the result. It runs the checks itself.
     fn unless_outdated(self, context: Context<'_>) -> Option<Self> {
         let state = monitored_state(context)?;
-        (state.memory == self.state.memory && state.probe_guard == self.state.probe_guard)
-            .then_some(self)
+        let is_current =
+            state.memory == self.state.memory && state.probe_guard == self.state.probe_guard;
+        is_current.then_some(self)
     }
 
     /// Records the health, reverts if necessary, and reports the result. Does nothing while another eccfg is at work.
@@ -98,6 +104,8 @@ impl Finding {
         let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
         let paths = context.host.working_copy_paths()?;
         let Some(lock) = WorkingCopyLock::try_acquire(&paths)? else { return Ok(()) };
+
+        // Tested again under the lock, or the failure of one release could revert the next.
         let Some(Self { failure, state }) = self.unless_outdated(context) else { return Ok(()) };
         let Some(assignment) = state.assignment else { return Ok(()) };
         let mut working_copy = context.host.open_working_copy()?;
@@ -111,7 +119,8 @@ impl Finding {
             None,
             &mut working_copy,
             &mut Some(lock),
-            (&response, OlderRevision::Rejected),
+            &response,
+            OlderRevision::Rejected,
             state,
         );
         if let Err(error) = report_status(context, &working_copy) {

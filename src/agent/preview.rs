@@ -25,22 +25,11 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
     let (lock, mut working_copy) = lock::acquire(context)?;
     working_copy.ensure_no_conflicts()?;
     follow_cluster_boot(context, context.cluster_boot()?.as_ref(), &mut working_copy)?;
-    let servers = context.host.servers(&working_copy)?;
-    let mut remote = context.host.with_failover(&servers, Login::Reader, &mut |remote| {
-        remote.branch(&working_copy.checkouts[0].subcluster, BOOT)?;
-        Ok(())
-    })?;
-    let heads = request_heads(&mut remote, &working_copy.subclusters())?;
-    let targets =
-        commits_of(&working_copy, head_release(&working_copy, remote.address(), &heads)?.id());
-    for (checkout, &commit) in working_copy.checkouts.iter().zip(&targets) {
-        fetch_commit(context, &mut remote, checkout, commit)?;
-    }
-    let needed = secrets::needed_for(context, &working_copy, &targets)?;
-    secrets::fetch(context, &mut remote, (&lock, &working_copy), &needed)?;
+    let targets = fetch_targets(context, &lock, &working_copy)?;
+
     let plan = working_copy.plan(&targets, strategy)?;
     let files = plan.file_statuses(&working_copy);
-    let is_new = !files.is_empty();
+    let changes_files = !files.is_empty();
     let node = node_name(context)?.unwrap_or_default();
     let is_in_node_directory = |path: &[u8]| {
         node.is_empty() || path.split(|&byte| byte == b'/').next() == Some(node.as_bytes())
@@ -58,9 +47,10 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
             ],
         ));
     }
-    if !is_new {
+    if !changes_files {
         return Ok(false);
     }
+
     check(context, &lock, &mut working_copy, &plan)?;
     let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
     let new_directory = adds_directory.then_some(node);
@@ -68,6 +58,29 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
         restart::FileChange { before, after: targets, new_directory, moment: Moment::now() };
     restart::preview(context, &working_copy, &change);
     Ok(true)
+}
+
+/// Fetches the newest revisions with their secrets, and returns one commit for each checkout.
+fn fetch_targets(
+    context: Context<'_>,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+) -> Result<Vec<Oid>, Error> {
+    let servers = context.host.servers(working_copy)?;
+    let mut remote = context.host.with_failover(&servers, Login::Reader, &mut |remote| {
+        remote.branch(&working_copy.checkouts[0].subcluster, BOOT)?;
+        Ok(())
+    })?;
+    let heads = request_heads(&mut remote, &working_copy.subclusters())?;
+    let release = head_release(working_copy, remote.address(), &heads)?;
+
+    let targets = commits_of(working_copy, release.id());
+    for (checkout, &commit) in working_copy.checkouts.iter().zip(&targets) {
+        fetch_commit(context, &mut remote, checkout, commit)?;
+    }
+    let needed = secrets::needed_for(context, working_copy, &targets)?;
+    secrets::fetch(context, &mut remote, lock, working_copy, &needed)?;
+    Ok(targets)
 }
 
 /// Runs the configuration check, if it can work on files that are not installed.

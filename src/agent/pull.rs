@@ -26,26 +26,37 @@ pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
     let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
     let result =
         pull_from_any_server(&update).inspect_err(|error| report_disk_error(context, error));
+    let Err(error) = result else { return Ok(()) };
+
     // A bad release must not stay live because it has cut the node off, or has made the update fail.
-    if let Err(error) = &result
-        && mode.is_automatic
-        && matches!(
-            error,
-            Error::Remote(_)
-                | Error::Older { .. }
-                | Error::Host(_)
-                | Error::File { .. }
-                | Error::Worktree(_)
-        )
-        && let Some(finding) =
-            monitor::check_health(context, Duration::ZERO).or_else(|| monitor::probe(context))
-        && let Err(rejection) = finding.act(context)
+    if mode.is_automatic
+        && may_have_prevented_checks(&error)
+        && let Err(rejection) = check_without_server(context)
         && rejection.to_string() != error.to_string()
     {
-        context.emit(AgentEvent::Failed(error));
+        context.emit(AgentEvent::Failed(&error));
         return Err(rejection);
     }
-    result
+    Err(error)
+}
+
+fn may_have_prevented_checks(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Remote(_)
+            | Error::Older { .. }
+            | Error::Host(_)
+            | Error::File { .. }
+            | Error::Worktree(_)
+    )
+}
+
+/// Checks the mail server, and reverts if necessary.
+fn check_without_server(context: Context<'_>) -> Result<(), Error> {
+    match monitor::check_health(context, Duration::ZERO).or_else(|| monitor::probe(context)) {
+        Some(finding) => finding.act(context),
+        None => Ok(()),
+    }
 }
 
 fn pull_from_any_server(update: &Update<'_>) -> Result<(), Error> {
@@ -58,22 +69,26 @@ fn pull_from_any_server(update: &Update<'_>) -> Result<(), Error> {
     {
         counters.read_once();
     }
+
     let servers = context.host.servers(&working_copy)?;
     let mut pull_with_failover = |older| {
         let pull_from =
             &mut |remote: &mut Remote| pull_from(update, remote, &mut working_copy, older);
         context.host.with_failover(&servers, login, pull_from).map(drop)
     };
-    let older = match mode {
-        UpdateMode { allows_older: true, .. } => OlderRevision::Accepted,
-        _ => OlderRevision::AcceptedIfConfirmed,
+    let older = if mode.allows_older {
+        OlderRevision::Accepted
+    } else {
+        OlderRevision::AcceptedIfConfirmed
     };
+    // The first round rejects older revisions, or a lagging server would win over one that is up to date.
     let result = match pull_with_failover(OlderRevision::Rejected) {
         Err(error @ Error::Older { .. }) => pull_with_failover(older).map_err(|retry_error| {
             if retry_error.is_server_specific() { error } else { retry_error }
         }),
         result => result,
     };
+
     // `eccfg watch` does this in the background.
     if !result.as_ref().is_err_and(Error::is_server_specific) && !is_watch_running(context) {
         status::refresh(context);
@@ -94,6 +109,7 @@ fn pull_from(
 ) -> Result<(), Error> {
     let context = update.context;
     let heads = match older {
+        // The update requests confirmed heads itself.
         OlderRevision::AcceptedIfConfirmed => None,
         _ => Some(newest_heads(context, remote, working_copy, update.mode.skips_waves)?),
     };
@@ -106,6 +122,8 @@ fn pull_from(
         Ok(UpdateResult::UpToDate | UpdateResult::Postponed)
             | Err(Error::Rejected { is_repeat: true, .. } | Error::Older { .. })
     );
+
+    // The server has ignored the report in the poll if the node has a key but did not log in with it.
     let has_node_login = context.host.has_node_login();
     let was_ignored = !has_node_login && matches!(NodeIdentity::load(context.layout), Ok(Some(_)));
     if has_state_changed || !has_done_nothing || was_ignored {

@@ -18,7 +18,8 @@ pub fn load_redactor(context: Context<'_>) -> Result<Redactor, Error> {
     let used = context.host.working_copy_paths()?;
     let mut plaintexts = Vec::new();
     let mut retired = Vec::new();
-    for paths in [&node].into_iter().chain((used.tree != node.tree).then_some(&used)) {
+    let working_copies: &[_] = if used.tree == node.tree { &[node] } else { &[node, used] };
+    for paths in working_copies {
         // In this order, a secret that is being retired right now is in at least one of the two.
         plaintexts.extend(SecretCache::of(paths).plaintexts()?);
         retired.push(load_retired(paths)?);

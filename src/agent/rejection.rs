@@ -32,7 +32,8 @@ impl IncomingRevisions {
     /// are left out, because the result only adds detail to another error.
     pub fn between(
         working_copy: &WorkingCopy,
-        (before, after): (ReleaseId, ReleaseId),
+        before: ReleaseId,
+        after: ReleaseId,
         kind: AssignmentKind,
     ) -> Vec<Self> {
         let heads = commits_of(working_copy, before);
@@ -92,10 +93,16 @@ fn revision_numbers(
     }
     let history = revisions(repository, target).ok()?;
     // After a commit on top of revisions that this node has not pulled, the head is local, and its parent is a revision.
-    let mut local = first_parents(repository, head).into_iter().flatten().flatten().take(2);
-    let distance = local.find_map(|commit| history.iter().position(|other| *other == commit));
-    let distance = distance.filter(|distance| *distance > 0);
-    Some((history.len(), distance.map(|distance| history.len() - distance)))
+    let mut head_and_parent =
+        first_parents(repository, head).into_iter().flatten().flatten().take(2);
+    let distance =
+        head_and_parent.find_map(|commit| history.iter().position(|other| *other == commit));
+    let newest = history.len();
+    let previous = match distance {
+        None | Some(0) => None,
+        Some(distance) => Some(newest - distance),
+    };
+    Some((newest, previous))
 }
 
 /// An update that failed the configuration check, the reload or the health check.

@@ -4,7 +4,7 @@ use std::fs::{File, TryLockError};
 
 use ecconfigd_api::{NodeFailure, NodeReport, Obstacle, UpdateMethod};
 use ecconfigd_base::message::Message;
-use ecconfigd_client::{Credentials, HeadsQuery, RedactedReport, Remote};
+use ecconfigd_client::{HeadsQuery, RedactedReport, Remote};
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
 use ecconfigd_worktree::{MergeStrategy, SavedEdits, WorkingCopy, WorkingCopyPaths};
 
@@ -43,9 +43,12 @@ pub fn node_report(
     let record = AgentState::load(&paths.state);
     let current = checked_out(working_copy)?;
     let memory = &record.memory;
+
+    // A node that cannot write its state may never finish the update, and would otherwise stay silent.
     if (paths.is_updating() || memory.trial.is_some()) && record.write_error.is_none() {
         return Ok(None);
     }
+
     let boot = context.cluster_boot()?;
     // An invalid `environment` file is reported as the node's failure.
     let reloads = boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
@@ -59,6 +62,7 @@ pub fn node_report(
     if is_manager(context) {
         agent = agent.of_manager();
     }
+
     let commits = ids(&commits_of(working_copy, current));
     let edits = local_edits(working_copy, &record).unwrap_or_else(|error| {
         tracing::debug!("cannot scan for local changes: {error}");
@@ -73,6 +77,7 @@ pub fn node_report(
     // An unreadable `environment` file is reported as the node's failure.
     let (search_path, main_file) =
         own_profile(context).map(|own| custom_profile(&own, node)).unwrap_or_default();
+
     let report = NodeReport {
         node: node.to_owned(),
         subcluster: working_copy.checkouts[0].subcluster.clone(),
@@ -100,9 +105,6 @@ pub fn node_report(
 }
 
 /// Reports this node's status, if a server responds quickly.
-///
-/// # Errors
-/// [`Error::File`] if the node's status cannot be read.
 pub fn report_status(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
     if let Some(report) = own_report(context, working_copy)? {
         context.host.try_report(working_copy, report);
@@ -138,15 +140,11 @@ pub fn send_report(
         let Some(report) = own_report(context, working_copy)? else { return Ok(()) };
         let names = &working_copy.subclusters();
         let query = HeadsQuery { names, report: Some(&report), ..HeadsQuery::default() };
-        match NodeIdentity::load(context.layout)?.filter(|_| !has_node_login) {
-            None => remote.poll_heads(&query)?,
-            Some(identity) => {
-                let credentials = Credentials::for_node(&identity.name);
-                let server = std::slice::from_ref(remote.address());
-                let mut remote = Remote::connect(server, context.host.tls(&credentials)?)?;
-                remote.log_in(&credentials);
-                remote.poll_heads(&query)?
+        match NodeIdentity::load(context.layout)? {
+            Some(identity) if !has_node_login => {
+                identity.connect(context, remote.address())?.poll_heads(&query)?
             }
+            _ => remote.poll_heads(&query)?,
         };
         Ok(())
     };
@@ -172,9 +170,6 @@ pub fn own_name(context: Context<'_>, working_copy: &WorkingCopy) -> Result<Opti
 }
 
 /// Whether this is the node's own working copy, as opposed to a checkout or one created elsewhere with `--wc`.
-///
-/// # Errors
-/// If the path of the node's working copy cannot be resolved.
 pub fn is_node_working_copy(
     context: Context<'_>,
     working_copy: &WorkingCopy,
@@ -190,9 +185,6 @@ pub fn is_node_working_copy(
 }
 
 /// The name that servers know the node by: the name in its key, or else the configured name if valid.
-///
-/// # Errors
-/// If cluster.boot cannot be read.
 pub fn known_name(context: Context<'_>) -> Result<Option<String>, Error> {
     match NodeIdentity::load(context.layout) {
         Ok(Some(identity)) => Ok(Some(identity.name)),
@@ -206,9 +198,6 @@ pub fn node_name(context: Context<'_>) -> Result<Option<String>, Error> {
 }
 
 /// The node name in cluster.boot, or else the short host name.
-///
-/// # Errors
-/// If cluster.boot cannot be read.
 pub fn configured_name(context: Context<'_>) -> Result<String, Error> {
     let host = nix::unistd::gethostname().unwrap_or_default();
     let host = host.to_string_lossy();
@@ -239,9 +228,6 @@ fn one_line(failure: &NodeFailure) -> String {
 
 /// Clears the last failure and notifies the server once nothing blocks the newest revision. Otherwise `eccfg nodes`
 /// would keep showing a resolved conflict until the next update.
-///
-/// # Errors
-/// [`Error::Worktree`] if the working copy cannot be read.
 pub fn report_end_of_conflict(context: Context<'_>) -> Result<(), Error> {
     let working_copy = context.host.open_working_copy()?;
     let record = AgentState::load(&working_copy.paths.state);
@@ -263,7 +249,10 @@ fn is_blocked(working_copy: &WorkingCopy) -> Result<bool, Error> {
     }
     let mut newest = Vec::new();
     for checkout in &working_copy.checkouts {
-        newest.push(checkout.upstream().map_or_else(|| working_copy.head(checkout), Ok)?);
+        newest.push(match checkout.upstream() {
+            Some(upstream) => upstream,
+            None => working_copy.head(checkout)?,
+        });
     }
     Ok(!working_copy.plan(&newest, MergeStrategy::Abort)?.conflicts.is_empty())
 }

@@ -8,7 +8,7 @@ use ecconfigd_base::message::{Message, quote};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
-use ecconfigd_client::{Credentials, Remote};
+use ecconfigd_client::Remote;
 use ecconfigd_worktree::{Checkout, SecretCache, UncachedSecret, WorkingCopy, WorkingCopyLock};
 use git2::Oid;
 
@@ -27,9 +27,6 @@ pub struct NeededSecrets<'a> {
 }
 
 /// The secrets that the node has to fetch before it can check out these commits, one per checkout.
-///
-/// # Errors
-/// If the working copy cannot be read.
 pub fn needed_for<'a>(
     context: Context<'_>,
     working_copy: &'a WorkingCopy,
@@ -39,20 +36,15 @@ pub fn needed_for<'a>(
     if is_node_working_copy(context, working_copy)? {
         for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
             let secrets = working_copy.secrets().uncached(checkout, commit)?;
-            needed.extend((!secrets.is_empty()).then_some(NeededSecrets {
-                checkout,
-                commit,
-                secrets,
-            }));
+            if !secrets.is_empty() {
+                needed.push(NeededSecrets { checkout, commit, secrets });
+            }
         }
     }
     Ok(needed)
 }
 
 /// Like [`needed_for`], for the checked-out commits.
-///
-/// # Errors
-/// If the working copy cannot be read.
 pub fn needed_now<'a>(
     context: Context<'_>,
     working_copy: &'a WorkingCopy,
@@ -63,7 +55,8 @@ pub fn needed_now<'a>(
     for NeededSecrets { checkout, commit, secrets } in &mut needed {
         let files = checkout.files(checkout.upstream())?;
         let is_upstream = |secret: &UncachedSecret| {
-            files.get(&secret_path::encrypted(&secret.path)).is_some_and(|it| it.id == secret.blob)
+            let version = files.get(&secret_path::encrypted(&secret.path));
+            version.is_some_and(|version| version.id == secret.blob)
         };
         if secrets.iter().all(is_upstream) {
             *commit = checkout.upstream().unwrap_or(*commit);
@@ -79,16 +72,17 @@ pub fn needed_now<'a>(
 pub fn fetch(
     context: Context<'_>,
     remote: &mut Remote,
-    (_lock, working_copy): (&WorkingCopyLock, &WorkingCopy),
+    _lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
     needed: &[NeededSecrets<'_>],
 ) -> Result<(), Error> {
     let cache = SecretCache::of(&working_copy.paths);
     for needed in needed {
         let subcluster = &needed.checkout.subcluster;
         let denial = match fetch_with_key(context, remote, &cache, needed) {
-            Ok(Some(true)) => continue,
-            Ok(Some(false)) => None,
-            Ok(None) => Some(needed.denial(None)),
+            Ok(Fetched::Plaintexts) => continue,
+            Ok(Fetched::NotSecrets) => None,
+            Ok(Fetched::NoNodeKey) => Some(needed.denial(None)),
             Err(Error::Remote(error)) if is_denial(&error) => Some(needed.denial(Some(&error))),
             Err(error) => return Err(error),
         };
@@ -97,29 +91,40 @@ pub fn fetch(
         {
             return Err(denial);
         }
-        needed.secrets.iter().try_for_each(|it| cache.mark_ordinary(subcluster, it.blob))?;
+        // The subcluster has no key. Without the marks, every pull would request these files again.
+        for secret in &needed.secrets {
+            cache.mark_ordinary(subcluster, secret.blob)?;
+        }
     }
     Ok(())
 }
 
-/// Returns whether the files are secrets, or `None` if the node has no key.
+enum Fetched {
+    Plaintexts,
+    /// The server treats the files as ordinary ones.
+    NotSecrets,
+    /// Nothing was requested, because the node is not registered.
+    NoNodeKey,
+}
+
 fn fetch_with_key(
     context: Context<'_>,
     remote: &Remote,
     cache: &SecretCache,
-    NeededSecrets { checkout, commit, secrets }: &NeededSecrets<'_>,
-) -> Result<Option<bool>, Error> {
-    let Some(identity) = NodeIdentity::load(context.layout)? else { return Ok(None) };
-    let credentials = Credentials::for_node(&identity.name);
-    let mut remote =
-        Remote::connect(std::slice::from_ref(remote.address()), context.host.tls(&credentials)?)?;
-    remote.log_in(&credentials);
+    needed: &NeededSecrets<'_>,
+) -> Result<Fetched, Error> {
+    let NeededSecrets { checkout, commit, secrets } = needed;
+    let Some(identity) = NodeIdentity::load(context.layout)? else { return Ok(Fetched::NoNodeKey) };
+    let mut remote = identity.connect(context, remote.address())?;
+
     let paths: Vec<String> =
         secrets.iter().map(|secret| String::from_utf8_lossy(&secret.path).into()).collect();
     let store = |number: usize, plaintext: Vec<u8>| {
         cache.insert(secrets[number].blob, &plaintext).map_err(Error::from)
     };
-    remote.fetch_secrets(&checkout.subcluster, (*commit).into(), &paths, store).map(Some)
+    let are_secrets =
+        remote.fetch_secrets(&checkout.subcluster, (*commit).into(), &paths, store)?;
+    Ok(if are_secrets { Fetched::Plaintexts } else { Fetched::NotSecrets })
 }
 
 fn is_denial(error: &client::Error) -> bool {

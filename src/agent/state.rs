@@ -115,6 +115,7 @@ impl AgentState {
 
     /// Like [`Self::load`], but fails if the file cannot be read, because the update would overwrite it.
     pub(crate) fn load_for_update(directory: &Path) -> Result<Self, Error> {
+        // Writers reuse a replaced file as their spare, so a reader without the lock could see it half overwritten.
         let _lock = lock(directory);
         match Self::read(directory) {
             Err(error) if error.raw_os_error().is_some() => {
@@ -136,9 +137,6 @@ impl AgentState {
     }
 
     /// Fails if the node has to be set up again, because its state is in another format.
-    ///
-    /// # Errors
-    /// [`Error::Refused`].
     pub fn ensure_known_format(paths: &WorkingCopyPaths) -> Result<(), Error> {
         let Some(format) = Self::other_format(&paths.state) else { return Ok(()) };
         let age = if format < FORMAT { "an older" } else { "a newer" };
@@ -154,9 +152,6 @@ impl AgentState {
     }
 
     /// Replaces the record without reading it.
-    ///
-    /// # Errors
-    /// [`Error::File`] if it cannot be written.
     pub fn store(&self, directory: &Path) -> Result<(), Error> {
         let _lock = lock(directory).map_err(Error::file(directory))?;
         self.write(directory)
@@ -168,9 +163,6 @@ impl AgentState {
     }
 
     /// The record of a working copy whose files the mail server already runs, with their local edits.
-    ///
-    /// # Errors
-    /// If the working copy cannot be read.
     pub fn already_loaded(working_copy: &WorkingCopy) -> Result<Self, Error> {
         let current = checked_out(working_copy)?;
         let memory =
@@ -181,6 +173,7 @@ impl AgentState {
 
     /// Takes over the result of an update that began with `before`, and keeps what other commands have stored since.
     pub(crate) fn adopt_update(&mut self, after: &Self, before: &Self) {
+        // An update moves the clean scan to its new commits. A scan that another command has stored since is newer.
         let has_moved_scan =
             after.clean_scan != before.clean_scan && self.clean_scan == before.clean_scan;
         *self = Self {
@@ -207,19 +200,21 @@ impl AgentState {
     /// [`Error::File`] if it cannot be written. Only this process then knows the change.
     pub fn update(directory: &Path, change: impl FnOnce(&mut Self)) -> Result<(), Error> {
         let _lock = lock(directory).map_err(Error::file(directory))?;
-        let read = match Self::read(directory) {
+        let mut record = match Self::read(directory) {
+            Ok(record) => record,
             // The file may be intact, and it knows the way back.
             Err(error) if error.raw_os_error().is_some() => {
                 return Err(Error::file(&directory.join(FILE))(error));
             }
-            read => read,
+            Err(error) => {
+                let record = Self::after_damage();
+                record.write(directory)?;
+                let file = directory.join(FILE);
+                tracing::warn!("reset the damaged state file {} ({error})", file.display());
+                record
+            }
         };
-        let mut record = read.as_ref().map_or_else(|_| Self::after_damage(), Self::clone);
-        if let Err(error) = read {
-            record.write(directory)?;
-            let file = directory.join(FILE);
-            tracing::warn!("reset the damaged state file {} ({error})", file.display());
-        }
+
         let before = record.clone();
         change(&mut record);
         if record == before && before.write_error.is_none() {
@@ -245,6 +240,7 @@ impl AgentState {
         Self { memory, has_rollouts: true, ..Self::new() }
     }
 
+    /// An error without an OS error code means that the content is damaged.
     fn read(directory: &Path) -> io::Result<Self> {
         let text = if_present(fs::read(directory.join(FILE)))?;
         if let Some(unsaved) = &*UNSAVED.lock()

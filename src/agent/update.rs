@@ -14,6 +14,7 @@ use super::heads::{confirmed_heads, newest_heads};
 use super::report::is_node_working_copy;
 use super::run::{self, RunEnd};
 use super::state::AgentState;
+use crate::lock::IfLocked;
 use crate::node::settings::node_settings;
 use crate::{AgentEvent, Context, Error, lock};
 
@@ -68,9 +69,13 @@ pub struct Update<'a> {
 impl<'a> Update<'a> {
     /// Reads cluster.boot. Returns `None` if this is an automatic update and cluster.boot forbids those.
     pub fn prepare(context: Context<'a>, mode: UpdateMode) -> Result<Option<Self>, Error> {
-        let (is_watched, known_failure) = Default::default();
-        let update =
-            Self { context, mode, boot: context.cluster_boot()?, is_watched, known_failure };
+        let update = Self {
+            context,
+            mode,
+            boot: context.cluster_boot()?,
+            is_watched: Cell::new(false),
+            known_failure: Cell::new(None),
+        };
         if update.mode.is_automatic && update.autoupdate() == AutoUpdate::Never {
             context.emit(AgentEvent::AutomaticUpdatesOff);
             return Ok(None);
@@ -136,12 +141,15 @@ impl<'a> Update<'a> {
             response.is_confirmed = is_confirmed;
             let settings =
                 response.assignment.settings.get_or_insert_with(|| node_settings(working_copy));
+            // Restoring takes the lock itself, and may schedule a reload, which this run has to carry out.
             if lock.is_none() && self.restore_drift(working_copy, settings.restore_after)? {
                 state.memory.reload_pending =
                     AgentState::load(&working_copy.paths.state).memory.reload_pending;
             }
-            let response = (&response, older);
-            match run::execute(self, Some(remote), working_copy, &mut lock, response, state)? {
+
+            let end =
+                run::execute(self, Some(remote), working_copy, &mut lock, &response, older, state)?;
+            match end {
                 RunEnd::Finished(result) => return Ok(result),
                 RunEnd::Overtaken if lock.is_some() => {}
                 RunEnd::Overtaken => match self.lock(working_copy)? {
@@ -171,7 +179,9 @@ impl<'a> Update<'a> {
 
     /// Locks the working copy, and reopens it if necessary. `None` if the update is skipped instead.
     pub fn lock(&self, working_copy: &mut WorkingCopy) -> Result<Option<WorkingCopyLock>, Error> {
-        let lock = lock::acquire_opened(self.context, working_copy, self.mode.skips_if_locked)?;
+        let if_locked = if self.mode.skips_if_locked { IfLocked::Skip } else { IfLocked::Wait };
+        let lock = lock::acquire_opened(self.context, working_copy, if_locked)?;
+        // Reopening the working copy forgets a switch to another subcluster.
         self.follow_cluster_boot(working_copy)?;
         Ok(lock)
     }
@@ -208,7 +218,7 @@ pub fn follow_cluster_boot(
     if !is_node_working_copy(context, working_copy)? {
         return Ok(());
     }
-    if [current, &boot.cluster_name].into_iter().any(|name| name == GLOBAL) {
+    if current == GLOBAL || boot.cluster_name == GLOBAL {
         return Err(Error::refused(
             format!(
                 "cluster.boot names subcluster {}, but {} is a working copy of {current}\n\

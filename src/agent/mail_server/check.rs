@@ -78,12 +78,14 @@ impl<'a> TreeCheck<'a> {
         // Any other output is the whole configuration, with its passwords.
         let has_no_explanation = |output: &Output| {
             let answer = answer_of(output);
-            answer.contains("<?xml") || !reports_syntax_error(&answer) && !reports_failure(&answer)
+            answer.contains("<?xml") || !(reports_syntax_error(&answer) || reports_failure(&answer))
         };
         let dump = ShellCommand {
             time_limit: DUMP_TIMEOUT,
             ..ShellCommand::new(self.context, "dump", DUMP_PROGRAM)
         };
+
+        // An explanation counts as a failure of the command, because only the output of a failure is redacted.
         if has_program(self.context, DUMP_PROGRAM)
             && let Err(explanation) = dump.run(has_no_explanation)
         {

@@ -55,6 +55,20 @@ fn stamp_health_check(context: Context<'_>) -> Result<(), Error> {
     opened.and_then(|opened| opened.set_modified(SystemTime::now())).map_err(Error::file(&file))
 }
 
+/// How the mail server gets the checked-out files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum LoadMethod {
+    Reload,
+    /// Falls back to a reload on a node without a restart command.
+    Restart,
+}
+
+impl LoadMethod {
+    pub fn restart_if(restarts: bool) -> Self {
+        if restarts { Self::Restart } else { Self::Reload }
+    }
+}
+
 /// The commands that control this node's mail server.
 pub struct MailServer<'a> {
     context: Context<'a>,
@@ -69,9 +83,6 @@ pub struct MailServer<'a> {
 
 impl<'a> MailServer<'a> {
     /// `None` if this node has no reload command.
-    ///
-    /// # Errors
-    /// If the `environment` file is invalid or unreadable.
     pub fn of(context: Context<'a>) -> Result<Option<Self>, Error> {
         let Some(reload) = reload_command(context)? else { return Ok(None) };
         let health = configured_command(context, HEALTH_VARIABLE)?;
@@ -84,12 +95,13 @@ impl<'a> MailServer<'a> {
         self.restart.is_some()
     }
 
-    /// Has the mail server load the checked-out files, with a restart if `restarts` is set and it has such a command.
-    /// Each reload is killed after `time_limit`.
-    pub fn load(&self, restarts: bool, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
-        let restart = self.restart.as_ref().filter(|_| restarts);
+    /// Has the mail server load the checked-out files. Each reload is killed after `time_limit`.
+    pub fn load(&self, method: LoadMethod, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+        let restart = self.restart.as_ref().filter(|_| method == LoadMethod::Restart);
         let is_mail_server = console::known_product(self.context) == Some(Product::MailServer);
         let pending = PendingLoad::begin(self.context, is_mail_server && self.reloads_by_console());
+
+        // Taken before the load, because the mail server may miss an edit that is made during it.
         self.loaded_at.set(Some(SystemTime::now()));
         around_reload(self.context, || match restart {
             Some(line) => self.run_restart(line),
@@ -132,21 +144,7 @@ impl<'a> MailServer<'a> {
             result = self.run_reload(time_limit);
         }
         result?;
-        let start = Instant::now();
-        while let Some(port) = pending.lost_port() {
-            if start.elapsed() >= time_limit.min(REOPEN_TIMEOUT) {
-                let output = vec![format!(
-                    "port {port} is closed after two reloads, but the files still have a listener on it"
-                )];
-                return Err(Box::new(NodeFailure {
-                    stage: FailureStage::Reload,
-                    output,
-                    ..NodeFailure::default()
-                }));
-            }
-            sleep(REOPEN_INTERVAL);
-        }
-        Ok(())
+        wait_for_ports(pending, time_limit.min(REOPEN_TIMEOUT))
     }
 
     fn run_reload(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
@@ -158,7 +156,11 @@ impl<'a> MailServer<'a> {
                 .map(drop)
                 .map_err(|failure| failure.at_stage(FailureStage::Reload));
         }
-        let refresh_version = || _ = self.ask_version(IDENTIFICATION_TIMEOUT);
+
+        let refresh_version = || {
+            // If this fails, the version that was recorded earlier applies.
+            let _ = self.ask_version(IDENTIFICATION_TIMEOUT);
+        };
         let result =
             command.run(|output| console::record_reload(self.context, output, refresh_version));
         result.map(drop).map_err(|failure| {
@@ -186,21 +188,28 @@ impl<'a> MailServer<'a> {
     /// the wait at once. A restarted mail server is probed only when it is healthy.
     pub fn load_and_wait(
         &self,
-        restarts: bool,
+        method: LoadMethod,
         time_limit: Duration,
         baseline: Option<&ProbeBaseline>,
     ) -> Result<(), Box<NodeFailure>> {
-        self.load(restarts, time_limit)?;
+        self.load(method, time_limit)?;
         let mut baseline = baseline.cloned();
         if let Some(baseline) = &mut baseline {
             follow_installed_listeners(self.context, baseline);
         }
-        let probe =
-            || baseline.as_ref().map_or(Ok(()), |baseline| verify_all(self.context, baseline));
-        let probe_unless_starting = || if restarts { Ok(()) } else { probe() };
-        probe_unless_starting()?;
-        let has_waited = self.wait_for_health(time_limit, probe_unless_starting)?;
-        if restarts || has_waited { probe() } else { Ok(()) }
+        let probe = || match &baseline {
+            Some(baseline) => verify_all(self.context, baseline),
+            None => Ok(()),
+        };
+
+        if method == LoadMethod::Restart {
+            // Its ports may be closed while it starts, which would fail the probe.
+            self.wait_for_health(time_limit, || Ok(()))?;
+            return probe();
+        }
+        probe()?;
+        let has_waited = self.wait_for_health(time_limit, probe)?;
+        if has_waited { probe() } else { Ok(()) }
     }
 
     /// Checks the health until [`Probation`] reaches a verdict, and runs `probe` between the checks. Returns whether it
@@ -214,8 +223,8 @@ impl<'a> MailServer<'a> {
         let start = Instant::now();
         let mut has_waited = false;
         loop {
-            let signal = match self.check_health_within(time_limit.saturating_sub(start.elapsed()))
-            {
+            let remaining = time_limit.saturating_sub(start.elapsed());
+            let signal = match self.check_health_within(remaining) {
                 Ok(()) => MailServerSignal::Healthy,
                 Err(failure) => MailServerSignal::Unhealthy(failure),
             };
@@ -241,6 +250,7 @@ impl<'a> MailServer<'a> {
         let result = match &self.health {
             Some(line) => self.run_health_command(line, time_limit),
             None => {
+                // Otherwise the drift that a removed health command has printed would be reported forever.
                 record_installed_edits(self.context, b"");
                 self.ask_version(time_limit)
             }
@@ -269,10 +279,26 @@ impl<'a> MailServer<'a> {
     }
 }
 
+/// Fails if a port stays closed that was open before the reload, and that the files still have.
+fn wait_for_ports(pending: &PendingLoad<'_>, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+    let start = Instant::now();
+    while let Some(port) = pending.lost_port() {
+        if start.elapsed() >= time_limit {
+            let output = vec![format!(
+                "port {port} is closed after two reloads, but the files still have a listener on it"
+            )];
+            let stage = FailureStage::Reload;
+            return Err(Box::new(NodeFailure { stage, output, ..NodeFailure::default() }));
+        }
+        sleep(REOPEN_INTERVAL);
+    }
+    Ok(())
+}
+
 /// The trial of a new configuration. If it fails, the update restores the previous files, which needs no server.
 pub struct MailServerTrial<'a> {
     pub mail_server: &'a MailServer<'a>,
-    pub restarts: bool,
+    pub method: LoadMethod,
     pub time_limit: Duration,
     pub baseline: Option<ProbeBaseline>,
     /// If so, a full disk says nothing about the new files.
@@ -282,7 +308,7 @@ pub struct MailServerTrial<'a> {
 impl TreeValidator for MailServerTrial<'_> {
     fn validate(&self, _tree: &Path) -> Result<(), TreeRejection> {
         let baseline = self.baseline.as_ref();
-        let result = self.mail_server.load_and_wait(self.restarts, self.time_limit, baseline);
+        let result = self.mail_server.load_and_wait(self.method, self.time_limit, baseline);
         result.map_err(|failure| reject(*failure))?;
         let paths = self.mail_server.context.host.working_copy_paths();
         // The node could not fetch a fix.

@@ -30,9 +30,6 @@ const CONFIRMED_FILE: &str = "console-confirmed";
 const MAX_RECORDED: usize = 500;
 
 /// The shell command that sends `request` to the mail server's console.
-///
-/// # Errors
-/// If the `environment` file cannot be read.
 pub fn console_command(context: Context<'_>, request: &str) -> Result<String, Error> {
     let socket = context.variable(CONSOLE_VARIABLE)?.unwrap_or_else(|| CONSOLE_SOCKET.to_owned());
     // Quoting fails only for a NUL, which a variable cannot contain.
@@ -74,11 +71,12 @@ pub fn is_manager(context: Context<'_>) -> bool {
 /// client may exit with status 0 even if it cannot connect.
 pub fn record_version(context: Context<'_>, output: &Output) -> bool {
     let answer = answer_of(output);
-    match version_line(&answer) {
-        Some(line) => _ = write_record(context, VERSION_FILE, &sanitize(line.as_bytes())),
+    let recorded = match version_line(&answer) {
+        Some(line) => sanitize(line.as_bytes()),
         None if known_product(context).is_some() => return false,
-        None => _ = write_record(context, VERSION_FILE, &presentable(context, &answer)),
-    }
+        None => presentable(context, &answer),
+    };
+    write_record(context, VERSION_FILE, &recorded);
     true
 }
 
@@ -106,6 +104,8 @@ pub fn record_reload(
     if !output.status.success() || is_console_error(&answer) {
         return false;
     }
+
+    // After an upgrade of the mail server, the old version's record would turn a new wording into a failure.
     refresh_version();
     if is_known_to_confirm(context) {
         return false;
@@ -127,6 +127,7 @@ pub fn last_reload_answer(context: Context<'_>) -> Option<String> {
     read_record(context, RELOAD_FILE)
 }
 
+/// Redacts before it shortens, because a part of a secret is not recognized.
 fn presentable(context: Context<'_>, answer: &str) -> String {
     let redacted = redactor(context).redact(answer.trim().as_bytes());
     shorten(&String::from_utf8_lossy(&redacted), MAX_RECORDED)

@@ -17,8 +17,10 @@ const MARKER: &str = "duravip-pending";
 
 /// Records that an announcement has to follow. An empty file needs no space, even on a full disk.
 pub fn set_due(context: Context<'_>) {
-    // This fails if the marker exists, which is just as good.
-    let _ = record_path(context, MARKER).map(File::create_new);
+    if let Some(marker) = record_path(context, MARKER) {
+        // This fails if the marker exists, which is just as good.
+        let _ = File::create_new(marker);
+    }
 }
 
 pub fn is_due(context: Context<'_>) -> bool {
@@ -26,14 +28,19 @@ pub fn is_due(context: Context<'_>) -> bool {
 }
 
 pub fn clear(context: Context<'_>) {
-    // A marker that stays only repeats the announcement.
-    let _ = record_path(context, MARKER).map(fs::remove_file);
+    if let Some(marker) = record_path(context, MARKER) {
+        // A marker that stays only repeats the announcement.
+        let _ = fs::remove_file(marker);
+    }
 }
 
 /// The warning for the node's report, while an announcement is due.
 pub fn warning(context: Context<'_>) -> Option<String> {
     is_due(context).then(|| {
-        format!("nodes may disagree about the owners of DuraVIP addresses, because `{ANNOUNCE_REQUEST}` fails here")
+        format!(
+            "nodes may disagree about the owners of DuraVIP addresses, because \
+             `{ANNOUNCE_REQUEST}` fails here"
+        )
     })
 }
 

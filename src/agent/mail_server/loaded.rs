@@ -48,11 +48,15 @@ impl<'a> PendingLoad<'a> {
         };
         let mut candidates = candidates(context);
         let follow_ups = summary.follow_ups(&candidates);
+
+        // An empty list stands for any configuration, so adding one would rule out all others.
         if !candidates.is_empty() && !candidates.contains(&summary) {
             candidates.push(summary.clone());
             let is_bounded = candidates.len() <= MAX_CANDIDATES;
             store(context, if is_bounded { &candidates } else { &[] });
         }
+
+        // Marked before the load, so that a crash after it does not lose the announcement.
         if follow_ups.announces_duravip {
             duravip::set_due(context);
         }
@@ -69,7 +73,9 @@ impl<'a> PendingLoad<'a> {
 
     /// A port that the load has closed on all addresses, although the files keep it.
     pub fn lost_port(&self) -> Option<u16> {
-        self.sockets.first()?;
+        if self.sockets.is_empty() {
+            return None;
+        }
         let open: BTreeSet<u16> = listening_sockets().iter().map(|socket| socket.port).collect();
         self.sockets.iter().map(|socket| socket.port).find(|port| !open.contains(port))
     }

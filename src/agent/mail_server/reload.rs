@@ -8,7 +8,7 @@ use ecconfigd_momentum::assumptions::RELOAD_REQUEST;
 use ecconfigd_worktree::{TreeValidator, WorkingCopy, WorkingCopyPaths};
 
 use super::check::TreeCheck;
-use super::confirm::MailServer;
+use super::confirm::{LoadMethod, MailServer};
 use super::restart;
 use super::shell::{ShellCommand, mail_server_command};
 use crate::assignment::checked_out;
@@ -52,17 +52,11 @@ pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Err
 }
 
 /// `None` if no command is configured and the mail server's console is not installed.
-///
-/// # Errors
-/// If the node's settings cannot be read.
 pub fn reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
     mail_server_command(context, VARIABLE, RELOAD_REQUEST)
 }
 
 /// Whether updates reload the mail server, which requires a reload command and that cluster.boot allows it.
-///
-/// # Errors
-/// If the node's settings cannot be read.
 pub fn is_enabled(context: Context<'_>) -> Result<bool, Error> {
     let is_disabled = |boot: ClusterBoot| !boot.reload_config_on_update;
     Ok(!context.cluster_boot()?.is_some_and(is_disabled) && reload_command(context)?.is_some())
@@ -88,31 +82,28 @@ fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Re
         return Ok(());
     }
     if state.memory.may_have_restarted {
+        // A restart during the trial has loaded the new files, so it must not settle the pending one.
         restart::renew(paths)?;
     }
-    if let Some(mail_server) = MailServer::of(context)?
-        && may_load_node_files(context)?
-    {
-        let restarts = state.memory.may_have_restarted && restart::is_pending(paths);
-        let time_limit = Duration::from_secs(node_settings(working_copy).confirm.into());
-        match mail_server.load(restarts, time_limit) {
-            Ok(()) if restarts && mail_server.can_restart() => restart::clear(paths)?,
-            Ok(()) => {}
-            Err(failure) => {
-                context.emit(AgentEvent::RevertReloadFailed(&failure));
-                return Ok(());
-            }
-        }
-        set_pending(paths, false)?;
+    let Some(mail_server) = MailServer::of(context)? else { return Ok(()) };
+    if !may_load_node_files(context)? {
+        return Ok(());
     }
-    Ok(())
+
+    let restarts = state.memory.may_have_restarted && restart::is_pending(paths);
+    let time_limit = Duration::from_secs(node_settings(working_copy).confirm.into());
+    if let Err(failure) = mail_server.load(LoadMethod::restart_if(restarts), time_limit) {
+        context.emit(AgentEvent::RevertReloadFailed(&failure));
+        return Ok(());
+    }
+    if restarts && mail_server.can_restart() {
+        restart::clear(paths)?;
+    }
+    set_pending(paths, false)
 }
 
 /// Whether the mail server may load the node's own working copy at a time when its assignment is unknown. The files
 /// must have passed the check, and must not be a local commit that waits for its wave.
-///
-/// # Errors
-/// If the working copy or the node's settings cannot be read.
 pub fn may_load_node_files(context: Context<'_>) -> Result<bool, Error> {
     let paths = WorkingCopyPaths::of(&context.layout.working_copy())?;
     let Some(working_copy) = WorkingCopy::open(&paths)? else { return Ok(true) };

@@ -46,9 +46,21 @@ pub struct PendingRestart {
     since: Moment,
 }
 
-/// Records the changes that need a restart, and warns about them unless the node is about to restart the mail server.
-/// A failure here does not fail the update.
-pub fn record(context: Context<'_>, working_copy: &WorkingCopy, change: &FileChange, warns: bool) {
+/// Whether to warn about a change that needs a restart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum RestartWarning {
+    Show,
+    /// The node is about to restart the mail server, or to revert the change.
+    Suppress,
+}
+
+/// Records the changes that need a restart. A failure here does not fail the update.
+pub fn record(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    change: &FileChange,
+    warning: RestartWarning,
+) {
     if !context.is_node() {
         return;
     }
@@ -60,10 +72,16 @@ pub fn record(context: Context<'_>, working_copy: &WorkingCopy, change: &FileCha
         Ok(None) => return,
         Err(error) => return context.emit(AgentEvent::RestartUnknown(&error)),
     };
-    for reason in pending.reasons().into_iter().filter(|_| warns) {
-        context.emit(AgentEvent::RestartNeeded { reason: &reason });
+
+    let reasons = pending.reasons();
+    if warning == RestartWarning::Show {
+        for reason in &reasons {
+            context.emit(AgentEvent::RestartNeeded { reason });
+        }
     }
-    let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
+
+    // No reason is left if the options are back at the values that the mail server was started with.
+    let pending = if reasons.is_empty() { None } else { Some(pending) };
     if let Err(error) =
         AgentState::update(&working_copy.paths.state, |record| record.restart = pending)
     {
@@ -77,18 +95,18 @@ pub fn preview(context: Context<'_>, working_copy: &WorkingCopy, change: &FileCh
         return;
     }
     match PendingRestart::after(context, working_copy, change) {
-        Ok(pending) => pending.iter().flat_map(PendingRestart::reasons).for_each(|reason| {
-            context.emit(AgentEvent::WouldNeedRestart { reason: &reason });
-        }),
+        Ok(Some(pending)) => {
+            for reason in &pending.reasons() {
+                context.emit(AgentEvent::WouldNeedRestart { reason });
+            }
+        }
+        Ok(None) => {}
         Err(error) => context.emit(AgentEvent::RestartUnknown(&error)),
     }
 }
 
 /// If `change` needs a restart, the record that applies once the mail server has been restarted and the change is
 /// reverted.
-///
-/// # Errors
-/// If a repository or the node's settings cannot be read.
 pub fn after_revert(
     context: Context<'_>,
     working_copy: &WorkingCopy,
@@ -116,7 +134,9 @@ pub fn clear(paths: &WorkingCopyPaths) -> Result<(), Error> {
 /// Records that files were reverted just now, so that an earlier start of the mail server does not count.
 pub fn renew(paths: &WorkingCopyPaths) -> Result<(), Error> {
     AgentState::update(&paths.state, |record| {
-        record.restart.iter_mut().for_each(|pending| pending.since = Moment::now());
+        if let Some(pending) = &mut record.restart {
+            pending.since = Moment::now();
+        }
     })
 }
 
@@ -126,8 +146,9 @@ pub fn is_pending(paths: &WorkingCopyPaths) -> bool {
 
 /// The changes that still need a restart, for the report.
 pub fn pending_restart(paths: &WorkingCopyPaths, state: &AgentState) -> Option<String> {
-    let pending = state.restart.as_ref().and_then(|_| PendingRestart::read(paths));
-    pending.map(|pending| pending.reasons().join(", "))
+    // Most reports have no restart, and need not read the state again.
+    state.restart.as_ref()?;
+    Some(PendingRestart::read(paths)?.reasons().join(", "))
 }
 
 impl PendingRestart {
@@ -139,7 +160,7 @@ impl PendingRestart {
         }
         // An update may have recorded a newer one meanwhile.
         AgentState::update_if_possible(&paths.state, |record| {
-            _ = record.restart.take_if(|stored| *stored == pending)
+            record.restart.take_if(|stored| *stored == pending);
         });
         None
     }
@@ -157,6 +178,8 @@ impl PendingRestart {
         if !has_options && change.new_directory.is_none() {
             return Ok(None);
         }
+
+        // An existing record keeps its commits, because the mail server has not been restarted since.
         let mut pending = Self::read(&working_copy.paths).unwrap_or_else(|| Self {
             commits: ids(&change.before),
             options: Vec::new(),
@@ -196,11 +219,14 @@ impl PendingRestart {
 
     /// One phrase for each reason. A long list of options is truncated.
     fn reasons(&self) -> Vec<String> {
-        let directory = self.directory.iter();
-        let directory = directory.map(|name| format!("the new node directory {name}"));
-        let options = self.options.iter().take(MAX_LISTED).cloned();
-        let more = self.options.len().saturating_sub(MAX_LISTED);
-        let more = (more > 0).then(|| counted(more, "more option"));
-        directory.chain(options).chain(more).collect()
+        let mut reasons = Vec::new();
+        if let Some(name) = &self.directory {
+            reasons.push(format!("the new node directory {name}"));
+        }
+        reasons.extend(self.options.iter().take(MAX_LISTED).cloned());
+        if self.options.len() > MAX_LISTED {
+            reasons.push(counted(self.options.len() - MAX_LISTED, "more option"));
+        }
+        reasons
     }
 }

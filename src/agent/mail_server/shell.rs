@@ -83,7 +83,8 @@ impl CommandFailure {
         let mut failure = NodeFailure { command, ..NodeFailure::default() };
         match cause {
             CommandFailureCause::Exited(Output { status, stdout, stderr }) => {
-                (failure.exit_status, failure.signal) = (status.code(), status.signal());
+                failure.exit_status = status.code();
+                failure.signal = status.signal();
                 for stream in [stdout, stderr].map(|stream| redactor.redact(&stream)) {
                     let text = String::from_utf8_lossy(&stream);
                     let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
@@ -140,6 +141,7 @@ impl<'a> ShellCommand<'a> {
         let stdin = MemoryFile::new(self.input)?;
         let stdout = MemoryFile::new(b"")?;
         let stderr = MemoryFile::new(b"")?;
+
         let mut shell = detached_shell();
         shell.args(["-c", self.line]).env("PATH", self.context.search_path()).envs(self.variable);
         // The mail server does not need the password, and might disclose it.
@@ -149,9 +151,14 @@ impl<'a> ShellCommand<'a> {
         shell.stdin(stdin.stream()?).stdout(stdout.stream()?).stderr(stderr.stream()?);
         let mut child = shell.spawn()?;
         let group = Pid::from_raw(child.id().cast_signed());
+
+        // `Child::wait` has no timeout, so another thread calls it.
         let (sender, receiver) = channel();
         let waiter = thread::Builder::new().spawn(move || sender.send(child.wait()));
-        waiter.inspect_err(|_| _ = killpg(group, SIGKILL))?;
+        if let Err(error) = waiter {
+            let _ = killpg(group, SIGKILL);
+            return Err(error.into());
+        }
         let Ok(status) = receiver.recv_timeout(self.time_limit) else {
             // This fails if the command has just exited.
             let _ = killpg(group, SIGKILL);

@@ -49,6 +49,7 @@ static BOOT: LazyLock<String> =
 #[derive(Serialize, Deserialize)]
 struct StoredHistory {
     boot: String,
+    /// In milliseconds since the boot.
     written: u64,
     history: TrafficHistory,
 }
@@ -164,6 +165,8 @@ impl<'a> MailCounters<'a> {
         }
         let start = now();
         let reading = self.read(TIMEOUT);
+
+        // Only the first failure is shown, or it would repeat with every reading.
         if let Err(error) = &reading
             && before.error().is_none()
         {
@@ -180,7 +183,8 @@ impl<'a> MailCounters<'a> {
 
     /// Gives up silently, because a command that is too slow for a reload may still be fast enough otherwise.
     fn read_quickly(&self, time_limit: Duration) {
-        if let (start, Ok(reading)) = (now(), self.read(time_limit)) {
+        let start = now();
+        if let Ok(reading) = self.read(time_limit) {
             self.update(|history| history.record(start, Ok(reading)));
         }
     }
@@ -226,6 +230,7 @@ impl<'a> MailCounters<'a> {
     /// The file is not synced, because it does not outlive a boot.
     fn update(&self, change: impl FnOnce(&mut TrafficHistory)) {
         let update = || -> io::Result<()> {
+            // The sampler, the probe and an update all change the history, and would overwrite each other's changes.
             let lock = File::open(&self.directory)?;
             lock.lock()?;
             let before = self.load();
@@ -259,9 +264,6 @@ pub fn sample(context: Context<'_>) -> Duration {
 }
 
 /// Runs `reload` between two readings, so that the traffic before and after it can be told apart.
-///
-/// # Errors
-/// Those of `reload`.
 pub fn around_reload<E>(
     context: Context<'_>,
     reload: impl FnOnce() -> Result<(), E>,
@@ -273,10 +275,11 @@ pub fn around_reload<E>(
     let history = counters.load();
     // A command that hangs must not delay a revert.
     let is_working = history.error().is_none();
-    let lock = is_working.then(|| counters.lock_readings(RELOAD_TIMEOUT)).flatten();
+    let lock = if is_working { counters.lock_readings(RELOAD_TIMEOUT) } else { None };
     if lock.is_some() && history.idle_time(now()).is_some_and(|idle| idle >= MIN_INTERVAL) {
         counters.read_quickly(RELOAD_TIMEOUT.saturating_sub(start.elapsed()));
     }
+
     counters.update(|history| history.begin_reload());
     reload()?;
     counters.update(|history| history.end_reload(now()));

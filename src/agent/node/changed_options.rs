@@ -13,17 +13,15 @@ const MAX_UNNAMED: usize = 256 << 10;
 
 /// Whether any include or any option that needs a restart differs between two commits of each checkout, or a file that
 /// could hide another one is added or removed. Reads only the changed files.
-///
-/// # Errors
-/// [`Error::Worktree`] if a commit cannot be read.
 pub fn may_need_restart(
     working_copy: &WorkingCopy,
     before: &[Oid],
     after: &[Oid],
 ) -> Result<bool, Error> {
-    let commits = || working_copy.checkouts.iter().zip(before.iter().zip(after));
     let mut added_or_removed = HashSet::new();
-    for (number, (checkout, (&before, &after))) in commits().enumerate() {
+    for (number, ((checkout, &before), &after)) in
+        working_copy.checkouts.iter().zip(before).zip(after).enumerate()
+    {
         if before == after {
             continue;
         }
@@ -50,8 +48,9 @@ pub fn may_need_restart(
     if added_or_removed.is_empty() {
         return Ok(false);
     }
+
     let mut kept = Vec::new();
-    for (number, (checkout, (_, &after))) in commits().enumerate() {
+    for (number, (checkout, &after)) in working_copy.checkouts.iter().zip(after).enumerate() {
         let files = checkout.files(Some(after))?.into_keys().map(|path| (number, path));
         kept.extend(files.filter(|file| !added_or_removed.contains(file)));
     }
@@ -63,11 +62,14 @@ type CheckoutPath = (usize, Vec<u8>);
 
 /// Whether a file that is added or removed has the name of one that is kept, or its directory comes and goes with it.
 fn may_hide(added_or_removed: &HashSet<CheckoutPath>, kept: &[CheckoutPath]) -> bool {
-    fn split((checkout, path): &CheckoutPath) -> ((usize, &[u8]), &[u8]) {
-        let (directory, name) =
-            path.split_at(path.iter().rposition(|&byte| byte == b'/').map_or(0, |at| at + 1));
+    /// The directory with its checkout's index, and the file name.
+    fn split(file: &CheckoutPath) -> ((usize, &[u8]), &[u8]) {
+        let (checkout, path) = file;
+        let name_start = path.iter().rposition(|&byte| byte == b'/').map_or(0, |slash| slash + 1);
+        let (directory, name) = path.split_at(name_start);
         ((*checkout, directory), name)
     }
+
     let (directories, names): (HashSet<_>, HashSet<_>) = kept.iter().map(split).unzip();
     added_or_removed
         .iter()
@@ -85,9 +87,10 @@ fn analysis(
         return Ok(FileAnalysis::default());
     };
     let (size, _) = repository.odb()?.read_header(file.id)?;
-    let Some(format) = format.or((size <= MAX_UNNAMED).then_some(Format::Configuration)) else {
+    if format.is_none() && size > MAX_UNNAMED {
         return Ok(FileAnalysis::default());
-    };
+    }
+    let format = format.unwrap_or(Format::Configuration);
     match analyze_oversized(format, size) {
         Some(analysis) => Ok(analysis),
         None => Ok(analyze(format, repository.find_blob(file.id)?.content())),
@@ -101,7 +104,7 @@ mod tests {
     #[test]
     fn new_file_can_hide_only_one_with_its_name_or_a_directory() {
         let kept = ["default/ecelerity.conf", "default/d/a.conf", "mta1/node.conf"]
-            .map(|it| (0, it.into()));
+            .map(|path| (0, path.into()));
         let hides = |checkout, path: &str| may_hide(&[(checkout, path.into())].into(), &kept);
         assert!(!hides(0, "default/d/b.conf") && !hides(0, "mta1/other.conf"));
         assert!(

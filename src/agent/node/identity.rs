@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::state_directory::{self, file_owner};
+use ecconfigd_client::{Credentials, Remote};
+use ecconfigd_momentum::Address;
 use ecconfigd_tls::NodePrivateKey;
 use nix::libc::O_NOFOLLOW;
 
-use crate::Error;
+use crate::{Context, Error};
 
 const MODE: u32 = 0o600;
 const MAX_FILE: u64 = 64 << 10;
@@ -29,18 +31,12 @@ pub struct NodeIdentity {
 
 impl NodeIdentity {
     /// This node's identity, or `None` if it is not registered.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the file cannot be read or is invalid.
     pub fn load(layout: &Layout) -> Result<Option<Self>, Error> {
         read(&key_file(layout))
     }
 
     /// Creates a pending identity, which takes effect when it is [confirmed](Self::confirm). Reuses the pending
     /// identity of an interrupted attempt, because a server may already know that key.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the file cannot be read or written.
     pub fn prepare(layout: &Layout, name: &str) -> Result<Self, Error> {
         let path = next_key_file(layout);
         if let Ok(Some(prepared)) = read(&path)
@@ -57,15 +53,21 @@ impl NodeIdentity {
         Ok(Self { name: name.to_owned(), key })
     }
 
+    /// Opens a connection that logs in as this node.
+    pub(crate) fn connect(&self, context: Context<'_>, server: &Address) -> Result<Remote, Error> {
+        let credentials = Credentials::for_node(&self.name);
+        let mut remote =
+            Remote::connect(std::slice::from_ref(server), context.host.tls(&credentials)?)?;
+        remote.log_in(&credentials);
+        Ok(remote)
+    }
+
     /// Deletes the pending identity, ignoring errors.
     pub fn discard(layout: &Layout) {
         let _ = fs::remove_file(next_key_file(layout));
     }
 
     /// Replaces the current identity with the pending one.
-    ///
-    /// # Errors
-    /// [`Error::File`] if the file cannot be renamed.
     pub fn confirm(layout: &Layout) -> Result<(), Error> {
         let path = key_file(layout);
         // The servers no longer accept the old key, so a power failure must not restore it.

@@ -62,17 +62,12 @@ impl LiveFiles {
     }
 
     /// Evaluates the files, and adds those that they include from elsewhere, as the vendor's installer does.
-    ///
-    /// # Errors
-    /// [`Error::File`] if a file of the configuration directory cannot be read.
     pub fn evaluate(&mut self) -> Result<Site, Error> {
         let mut site = Site::read_configuration(self).map_err(Error::file(&self.directory))?;
         for _ in 0..MAX_OUTSIDE_DEPTH {
             let known = self.paths.len();
-            for path in [site.configuration(), site.manager_configuration()]
-                .into_iter()
-                .flat_map(outside_paths)
-            {
+            let configurations = [site.configuration(), site.manager_configuration()];
+            for path in configurations.into_iter().flat_map(outside_paths) {
                 self.add_outside(path);
             }
             if self.paths.len() == known {
@@ -93,6 +88,7 @@ impl LiveFiles {
 
     /// Whether everybody who can read the repository can read this file: it is no secret, and is not elsewhere.
     pub fn is_public(&self, path: &str) -> bool {
+        // A symbolic link may lead to a secret or out of the directory, so the path must resolve to itself.
         let real = |path: &Path| path.canonicalize().ok();
         let resolved = real(&self.locate(path));
         !path.starts_with('/')
@@ -126,10 +122,11 @@ impl LiveFiles {
     fn add_directory(&mut self, prefix: &str, depth: usize) -> io::Result<()> {
         for entry in fs::read_dir(self.locate(prefix))? {
             let entry = entry?;
-            self.remaining_entries = self
-                .remaining_entries
-                .checked_sub(1)
-                .ok_or_else(|| io::Error::other("too many files"))?;
+            if self.remaining_entries == 0 {
+                return Err(io::Error::other("too many files"));
+            }
+            self.remaining_entries -= 1;
+
             let name = entry.file_name();
             let Some(name) = name.to_str().filter(|name| ![".git", SVN].contains(name)) else {
                 continue;
@@ -145,8 +142,9 @@ impl LiveFiles {
                 self.paths.insert(path);
             } else if kind.is_dir() && depth > 0 {
                 match self.add_directory(&format!("{path}/"), depth - 1) {
+                    // "too many files" has no error code, and ends the entire listing.
                     Err(error) if error.raw_os_error().is_some() => {
-                        _ = self.unreadable.insert(path)
+                        self.unreadable.insert(path);
                     }
                     listed => listed?,
                 }
@@ -174,9 +172,15 @@ fn outside_paths(configuration: &Configuration) -> BTreeSet<String> {
 
     let mut paths = BTreeSet::new();
     for path in written.iter().filter(|path| path.starts_with('/')) {
-        let pattern = path.rsplit_once('/').filter(|(_, name)| name.contains('*'));
-        let normalized = joined("", pattern.map_or(path, |(directory, _)| directory));
-        paths.extend(normalized.filter(|path| !path.is_empty()).map(|path| format!("/{path}")));
+        let without_pattern = match path.rsplit_once('/') {
+            Some((directory, name)) if name.contains('*') => directory,
+            _ => path,
+        };
+        if let Some(normalized) = joined("", without_pattern)
+            && !normalized.is_empty()
+        {
+            paths.insert(format!("/{normalized}"));
+        }
     }
     paths.retain(|path| !Path::new(path).starts_with(WORKING_COPY));
     paths

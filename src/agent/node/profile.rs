@@ -11,20 +11,14 @@ use crate::{Context, Error};
 const VARIABLES: [&str; 2] = [SEARCH_PATH_VARIABLE, MAIN_FILE_VARIABLE];
 
 /// This node, as its `environment` file describes it. The caller's environment is not the mail server's.
-///
-/// # Errors
-/// If that file or cluster.boot cannot be read.
 pub fn own_profile(context: Context<'_>) -> Result<NodeProfile, Error> {
     let [search_path, main_file] =
-        own_variables(context)?.map(|it| it.filter(|it| !needs_shell(it)));
+        own_variables(context)?.map(|variable| variable.filter(|value| !needs_shell(value)));
     let name = node_name(context)?.unwrap_or_default();
     Ok(NodeProfile::new(&name, search_path.as_deref(), main_file.as_deref()))
 }
 
 /// The variables that [`own_profile`] ignores, because only a shell could expand their values.
-///
-/// # Errors
-/// If the `environment` file cannot be read.
 pub fn ignored_variables(context: Context<'_>) -> Result<Vec<&'static str>, Error> {
     unexpanded_variables(context, &VARIABLES)
 }

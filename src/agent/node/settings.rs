@@ -24,12 +24,12 @@ pub fn settings_at(global: &Repository, commit: Oid) -> Settings {
 
 /// The settings at these commits, one per checkout.
 pub(super) fn settings_in(working_copy: &WorkingCopy, commits: &[Oid]) -> Settings {
-    let global = working_copy
-        .checkouts
-        .iter()
-        .zip(commits)
-        .find(|(checkout, _)| checkout.subcluster == GLOBAL);
-    global.map(|(global, commit)| settings_at(&global.repository, *commit)).unwrap_or_default()
+    for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
+        if checkout.subcluster == GLOBAL {
+            return settings_at(&checkout.repository, commit);
+        }
+    }
+    Settings::default()
 }
 
 /// The settings at the checked-out commits.

@@ -45,7 +45,9 @@ impl<'a> ProbeCommand<'a> {
         let command = ShellCommand::new(self.context, "probe", &self.line);
         let result =
             ShellCommand { time_limit: TIMEOUT, ..command }.run(|output| output.status.success());
-        if let Some(Err(error)) = stamp.map(|stamp| stamp.set_modified(SystemTime::now())) {
+        if let Some(stamp) = stamp
+            && let Err(error) = stamp.set_modified(SystemTime::now())
+        {
             tracing::debug!("cannot record the run of {VARIABLE}: {error}");
         }
         result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Probe))

@@ -37,8 +37,6 @@ pub enum NodeProbe {
 }
 
 impl NodeProbe {
-    /// # Errors
-    /// If the value or the `environment` file is invalid.
     pub fn of(context: Context<'_>) -> Result<Self, Error> {
         let value = context.variable(VARIABLE)?.unwrap_or_default();
         if value.trim().is_empty() && is_manager(context) {
@@ -89,9 +87,6 @@ pub fn installed_listeners(context: Context<'_>) -> Result<Option<Vec<SmtpListen
 }
 
 /// This node's ESMTP listeners in the committed files of a release.
-///
-/// # Errors
-/// If a repository or the node's settings cannot be read.
 pub fn committed_listeners(
     context: Context<'_>,
     working_copy: &WorkingCopy,

@@ -47,9 +47,6 @@ pub struct ProbeGuard {
 }
 
 /// Probes the mail server before it changes from the release `before` to `after`.
-///
-/// # Errors
-/// If the listeners cannot be found out.
 pub fn take_baseline(
     context: Context<'_>,
     working_copy: &WorkingCopy,
@@ -66,9 +63,11 @@ pub fn take_baseline(
     let targets = targets(rules, &listeners);
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let mut baseline = ProbeBaseline::new(rules, targets, &round);
+
     let failed = round.problems().filter(|result| result.has_failed());
     let mut failures: Vec<String> = failed.map(ToString::to_string).collect();
     if let Some(command) = ProbeCommand::of(context) {
+        // It has to fail twice, because a transient error would leave the command out of the trial.
         let problem = command.problem().and_then(|_| command.problem());
         baseline.has_command = problem.is_none();
         failures.extend(problem);
@@ -128,8 +127,10 @@ fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -
 /// The failing checks, once one has failed too often.
 pub fn verify_all(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
     verify_sessions(context, baseline)?;
-    let command = ProbeCommand::of(context).filter(|_| baseline.has_command);
-    command.map_or(Ok(()), |command| command.verify())
+    match ProbeCommand::of(context) {
+        Some(command) if baseline.has_command => command.verify(),
+        _ => Ok(()),
+    }
 }
 
 /// Like [`verify_all`] for the frequent rounds of the bake time, which run the site's command only when it is due.

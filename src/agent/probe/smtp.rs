@@ -46,6 +46,7 @@ pub fn run_round(targets: &[ProbeTarget], timeout: Duration, redactor: &Redactor
         for (target, thread) in targets.iter().zip(threads) {
             round.merge(match thread {
                 Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                // A node that cannot start threads is probed one target after the other.
                 Err(_) => run(target, timeout, redactor),
             });
         }
@@ -53,6 +54,7 @@ pub fn run_round(targets: &[ProbeTarget], timeout: Duration, redactor: &Redactor
     round
 }
 
+/// Probes one target. If the mail server rejects the host name in EHLO, repeats that with the address.
 fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRound {
     let run_as =
         |helo| Session { target, helo, timeout, redactor, round: ProbeRound::default() }.run();
@@ -118,6 +120,7 @@ impl<'a> Session<'a> {
 
     /// Checks STARTTLS, the certificate and AUTH. Returns the connection for the recipients.
     fn check_extensions(&mut self, mut client: Client<'a>) -> Option<Client<'a>> {
+        // Read first, because STARTTLS replaces the list of extensions.
         let has_plain_auth = client.offers("AUTH");
         if client.tls.is_some() || !client.offers("STARTTLS") {
             self.note_missing(ProbeCheck::StartTls);
@@ -165,18 +168,20 @@ impl<'a> Session<'a> {
     }
 
     fn check_recipients(&mut self, client: &mut Client<'_>) {
+        // All recipients share one MAIL FROM. If that fails, its reply stands in for theirs.
         let mut sender = None;
         for check in &self.target.checks {
             let (ProbeCheck::Accept(to) | ProbeCheck::Reject(to)) = check else { continue };
             let sender = sender
                 .get_or_insert_with(|| client.envelope("MAIL FROM", self.target.sender.as_deref()));
-            let recipient = matches!(sender, Ok(Reply { code: 200..300, .. }))
-                .then(|| client.envelope("RCPT TO", Some(to)));
-            match recipient.as_ref().unwrap_or(sender) {
-                Ok(reply) => self.note(
-                    check.clone(),
-                    check.outcome(reply.code, &reply.line, recipient.is_some()),
-                ),
+            let is_sender_accepted = matches!(sender, Ok(Reply { code: 200..300, .. }));
+            let reply =
+                if is_sender_accepted { &client.envelope("RCPT TO", Some(to)) } else { &*sender };
+            match reply {
+                Ok(reply) => {
+                    let outcome = check.outcome(reply.code, &reply.line, is_sender_accepted);
+                    self.note(check.clone(), outcome);
+                }
                 // Silence does not tell whether the mail server would relay.
                 Err(_) if matches!(check, ProbeCheck::Reject(_)) => {}
                 Err(error) => self.note(check.clone(), CheckOutcome::Failed(describe(error))),
@@ -232,6 +237,7 @@ impl Reply {
                 line.extend(byte);
                 continue;
             }
+            // Three digits, a hyphen if more lines follow or else a space, and the text (RFC 5321, section 4.2).
             let code = line.get(..3).and_then(|code| str::from_utf8(code).ok()?.parse().ok());
             let quoted = quotable(&redactor.redact(&line));
             let mut words = line.get(4..).unwrap_or_default().split(|byte| b" =\r".contains(byte));
@@ -255,6 +261,7 @@ struct Client<'a> {
     /// From the last reply to EHLO.
     extensions: Vec<Vec<u8>>,
     timeout: Duration,
+    /// The deadline of the entire session.
     end: Instant,
     slowest_reply: Duration,
     rejections: u64,
@@ -290,6 +297,8 @@ impl<'a> Client<'a> {
             slowest_reply: now.elapsed(),
             rejections: 0,
         };
+
+        // The greeting is a reply without a request.
         client.exchange("", greeting_timeout)?.require_success()?;
         client.send_ehlo(helo)?;
         Ok(client)
@@ -395,11 +404,13 @@ impl Write for TimedSocket {
 }
 
 fn connect(target: &ProbeTarget, timeout: Duration) -> io::Result<TcpStream> {
+    // The endpoints come from a server, which must not be able to point the node at another machine.
     for address in [target.endpoint.ip()].into_iter().chain(target.source) {
         if !is_own(address)? {
             return Err(io::Error::other(format!("{address} is not an address of this node")));
         }
     }
+
     let family = if target.endpoint.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 };
     let stream =
         TcpStream::from(socket::socket(family, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?);
@@ -431,7 +442,8 @@ fn is_own(address: IpAddr) -> io::Result<bool> {
         IpAddr::V4(address) => own.as_sockaddr_in().is_some_and(|own| own.ip() == address),
         IpAddr::V6(address) => own.as_sockaddr_in6().is_some_and(|own| own.ip() == address),
     };
-    Ok(address.is_loopback() || getifaddrs()?.filter_map(|it| it.address).any(is_same))
+    Ok(address.is_loopback()
+        || getifaddrs()?.filter_map(|interface| interface.address).any(is_same))
 }
 
 #[cfg(test)]

@@ -49,9 +49,10 @@ impl ProbeStatus {
         let memory = &state.memory;
         let is_unproven = state.has_rollouts && memory.last_stable != memory.installed;
         let is_recent = (0..REPEAT_SECONDS).contains(&now.saturating_sub(self.time));
+        let needs_repeating = self.failures.is_some() || is_unproven;
         memory.installed == Some(self.release)
             && self.rules == state.probe_rules
-            && (is_recent || self.failures.is_none() && !is_unproven)
+            && (is_recent || !needs_repeating)
     }
 }
 
@@ -83,6 +84,7 @@ fn examine(
         expected.follow_listeners(listeners);
         targets.iter_mut().for_each(|target| expected.expect_at(target));
     }
+
     // If nobody has asked for these listeners, one on a floating address or behind a proxy is not worth a warning.
     targets.retain(|target| is_requested || is_local(target));
     let timeout = if is_requested { MAX_REPLY_TIMEOUT } else { MIN_REPLY_TIMEOUT };
@@ -109,21 +111,25 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     {
         return Ok(());
     }
+
     let reported = previous.as_ref().and_then(|status| status.failures.clone());
     let own = NodeProbe::of(context)?;
     let reloads = reload::is_enabled(context)?;
     let rules = own.apply(&state.probe_rules.clone().unwrap_or_default()).filter(|_| reloads);
     let overrides_stanza = own == NodeProbe::Off && state.probe_rules.is_some();
     // A report in the middle of a reload would show that as failed.
-    if (reloads && state.memory.reload_pending)
-        || (rules.is_none() && !overrides_stanza && reported.is_none())
-    {
+    if reloads && state.memory.reload_pending {
+        return Ok(());
+    }
+    // Without a probe, there may still be a warning to add or an old failure to clear.
+    if rules.is_none() && !overrides_stanza && reported.is_none() {
         return Ok(());
     }
     let mut working_copy = context.host.open_working_copy()?;
     if !is_node_working_copy(context, &working_copy)? {
         return Ok(());
     }
+
     let mut status = ProbeStatus {
         release,
         rules: state.probe_rules.clone(),
@@ -139,6 +145,7 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
             Err(error) => status.failures = Some(Message::new(&error).one_line()),
         }
     }
+
     // The results may be those of another release.
     if AgentState::load(&directory).memory != state.memory {
         return Ok(());

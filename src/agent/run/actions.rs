@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use ecconfigd_api::{AssignmentKind, NodeFailure, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
-use ecconfigd_client::Remote;
 use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
 use ecconfigd_momentum::AutoUpdate;
 use ecconfigd_worktree::{
@@ -13,19 +12,51 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
-use super::{Execution, older_error, probe, recovery, reserve, secrets};
+use super::{Checks, Execution, older_error, probe, recovery, reserve, secrets};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
 use crate::mail_server::check::TreeCheck;
-use crate::mail_server::confirm::MailServerTrial;
+use crate::mail_server::confirm::{LoadMethod, MailServerTrial};
 use crate::mail_server::reload::may_load_node_files;
-use crate::mail_server::restart::PendingRestart;
+use crate::mail_server::restart::{PendingRestart, RestartWarning};
 use crate::mail_server::{check, restart};
 use crate::node::moment::Moment;
 use crate::rejection::{IncomingRevisions, failure_of, quote_details, reject};
 use crate::report::node_name;
 use crate::state::ids;
 use crate::{AgentEvent, Error};
+
+/// Maximum number of conflicting files that an error names.
+const MAX_LISTED: usize = 3;
+
+/// The fields that [`AgentAction::Install`] and [`AgentAction::Adopt`] share.
+#[derive(Clone, Copy)]
+struct TrialOptions {
+    is_trial: bool,
+    may_restart: bool,
+}
+
+/// What has become of the files that a trial was prepared for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TrialEnd {
+    /// The mail server got them, and they are still checked out.
+    Kept,
+    /// The mail server got them, but the previous files are back.
+    Reverted,
+    NotRun,
+}
+
+impl TrialEnd {
+    fn of(outcome: &Result<UpdateOutcome, Error>) -> Self {
+        match outcome {
+            Ok(UpdateOutcome::Updated(updated)) if was_validated(updated) => Self::Kept,
+            Ok(UpdateOutcome::Rejected { cause, .. }) if cause.by == RejectedBy::MailServer => {
+                Self::Reverted
+            }
+            _ => Self::NotRun,
+        }
+    }
+}
 
 /// A trial that is about to start.
 struct PreparedTrial<'a> {
@@ -51,16 +82,18 @@ impl<'a> Execution<'a> {
             AgentAction::Force(release) => Some(recovery::force(self, release)?),
             AgentAction::TryWithoutEdits => Some(recovery::try_without_edits(self)?),
             AgentAction::Install { release, is_trial, may_restart } => {
-                Some(self.install(release, (is_trial, may_restart), before)?)
+                Some(self.install(release, TrialOptions { is_trial, may_restart }, before)?)
             }
             AgentAction::Adopt { is_trial, may_restart } => {
                 self.working_copy.ensure_no_conflicts()?;
-                match self.events.take_secret_failure(self.current) {
-                    None => Some(self.adopt((is_trial, may_restart), before)?),
-                    Some(error) => return Err(error),
+                if let Some(error) = self.events.take_secret_failure(self.current) {
+                    return Err(error);
                 }
+                Some(self.adopt(TrialOptions { is_trial, may_restart }, before)?)
             }
         };
+
+        // Taken after a failure too, or the next trial would reuse this release's baseline.
         let baseline = self.events.baseline.take();
         if matches!(result, Some(ActionResult::Installed { .. })) {
             self.note_committed_files(before.installed, checked_out);
@@ -86,6 +119,7 @@ impl<'a> Execution<'a> {
         }
     }
 
+    /// `None` if the files fail the check. They then no longer count as installed, so the run decides again.
     fn reload(&mut self, may_restart: bool) -> Result<Option<ActionResult>, Error> {
         let context = self.update.context;
         let commands = self.commands;
@@ -105,19 +139,21 @@ impl<'a> Execution<'a> {
             context.emit(AgentEvent::ReloadWithheld);
             return Ok(Some(ActionResult::Succeeded));
         }
+
         // The mail server must reload even if the state cannot be written.
         if let Err(error) = self.store() {
             tracing::debug!("{error}");
         }
+
         let may_restart = may_restart && mail_server.can_restart();
         if may_restart {
-            self.record_restart(false);
+            self.record_restart(RestartWarning::Suppress);
         }
         let restarts = may_restart && restart::is_pending(&self.working_copy.paths);
         let result = if restarts {
-            mail_server.load_and_wait(true, self.time_limit(), None)
+            mail_server.load_and_wait(LoadMethod::Restart, self.time_limit(), None)
         } else {
-            mail_server.load(false, self.time_limit())
+            mail_server.load(LoadMethod::Reload, self.time_limit())
         };
         if restarts && result.is_ok() {
             restart::clear(&self.working_copy.paths)?;
@@ -139,10 +175,11 @@ impl<'a> Execution<'a> {
         Ok(())
     }
 
+    /// Carries out [`AgentAction::Install`]. `before` is the memory from before the run chose the action.
     fn install(
         &mut self,
         release: ReleaseId,
-        (is_trial, may_restart): (bool, bool),
+        options: TrialOptions,
         before: &AgentMemory,
     ) -> Result<ActionResult, Error> {
         if !self.prepare(release)? {
@@ -151,35 +188,36 @@ impl<'a> Execution<'a> {
         if let Some(cause) = self.repeated_failure(release) {
             return Ok(self.note_rejection(release, &cause));
         }
-        let files = CheckedOutFiles(self.working_copy, self.current);
-        let is_way_back = !is_trial && before.has_worked(&files, release);
+
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
+        let is_way_back = !options.is_trial && before.has_worked(&files, release);
         // The mail server does not read the settings, so a change to them alone needs no reload.
         let is_loaded = before.installed == Some(self.current);
         let is_settings_only = is_loaded
             && !before.reload_pending
             && !self.working_copy.is_moving()
             && files.has_same_files(release, self.current);
-        let is_trial = is_trial && !is_settings_only;
-        self.record_restart(true);
+        let is_trial = options.is_trial && !is_settings_only;
+        let options = TrialOptions { is_trial, ..options };
+
+        // An earlier change in this run is recorded now, because this one is about to replace it.
+        self.record_restart(RestartWarning::Show);
         let previous = self.current;
         let mut change = self.change_to(release, before)?;
-        let prepared = self.prepare_trial(release, (is_trial, may_restart), &change)?;
+        let prepared = self.prepare_trial(release, options, &change)?;
+
         let skips_check = !is_trial && recovery::may_skip_check(self, before, release);
-        let (staged, live_check) = if skips_check { (None, None) } else { self.commands.checks() };
+        let checks = if skips_check { Checks::default() } else { self.commands.checks() };
         let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
-        let live: Vec<&dyn TreeValidator> = live_check.into_iter().chain(trial).collect();
-        let outcome = match self.swap(release, Validators { staged, live: &live }) {
+        // The check comes first, so that the mail server never loads files that fail it.
+        let live: Vec<&dyn TreeValidator> = checks.live.into_iter().chain(trial).collect();
+        let outcome = match self.swap(release, Validators { staged: checks.staged, live: &live }) {
+            // The disk may be full, and the prepared revert needs no space.
             Err(error) if is_way_back => recovery::apply_standby(self, release).ok_or(error),
             outcome => outcome,
         };
-        let verdict = match &outcome {
-            Ok(UpdateOutcome::Updated(updated)) if was_validated(updated) => Some(true),
-            Ok(UpdateOutcome::Rejected { cause, .. }) if cause.by == RejectedBy::MailServer => {
-                Some(false)
-            }
-            _ => None,
-        };
-        let has_restarted = self.end_trial(prepared, verdict);
+        let has_restarted = self.end_trial(prepared, TrialEnd::of(&outcome));
+
         let updated = match outcome? {
             UpdateOutcome::Updated(updated) => updated,
             UpdateOutcome::Conflicted(conflicts) => return Ok(self.block_on(release, &conflicts)),
@@ -191,10 +229,11 @@ impl<'a> Execution<'a> {
                     return Ok(recovery::block_on_check(self, &cause));
                 }
                 // Nothing must keep the mail server from returning to the files that it had accepted.
-                self.events.is_checked = before.installed == Some(previous);
+                self.events.is_checked = is_loaded;
                 return Ok(self.note_rejection(release, &cause));
             }
         };
+
         if !updated.files.is_empty() && !has_restarted {
             change.moment = Moment::now();
             self.events.change = Some(change);
@@ -207,17 +246,24 @@ impl<'a> Execution<'a> {
                 needs_reload: !is_trial && !is_settings_only && self.update.reloads(),
             });
         }
-        if before.installed == Some(previous)
-            && self.has_same_files(previous)
-            && !(is_trial && before.reload_pending)
+
+        let has_reload_to_try = is_trial && before.reload_pending;
+        if is_loaded
+            && has_same_trees(self.working_copy, self.current, previous)
+            && !has_reload_to_try
         {
             return Ok(ActionResult::Installed { needs_reload: false });
         }
         // The files were already there, as local edits or a local commit, so no validator has run.
-        self.adopt((is_trial, may_restart), before)
+        self.adopt(options, before)
     }
 
-    fn adopt(&mut self, trial: (bool, bool), before: &AgentMemory) -> Result<ActionResult, Error> {
+    /// Carries out [`AgentAction::Adopt`]: checks and tries files that are already in place, such as a local commit.
+    fn adopt(
+        &mut self,
+        options: TrialOptions,
+        before: &AgentMemory,
+    ) -> Result<ActionResult, Error> {
         if let Some(cause) = self.repeated_failure(self.current) {
             return Ok(self.note_rejection(self.current, &cause));
         }
@@ -229,17 +275,19 @@ impl<'a> Execution<'a> {
             }
             return Ok(self.note_rejection(self.current, &cause));
         }
+
         let loaded = before.installed.filter(|_| !before.reload_pending);
-        let files = CheckedOutFiles(self.working_copy, self.current);
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
         if loaded.is_some_and(|loaded| files.has_same_files(loaded, self.current)) {
             return Ok(ActionResult::Installed { needs_reload: false });
         }
+
         let change = self.change_to(self.current, before)?;
-        let prepared = self.prepare_trial(self.current, trial, &change)?;
+        let prepared = self.prepare_trial(self.current, options, &change)?;
         let tree = &self.working_copy.paths.tree;
         let verdict = prepared.as_ref().map(|prepared| prepared.trial.validate(tree));
         // The files stay in place, so the mail server has been started with them in either case.
-        let has_restarted = self.end_trial(prepared, verdict.as_ref().map(|_| true));
+        let has_restarted = self.end_trial(prepared, TrialEnd::Kept);
         if !has_restarted && change.before != change.after {
             self.events.change = Some(change);
         }
@@ -252,7 +300,7 @@ impl<'a> Execution<'a> {
 
     /// Why `release` is skipped, if it has a change that the mail server has failed with.
     fn repeated_failure(&self, release: ReleaseId) -> Option<TreeRejection> {
-        let files = CheckedOutFiles(self.working_copy, self.current);
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
         let failed =
             self.state.memory.repeated_failure(&self.response.assignment, &files, release)?;
         let earlier = self.state.cause(failed).map(failure_of).unwrap_or_default();
@@ -260,6 +308,8 @@ impl<'a> Execution<'a> {
             vec![format!("skipped, because it has the change with which {}", earlier.summary())];
         output.extend(earlier.details());
         let cause = reject(NodeFailure { output, ..NodeFailure::default() });
+
+        // Attributed to the check, because the mail server has not seen these files.
         Some(TreeRejection { by: RejectedBy::Check, ..cause })
     }
 
@@ -305,28 +355,24 @@ impl<'a> Execution<'a> {
         let is_withdrawn = self.state.memory.withdrawn == Some(self.current) && !self.is_restored;
         let commits = commits_of(self.working_copy, release);
         self.fetch_commits(release)?;
-        let mut older = Vec::new();
-        for (checkout, &commit) in self.working_copy.checkouts.iter().zip(&commits) {
-            let is_unrelated = is_named && is_unrelated(self.working_copy, checkout, commit)?;
-            if is_unrelated && !self.update.mode.allows_older {
-                return Err(older_error(self.remote.as_deref(), &checkout.subcluster));
-            }
-            if is_unrelated || is_named && !self.is_expected(checkout, commit, is_withdrawn)? {
-                older.push(checkout.subcluster.clone());
-            }
-        }
+
+        // A release that the server has not named is the node's own way back, which is expected to be older.
+        let older =
+            if is_named { self.older_subclusters(&commits, is_withdrawn)? } else { Vec::new() };
         for subcluster in &older {
-            let remote = self.remote.as_deref();
-            let Some(server) = remote.filter(|_| self.accepts_older).map(Remote::address) else {
-                return Err(older_error(remote, subcluster));
+            let server = match self.remote.as_deref() {
+                Some(remote) if self.accepts_older => remote.address(),
+                remote => return Err(older_error(remote, subcluster)),
             };
+            // The node may hold the only copy of the revision that it leaves.
             let copy = &keep_replaced_tree(self.working_copy)?;
             context.emit(AgentEvent::SwitchingToOlder { subcluster, server, copy });
         }
+
         if !secrets::fetch_secrets(self, &commits)? {
             return Ok(false);
         }
-        let files = CheckedOutFiles(self.working_copy, self.current);
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
         if is_withdrawn && older.is_empty() && files.is_newer(self.current, release) {
             self.state.reverted = Some(self.current);
             let own = &self.working_copy.checkouts[0].subcluster;
@@ -334,6 +380,22 @@ impl<'a> Execution<'a> {
             context.emit(AgentEvent::RevertingStoppedRollout { subcluster });
         }
         Ok(true)
+    }
+
+    /// The subclusters whose commit suggests that the server has lost history, as after a restore.
+    fn older_subclusters(&self, commits: &[Oid], is_withdrawn: bool) -> Result<Vec<String>, Error> {
+        let mut older = Vec::new();
+        for (checkout, &commit) in self.working_copy.checkouts.iter().zip(commits) {
+            let is_unrelated = is_unrelated(self.working_copy, checkout, commit)?;
+            // Otherwise a reinstalled server would replace the configuration of every node automatically.
+            if is_unrelated && !self.update.mode.allows_older {
+                return Err(older_error(self.remote.as_deref(), &checkout.subcluster));
+            }
+            if is_unrelated || !self.is_expected(checkout, commit, is_withdrawn)? {
+                older.push(checkout.subcluster.clone());
+            }
+        }
+        Ok(older)
     }
 
     pub(super) fn fetch_commits(&mut self, release: ReleaseId) -> Result<(), Error> {
@@ -398,10 +460,12 @@ impl<'a> Execution<'a> {
     ) -> Result<(), Error> {
         let context = self.update.context;
         let previous = std::mem::replace(&mut self.current, release);
-        let changed = updated.files.iter().filter(|_| self.commands.hook.is_some());
-        self.state
-            .hook_paths
-            .extend(changed.map(|(_, path)| String::from_utf8_lossy(path).into_owned()));
+        if self.commands.hook.is_some() {
+            for (_, path) in &updated.files {
+                self.state.hook_paths.push(String::from_utf8_lossy(path).into_owned());
+            }
+        }
+
         // An update does not add local changes, and another scan would take longer than the update itself.
         let is_merged = |(status, _): &(FileStatus, _)| {
             matches!(status, FileStatus::Merged | FileStatus::Conflict)
@@ -412,11 +476,14 @@ impl<'a> Execution<'a> {
         {
             *scanned = ids(&commits_of(self.working_copy, release));
         }
+
         context.emit(AgentEvent::FilesUpdated { updated, is_new_release: previous != release });
         if updated.conflicts.is_empty() {
             self.report_revisions();
         }
-        if let Some(directory) = self.directory.as_deref().filter(|_| updated.is_new_tree) {
+        if updated.is_new_tree
+            && let Some(directory) = &self.directory
+        {
             context.emit(AgentEvent::TreeReplaced { working_copy: self.working_copy, directory });
         }
         if updated.conflicts.is_empty() {
@@ -435,8 +502,11 @@ impl<'a> Execution<'a> {
 
     /// Adds the files of the node's own commits to the hook's input, because no update has written them.
     fn note_committed_files(&mut self, installed: Option<ReleaseId>, committed: ReleaseId) {
-        let Some(installed) = installed.filter(|_| self.commands.hook.is_some()) else { return };
-        let files = CheckedOutFiles(self.working_copy, self.current);
+        let Some(installed) = installed else { return };
+        if self.commands.hook.is_none() {
+            return;
+        }
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
         for path in files.changed_paths(installed, committed).unwrap_or_default() {
             let path = String::from_utf8_lossy(&path).into_owned();
             if !self.state.hook_paths.contains(&path) {
@@ -485,18 +555,6 @@ impl<'a> Execution<'a> {
         }
     }
 
-    fn has_same_files(&self, other: ReleaseId) -> bool {
-        let commits = commits_of(self.working_copy, self.current)
-            .into_iter()
-            .zip(commits_of(self.working_copy, other));
-        self.working_copy.checkouts.iter().zip(commits).all(|(checkout, (one, other))| {
-            let tree = |commit| {
-                checkout.repository.find_commit(commit).ok().map(|commit| commit.tree_id())
-            };
-            tree(one) == tree(other)
-        })
-    }
-
     /// The change from the release that the mail server has loaded.
     pub(super) fn change_to(
         &self,
@@ -506,9 +564,14 @@ impl<'a> Execution<'a> {
         // A failed trial of the checked-out files has left them in the mail server.
         let has_failed = memory.failures.iter().any(|failed| failed.release == self.current)
             && memory.reload_pending;
-        let loaded = memory.installed.or(memory.last_stable).filter(|_| !has_failed);
-        let before = commits_of(self.working_copy, loaded.unwrap_or(self.current));
+        let loaded = if has_failed {
+            self.current
+        } else {
+            memory.installed.or(memory.last_stable).unwrap_or(self.current)
+        };
+        let before = commits_of(self.working_copy, loaded);
         let after = commits_of(self.working_copy, release);
+
         let is_new = |name: &String| {
             let tree = self.working_copy.checkouts[0]
                 .repository
@@ -525,12 +588,14 @@ impl<'a> Execution<'a> {
     fn prepare_trial(
         &mut self,
         release: ReleaseId,
-        (is_trial, may_restart): (bool, bool),
+        options: TrialOptions,
         change: &restart::FileChange,
     ) -> Result<Option<PreparedTrial<'a>>, Error> {
         let context = self.update.context;
         let commands = self.commands;
         let Some(mail_server) = &commands.mail_server else { return Ok(None) };
+        let TrialOptions { is_trial, may_restart } = options;
+
         // Taken first, because a crash during the baseline has not interrupted a trial.
         if is_trial && self.events.baseline.is_none() {
             self.events.baseline = probe::baseline(self, release)?;
@@ -539,20 +604,24 @@ impl<'a> Execution<'a> {
         if is_trial && self.state.memory.installed != Some(self.current) {
             recovery::prepare_standby(self);
         }
-        match self.store() {
-            Err(error) if !is_trial && self.state.memory.is_recovering => {
-                tracing::debug!("{error}")
+        if let Err(error) = self.store() {
+            // A revert must go ahead even if the bad release has filled the disk.
+            let is_revert = !is_trial && self.state.memory.is_recovering;
+            if !is_revert {
+                return Err(error);
             }
-            stored => _ = stored?,
+            tracing::debug!("{error}");
         }
+
         if !is_trial {
-            if let Some(failure) =
-                self.events.health_failure.take().filter(|_| self.events.failed.is_none())
+            if let Some(failure) = self.events.health_failure.take()
+                && self.events.failed.is_none()
             {
                 context.emit(AgentEvent::UnhealthyBeforeUpdate(&failure));
             }
             return Ok(None);
         }
+
         let pending = if may_restart && mail_server.can_restart() {
             restart::after_revert(context, self.working_copy, change)?
         } else {
@@ -560,13 +629,13 @@ impl<'a> Execution<'a> {
         };
         let trial = MailServerTrial {
             mail_server,
-            restarts: pending.is_some(),
+            method: LoadMethod::restart_if(pending.is_some()),
             time_limit: self.time_limit(),
             baseline: self.events.baseline.clone(),
             was_disk_full: self.events.uses_reserve,
         };
         // Stored first, so that the revert after a crash restarts the mail server too.
-        let replaced = if trial.restarts {
+        let replaced = if trial.method == LoadMethod::Restart {
             restart::replace(&self.working_copy.paths, pending)?
         } else {
             None
@@ -574,22 +643,23 @@ impl<'a> Execution<'a> {
         Ok(Some(PreparedTrial { trial, replaced }))
     }
 
-    /// Updates the pending restart. `is_kept` is `None` if the trial did not run. Returns whether the mail server was
-    /// restarted with the files that are now checked out.
-    fn end_trial(&self, prepared: Option<PreparedTrial<'_>>, is_kept: Option<bool>) -> bool {
-        let Some(prepared) = prepared.filter(|prepared| prepared.trial.restarts) else {
+    /// Updates the pending restart. Returns whether the mail server was restarted with the files that are checked out.
+    fn end_trial(&self, prepared: Option<PreparedTrial<'_>>, end: TrialEnd) -> bool {
+        let Some(prepared) = prepared else { return false };
+        if prepared.trial.method != LoadMethod::Restart {
             return false;
-        };
+        }
+
         let paths = &self.working_copy.paths;
-        let recorded = match is_kept {
-            Some(true) => restart::clear(paths),
-            Some(false) => restart::renew(paths),
-            None => restart::replace(paths, prepared.replaced).map(drop),
+        let recorded = match end {
+            TrialEnd::Kept => restart::clear(paths),
+            TrialEnd::Reverted => restart::renew(paths),
+            TrialEnd::NotRun => restart::replace(paths, prepared.replaced).map(drop),
         };
         if let Err(error) = recorded {
             tracing::debug!("cannot record the restart: {error}");
         }
-        is_kept == Some(true)
+        end == TrialEnd::Kept
     }
 
     pub(super) fn time_limit(&self) -> Duration {
@@ -605,7 +675,7 @@ fn was_validated(updated: &UpdatedFiles) -> bool {
 
 fn conflicting_paths(conflicts: &[MergeConflict]) -> String {
     let paths: Vec<Vec<u8>> = conflicts.iter().map(|conflict| conflict.path().to_vec()).collect();
-    printable_truncated_list(&paths, 3)
+    printable_truncated_list(&paths, MAX_LISTED)
 }
 
 /// Whether a commit has no history in common with the checked-out one, as on a server that was reinstalled and not
@@ -619,4 +689,13 @@ fn is_unrelated(
         return Ok(false);
     }
     Ok(checkout.repository.merge_base(commit, working_copy.head(checkout)?).is_err())
+}
+
+/// Unlike [`NodeFiles::has_same_files`], this also compares the settings.
+fn has_same_trees(working_copy: &WorkingCopy, release: ReleaseId, other: ReleaseId) -> bool {
+    let pairs = [(release.own, other.own), (release.global, other.global)];
+    working_copy.checkouts.iter().zip(pairs).all(|(checkout, (commit, other))| {
+        let tree = |id| checkout.repository.find_commit(id).ok().map(|commit| commit.tree_id());
+        tree(commit.into()) == tree(other.into())
+    })
 }

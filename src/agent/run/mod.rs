@@ -29,6 +29,7 @@ use super::update::{OlderRevision, Update, UpdateResult};
 use crate::mail_server::check::TreeCheck;
 use crate::mail_server::confirm::MailServer;
 use crate::mail_server::reload::ReloadError;
+use crate::mail_server::restart::RestartWarning;
 use crate::mail_server::traffic::MailCounters;
 use crate::mail_server::{duravip, loaded, reload, restart};
 use crate::report::report_status;
@@ -61,16 +62,23 @@ impl<'a> NodeCommands<'a> {
         })
     }
 
-    /// The check, as the validator of either the staged tree or the live one.
-    fn checks(&self) -> (Option<&dyn TreeValidator>, Option<&dyn TreeValidator>) {
+    fn checks(&self) -> Checks<'_> {
         match &self.check {
-            Some(check) if check.is_live => (None, Some(check)),
-            Some(check) => (Some(check), None),
-            None => (None, None),
+            Some(check) if check.is_live => Checks { staged: None, live: Some(check) },
+            Some(check) => Checks { staged: Some(check), live: None },
+            None => Checks::default(),
         }
     }
 }
 
+/// The node's check, as the validator of either the staged tree or the live one.
+#[derive(Default)]
+struct Checks<'a> {
+    staged: Option<&'a dyn TreeValidator>,
+    live: Option<&'a dyn TreeValidator>,
+}
+
+/// One update in progress.
 struct Execution<'a> {
     update: &'a Update<'a>,
     /// `None` for a revert that must not wait for a server.
@@ -83,7 +91,9 @@ struct Execution<'a> {
     accepts_older: bool,
     /// Whether the assignment is older than one that the node has seen.
     is_restored: bool,
+    /// Whether this is the node's own working copy, which the mail server reads.
     is_node: bool,
+    /// The checked-out release.
     current: ReleaseId,
     state: AgentState,
     /// The state as it is on disk.
@@ -130,7 +140,8 @@ pub fn execute(
     remote: Option<&mut Remote>,
     working_copy: &mut WorkingCopy,
     lock: &mut Option<WorkingCopyLock>,
-    (response, older): (&ServerAssignment, OlderRevision),
+    response: &ServerAssignment,
+    older: OlderRevision,
     state: AgentState,
 ) -> Result<RunEnd, Error> {
     let current = checked_out(working_copy)?;
@@ -139,6 +150,7 @@ pub fn execute(
     if lock.is_none() && (!is_settled || state.memory.trial.is_some()) {
         return Ok(RunEnd::Overtaken);
     }
+
     if update.mode.skips_waves && response.assignment.is_stopped {
         return Err(stopped_error(&working_copy.checkouts[0].subcluster));
     }
@@ -156,6 +168,8 @@ pub fn execute(
             )],
         ));
     }
+
+    // The run starts even with invalid commands, so that the error is stored for the node's report.
     let (commands, invalid) = match NodeCommands::of(update, working_copy) {
         Ok(commands) => (commands, None),
         Err(error) => (NodeCommands::default(), Some(error)),
@@ -185,6 +199,7 @@ pub fn execute(
 }
 
 impl Execution<'_> {
+    /// Applies the assignment to the state. One that is older than the node has seen is accepted only if `is_trusted`.
     fn start(&mut self, is_trusted: bool) -> Result<AgentRun, Error> {
         // The mail server does not read another working copy, so a commit in it leaves nothing to load.
         if !self.is_node && !self.state.memory.reload_pending {
@@ -195,7 +210,7 @@ impl Execution<'_> {
             let is_loaded = memory.installed == Some(self.current) && !memory.reload_pending;
             loaded::initialize(self.update.context, is_loaded);
         }
-        let files = CheckedOutFiles(self.working_copy, self.current);
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
         let memory = &mut self.state.memory;
         let subcluster = &self.working_copy.checkouts[0].subcluster;
         let mut start = |is_confirmed| {
@@ -205,17 +220,22 @@ impl Execution<'_> {
             let request = AgentRequest { has_mail_server, is_confirmed, retries, is_offline };
             AgentRun::start(memory, &files, (subcluster, self.response.assignment.clone()), request)
         };
+
+        // The first attempt is never confirmed, because only its failure shows that the assignment is older.
         let mut started = start(false);
         self.is_restored = started.is_err();
         if self.is_restored && is_trusted {
             started = start(true);
         }
         let run = started.map_err(|_| {
+            // The error names `global` if the node is ahead there.
             let only_global =
                 ReleaseId { own: self.current.own, ..self.response.assignment.release.id() };
             let name = if files.is_newer(self.current, only_global) { GLOBAL } else { subcluster };
             older_error(self.remote.as_deref(), name)
         })?;
+
+        // No server has issued these counters, so later assignments must not be compared with them.
         if self.response.is_derived {
             memory.seen.clone_from(&self.stored.memory.seen);
             memory.reverted_at = self.stored.memory.reverted_at;
@@ -226,6 +246,8 @@ impl Execution<'_> {
         self.state.traffic = TrafficDemand::of(&self.response.assignment);
         probe::update_guard(self);
         recovery::record_working_edits(self);
+
+        // `AgentRun::start` has given up on an interrupted trial, which has left no cause to report.
         if let Some(release) = self.stored.memory.trial
             && self.state.memory.failures.last().is_some_and(|failed| failed.release == release)
         {
@@ -239,6 +261,7 @@ impl Execution<'_> {
         Ok(run)
     }
 
+    /// Carries out the actions of `run` until it is done. The lock is taken late, so an idle pull blocks no command.
     fn drive(&mut self, run: &mut AgentRun) -> Result<RunEnd, Error> {
         self.switch_without_change()?;
         if let Some(end) = secrets::repair_secrets(self)? {
@@ -257,23 +280,18 @@ impl Execution<'_> {
                 tracing::debug!("cannot fetch the assigned release yet: {error}");
             }
         }
+
         loop {
             let before = self.state.memory.clone();
             let previous = self.current;
-            let action =
-                run.next(&mut self.state.memory, &CheckedOutFiles(self.working_copy, self.current));
-            let needs_lock = match action {
-                AgentAction::CheckHealth => false,
-                AgentAction::Done(_) => {
-                    !self.state.hook_paths.is_empty() || recovery::has_obsolete_standby(self)
-                }
-                _ => true,
-            };
-            if needs_lock {
+            let files = CheckedOutFiles::new(self.working_copy, self.current);
+            let action = run.next(&mut self.state.memory, &files);
+            if needs_lock(self, action) {
                 match self.ensure_locked() {
                     Ok(None) => {}
                     Ok(Some(end)) => return Ok(end),
                     Err(error) => {
+                        // The action never starts, so a trial that `next` has noted must not be stored.
                         self.state.memory = before;
                         return self.abandon(run, error);
                     }
@@ -282,6 +300,7 @@ impl Execution<'_> {
             if let AgentAction::Done(outcome) = action {
                 return self.conclude(outcome);
             }
+
             let result = match self.perform(action, &before) {
                 Ok(Some(result)) => result,
                 Ok(None) => continue,
@@ -292,18 +311,13 @@ impl Execution<'_> {
                     self.events.obstacle.get_or_insert(error);
                     ActionResult::Blocked
                 }
-                Err(error) => return self.fail(run, (action, before, previous), error),
+                Err(error) => return self.fail(run, action, before, previous, error),
             };
-            let files = CheckedOutFiles(self.working_copy, self.current);
+            let files = CheckedOutFiles::new(self.working_copy, self.current);
             run.finish((&mut self.state.memory, &before), &files, action, result);
             recovery::update_watch(self);
-            let failed = self
-                .state
-                .memory
-                .failures
-                .last()
-                .filter(|failed| !before.failures.contains(failed));
-            let failed = failed.map(|failed| failed.release);
+
+            let failed = newly_failed(&self.state.memory, &before);
             if action == AgentAction::CheckHealth {
                 self.note_health(failed, before.health);
             }
@@ -334,6 +348,8 @@ impl Execution<'_> {
         if self.lock.is_none() {
             return Ok(Some(RunEnd::Finished(UpdateResult::Postponed)));
         }
+
+        // All decisions so far were made without the lock, and are void if another eccfg has acted since.
         let found = AgentState::load(&self.working_copy.paths.state);
         let is_unchanged = is_same_for_updates(&found, &self.stored)
             && checked_out(self.working_copy)? == self.current;
@@ -351,6 +367,7 @@ impl Execution<'_> {
         if self.state == self.stored && self.stored.write_error.is_none() {
             return Ok(true);
         }
+
         let state = &self.state;
         let stored = &self.stored;
         let mut is_stored = false;
@@ -369,7 +386,9 @@ impl Execution<'_> {
     fn fail(
         &mut self,
         run: &mut AgentRun,
-        (action, before, previous): (AgentAction, AgentMemory, ReleaseId),
+        action: AgentAction,
+        before: AgentMemory,
+        previous: ReleaseId,
         error: Error,
     ) -> Result<RunEnd, Error> {
         // The next command recovers as it does after a crash.
@@ -378,6 +397,8 @@ impl Execution<'_> {
         }
         let current = checked_out(self.working_copy)?;
         self.current = current;
+
+        // Nothing is stored, because the assignment may come from a server that is out of date.
         if matches!(error, Error::Older { .. }) && !self.events.has_acted {
             return Err(error);
         }
@@ -387,8 +408,10 @@ impl Execution<'_> {
             record_failure(&mut self.state, Some(&error));
             return self.store().and(Err(error));
         }
+
+        // Ends the action, or the next run would take its trial for an interrupted one.
         if !matches!(action, AgentAction::Reload { .. } | AgentAction::TryWithoutEdits) {
-            let files = CheckedOutFiles(self.working_copy, current);
+            let files = CheckedOutFiles::new(self.working_copy, current);
             run.finish((&mut self.state.memory, &before), &files, action, ActionResult::Blocked);
         }
         // Files with conflict markers are checked and loaded once they are resolved.
@@ -396,16 +419,18 @@ impl Execution<'_> {
         self.abandon(run, error)
     }
 
+    /// Stores the error for the node's report, and returns it.
     fn abandon(&mut self, run: &AgentRun, error: Error) -> Result<RunEnd, Error> {
-        run.abandon(&mut self.state.memory, &CheckedOutFiles(self.working_copy, self.current));
+        run.abandon(&mut self.state.memory, &CheckedOutFiles::new(self.working_copy, self.current));
         record_failure(&mut self.state, Some(&error));
         if let Err(error) = self.store() {
             tracing::debug!("{error}");
         }
-        self.record_restart(true);
+        self.record_restart(RestartWarning::Show);
         Err(error)
     }
 
+    /// Attributes a failed health check to the release that has `failed`, or else warns if the failure is new.
     fn note_health(&mut self, failed: Option<ReleaseId>, before: NodeHealth) {
         let Some(failure) = self.events.health_failure.clone() else { return };
         match failed {
@@ -456,11 +481,13 @@ impl Execution<'_> {
         let before = others.into_iter().flatten().find(|other| *other != release);
         IncomingRevisions::between(
             self.working_copy,
-            (before.unwrap_or(release), release),
+            before.unwrap_or(release),
+            release,
             assignment.kind,
         )
     }
 
+    /// Ends a run that has no action left: runs the hook, stores the result, and cleans up.
     fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
         recovery::prepare_standby(self);
         recovery::record_working_edits(self);
@@ -471,29 +498,23 @@ impl Execution<'_> {
             self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;
         let mut result = self.result_of(outcome);
         self.report_outcome(outcome);
-        let memory = &self.state.memory;
-        let is_running = self.commands.mail_server.is_some()
-            && !memory.reload_pending
-            && memory.health == NodeHealth::Healthy;
-        // The load has already reported the failure, and the node's report keeps showing it.
-        if is_running
-            && duravip::is_due(context)
-            && let Err(failure) = duravip::announce(context)
-        {
-            tracing::debug!("cannot announce the view to DuraVIP: {}", failure.cause());
-        }
+        retry_announcement(self);
+
         if is_update && self.is_hook_due() {
+            // Stored first, so that a crash in the hook repeats the hook and not the update.
             self.store()?;
-            let hook = self.commands.hook.as_deref();
-            match hook
-                .map_or(Ok(()), |line| reload::run_hook(context, line, &self.state.hook_paths))
-            {
+            let hook_result = match &self.commands.hook {
+                Some(line) => reload::run_hook(context, line, &self.state.hook_paths),
+                None => Ok(()),
+            };
+            match hook_result {
                 Ok(()) => self.state.hook_paths.clear(),
                 Err(error) if self.events.failed.is_none() => result = Err(error),
                 Err(error) => context.emit(AgentEvent::HookFailed(&error)),
             }
             self.events.has_acted = true;
         }
+
         if is_update {
             record_failure(&mut self.state, result.as_ref().err());
         }
@@ -508,21 +529,14 @@ impl Execution<'_> {
         if let Err(error @ Error::Rejected { is_repeat: false, .. }) = &result {
             context.emit(AgentEvent::Rejected(error));
         }
-        if let Some(loaded) = self.state.memory.installed
-            && self.is_node
-            && !self.state.memory.reload_pending
-            && let Some(counters) = MailCounters::of(context)
-        {
-            let stable = self.state.has_rollouts.then(|| self.response.assignment.stable.id());
-            counters.follow_release(loaded, stable);
-        }
-        self.record_restart(true);
+
+        attribute_traffic(self);
+        self.record_restart(RestartWarning::Show);
         secrets::prune_secrets(self);
-        for checkout in self.working_copy.checkouts.iter().filter(|_| self.events.has_acted) {
-            if let Err(error) = combine_small_packs(&checkout.repository) {
-                tracing::debug!("cannot combine the packs of {}: {error}", checkout.subcluster);
-            }
+        if self.events.has_acted {
+            combine_packs(self.working_copy);
         }
+
         Ok(RunEnd::Finished(match result {
             Err(Error::Refused { .. }) if self.events.is_postponed => UpdateResult::Postponed,
             Err(error) => return Err(error),
@@ -541,23 +555,33 @@ impl Execution<'_> {
         let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
         let obstacle = self.events.obstacle.take().filter(|_| is_blocked);
         let reload_failure = self.events.reload_failure.take();
+
         if let Some(release) = failed {
             let context = self.update.context;
-            reload_failure.inspect(|failure| context.emit(AgentEvent::RevertReloadFailed(failure)));
-            obstacle.inspect(|error| context.emit(AgentEvent::Failed(error)));
+            if let Some(failure) = &reload_failure {
+                context.emit(AgentEvent::RevertReloadFailed(failure));
+            }
+            if let Some(error) = &obstacle {
+                context.emit(AgentEvent::Failed(error));
+            }
             return Err(self.rejection(release, false));
         }
-        match (outcome, obstacle, reload_failure) {
-            (_, Some(error), _) => Err(error),
-            (AgentOutcome::Deferred(release), ..) => {
-                Err(Error::Deferred(IncomingRevisions::describe(&self.incoming(release))))
-            }
-            (_, _, Some(failure)) => Err(ReloadError::Reload(failure).into()),
-            (AgentOutcome::Failed(release), ..) => Err(self.rejection(release, true)),
-            _ => self.events.take_secret_failure(self.current).map_or(Ok(()), Err),
+        if let Some(error) = obstacle {
+            return Err(error);
         }
+        if let AgentOutcome::Deferred(release) = outcome {
+            return Err(Error::Deferred(IncomingRevisions::describe(&self.incoming(release))));
+        }
+        if let Some(failure) = reload_failure {
+            return Err(ReloadError::Reload(failure).into());
+        }
+        if let AgentOutcome::Failed(release) = outcome {
+            return Err(self.rejection(release, true));
+        }
+        self.events.take_secret_failure(self.current).map_or(Ok(()), Err)
     }
 
+    /// The error for a failed release. `is_repeat` means that it failed in an earlier run, so the stored cause applies.
     fn rejection(&self, release: ReleaseId, is_repeat: bool) -> Error {
         let unknown = reject(NodeFailure::default());
         let cause = self.events.cause.as_ref().filter(|_| !is_repeat).or(self.state.cause(release));
@@ -585,8 +609,9 @@ impl Execution<'_> {
             self.state.warned_of_no_reload = false;
         } else if self.update.reloads()
             && self.state.memory.reload_pending
-            && !std::mem::replace(&mut self.state.warned_of_no_reload, true)
+            && !self.state.warned_of_no_reload
         {
+            self.state.warned_of_no_reload = true;
             reload::warn_of_missing_command(context);
         }
     }
@@ -608,9 +633,63 @@ impl Execution<'_> {
     }
 
     /// Records whether the last change of the files needs a restart. Delayed, so that it does not delay the reload.
-    fn record_restart(&mut self, warns: bool) {
+    fn record_restart(&mut self, warning: RestartWarning) {
         if let Some(change) = self.events.change.take() {
-            restart::record(self.update.context, self.working_copy, &change, warns);
+            restart::record(self.update.context, self.working_copy, &change, warning);
+        }
+    }
+}
+
+fn needs_lock(run: &Execution<'_>, action: AgentAction) -> bool {
+    match action {
+        AgentAction::CheckHealth => false,
+        // Without the lock, two processes could run the hook for the same paths.
+        AgentAction::Done(_) => {
+            !run.state.hook_paths.is_empty() || recovery::has_obsolete_standby(run)
+        }
+        _ => true,
+    }
+}
+
+/// The release that the last action has added to the failures.
+fn newly_failed(memory: &AgentMemory, before: &AgentMemory) -> Option<ReleaseId> {
+    let last = memory.failures.last()?;
+    if before.failures.contains(last) { None } else { Some(last.release) }
+}
+
+/// Repeats a DuraVIP announcement that is still due after a reload.
+fn retry_announcement(run: &Execution<'_>) {
+    let context = run.update.context;
+    let memory = &run.state.memory;
+    let is_running = run.commands.mail_server.is_some()
+        && !memory.reload_pending
+        && memory.health == NodeHealth::Healthy;
+    // The load has already reported the failure, and the node's report keeps showing it.
+    if is_running
+        && duravip::is_due(context)
+        && let Err(failure) = duravip::announce(context)
+    {
+        tracing::debug!("cannot announce the view to DuraVIP: {}", failure.cause());
+    }
+}
+
+/// Records in the traffic history which release the mail server runs.
+fn attribute_traffic(run: &Execution<'_>) {
+    if let Some(loaded) = run.state.memory.installed
+        && run.is_node
+        && !run.state.memory.reload_pending
+        && let Some(counters) = MailCounters::of(run.update.context)
+    {
+        let stable = run.state.has_rollouts.then(|| run.response.assignment.stable.id());
+        counters.follow_release(loaded, stable);
+    }
+}
+
+/// Fetches add packs, and libgit2 gets slower with each one.
+fn combine_packs(working_copy: &WorkingCopy) {
+    for checkout in &working_copy.checkouts {
+        if let Err(error) = combine_small_packs(&checkout.repository) {
+            tracing::debug!("cannot combine the packs of {}: {error}", checkout.subcluster);
         }
     }
 }
@@ -641,6 +720,7 @@ fn needs_server() -> Error {
     Error::refused("cannot revert without a server\nnote: the next pull tries again", [])
 }
 
+/// Ignores the other fields, because a report that has merely stored a scan must not make a run start over.
 fn is_same_for_updates(one: &AgentState, other: &AgentState) -> bool {
     one.memory == other.memory && one.hook_paths == other.hook_paths
 }

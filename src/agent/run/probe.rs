@@ -37,19 +37,24 @@ pub(super) fn update_guard(run: &mut Execution<'_>) {
     let assignment = &run.response.assignment;
     let rules = assignment.settings.as_ref().and_then(|settings| settings.probe.as_deref());
     run.state.probe_rules = rules.cloned();
-    let files = CheckedOutFiles(run.working_copy, run.current);
-    let guard = run.state.probe_guard.take().filter(|guard| {
-        !run.response.is_derived && run.state.memory.is_watched(assignment, &files, guard.release)
-    });
-    run.state.probe_guard = guard.zip(own_rules(run)).map(|(mut guard, rules)| {
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
+
+    // The guard ends when its release is proven, or when the probe is turned off.
+    let Some(mut guard) = run.state.probe_guard.take() else { return };
+    let is_watched =
+        !run.response.is_derived && run.state.memory.is_watched(assignment, &files, guard.release);
+    if is_watched && let Some(rules) = own_rules(run) {
         guard.baseline.follow_rules(&rules);
-        guard
-    });
+        run.state.probe_guard = Some(guard);
+    }
 }
 
 /// The probe's part of a health check.
 pub(super) fn verify_guard(run: &Execution<'_>) -> Result<(), Box<NodeFailure>> {
-    let guard = run.state.probe_guard.as_ref();
-    let guard = guard.filter(|guard| run.state.memory.installed == Some(guard.release));
-    guard.map_or(Ok(()), |guard| verify_again(run.update.context, &guard.baseline))
+    match &run.state.probe_guard {
+        Some(guard) if run.state.memory.installed == Some(guard.release) => {
+            verify_again(run.update.context, &guard.baseline)
+        }
+        _ => Ok(()),
+    }
 }

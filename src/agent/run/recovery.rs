@@ -5,10 +5,10 @@ use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_fleet::agent::{ActionResult, AgentMemory, NodeFiles};
 use ecconfigd_worktree::{NewEdit, Standby, TreeRejection, UpdateOutcome, Validators};
 
-use super::{Execution, reserve};
+use super::{Checks, Execution, reserve};
 use crate::assignment::{CheckedOutFiles, commits_of};
-use crate::mail_server::confirm::MailServerTrial;
-use crate::mail_server::restart;
+use crate::mail_server::confirm::{LoadMethod, MailServerTrial};
+use crate::mail_server::restart::{self, RestartWarning};
 use crate::node::moment::Moment;
 use crate::rejection::{failure_of, reject};
 use crate::{AgentEvent, Error};
@@ -18,33 +18,39 @@ const MAX_LISTED: usize = 5;
 /// Maximum number of edits that are left out one at a time to find the one that fails the check.
 const MAX_CHECKED_ALONE: usize = 8;
 
-/// Carries out `AgentAction::Force`.
+/// Carries out `AgentAction::Force`: checks out `release`, and sets aside the local edits that prevent that.
 pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<ActionResult, Error> {
     if !run.is_node || !run.fetch_release(release)? {
         return Ok(ActionResult::Blocked);
     }
     run.store()?;
-    run.record_restart(false);
+    run.record_restart(RestartWarning::Suppress);
     let change = run.change_to(release, &run.state.memory)?;
-    let files = CheckedOutFiles(run.working_copy, run.current);
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
     let has_worked = run.state.memory.has_worked(&files, release);
-    let (staged, live) = run.commands.checks();
+
+    let Checks { staged, live } = run.commands.checks();
     let checks = Validators { staged, live: live.as_slice() };
     let mut outcome = update_without(run, release, &[], checks);
-    if let Ok(UpdateOutcome::Rejected { .. }) = outcome {
+    if is_rejected(&outcome) {
         let edits = run.working_copy.edits_since(&run.state.stable_edits)?;
         // Usually one draft is at fault, and the other edits may be in use.
-        let single = edits.chunks(1).take(MAX_CHECKED_ALONE);
-        for suspects in single.chain((edits.len() > 1).then_some(&edits[..])) {
-            if let Ok(UpdateOutcome::Rejected { .. }) = outcome {
-                outcome = update_without(run, release, suspects, checks);
+        for suspect in edits.chunks(1).take(MAX_CHECKED_ALONE) {
+            outcome = update_without(run, release, suspect, checks);
+            if !is_rejected(&outcome) {
+                break;
             }
+        }
+        if is_rejected(&outcome) && edits.len() > 1 {
+            outcome = update_without(run, release, &edits, checks);
         }
     }
     // The check rejects what it has accepted before, so it is broken and says nothing about the edits.
-    if has_worked && let Ok(UpdateOutcome::Rejected { .. }) = outcome {
+    if has_worked && is_rejected(&outcome) {
         outcome = update_without(run, release, &[], Validators::default());
     }
+
+    // The disk may be full, and the prepared revert needs no space.
     let updated = match outcome.or_else(|error| apply_standby(run, release).ok_or(error))? {
         UpdateOutcome::Updated(updated) => updated,
         UpdateOutcome::Rejected { cause, .. } => return Ok(run.note_rejection(release, &cause)),
@@ -57,21 +63,28 @@ pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<Actio
     Ok(ActionResult::Installed { needs_reload: true })
 }
 
-/// Carries out `AgentAction::TryWithoutEdits`.
+/// Carries out `AgentAction::TryWithoutEdits`: tests whether new local edits keep the mail server unhealthy.
 pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult, Error> {
     let edits = run.working_copy.edits_since(&run.state.stable_edits)?;
-    let mail_server =
-        run.commands.mail_server.as_ref().filter(|_| run.is_node && !edits.is_empty());
-    let Some(mail_server) = mail_server else { return Ok(ActionResult::Blocked) };
+    let Some(mail_server) = &run.commands.mail_server else { return Ok(ActionResult::Blocked) };
+    if !run.is_node || edits.is_empty() {
+        return Ok(ActionResult::Blocked);
+    }
+
+    // A mail server that has accepted the reload may only need some time, and then the edits can stay.
     let time_limit = run.time_limit();
     let has_reloaded = run.events.reload_failure.is_none();
     if has_reloaded && mail_server.wait_for_health(time_limit, || Ok(())).is_ok() {
         return Ok(ActionResult::Blocked);
     }
     run.store()?;
+
     // A dead mail server fails both commands, and one of them has just failed.
-    let response =
-        if has_reloaded { mail_server.load(false, time_limit) } else { mail_server.check_health() };
+    let response = if has_reloaded {
+        mail_server.load(LoadMethod::Reload, time_limit)
+    } else {
+        mail_server.check_health()
+    };
     let is_dead = response.is_err();
     let restarts = is_dead && mail_server.can_restart();
     let current = run.current;
@@ -80,9 +93,10 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
         update_without(run, current, &edits, Validators::default())?;
         return Ok(ActionResult::Failed);
     }
+
     let trial = MailServerTrial {
         mail_server,
-        restarts,
+        method: LoadMethod::restart_if(restarts),
         time_limit,
         baseline: None,
         was_disk_full: run.events.uses_reserve,
@@ -102,6 +116,10 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
     run.events.reload_failure = None;
     run.note_files(current, &updated)?;
     Ok(ActionResult::Installed { needs_reload: false })
+}
+
+fn is_rejected(outcome: &Result<UpdateOutcome, Error>) -> bool {
+    matches!(outcome, Ok(UpdateOutcome::Rejected { .. }))
 }
 
 fn update_without(
@@ -134,8 +152,9 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
     if health.is_ok() {
         return Ok(ActionResult::Blocked);
     }
-    run.record_restart(false);
-    run.events.reload_failure = mail_server.load_and_wait(true, run.time_limit(), None).err();
+    run.record_restart(RestartWarning::Suppress);
+    run.events.reload_failure =
+        mail_server.load_and_wait(LoadMethod::Restart, run.time_limit(), None).err();
     if run.events.reload_failure.is_some() {
         return Ok(ActionResult::Failed);
     }
@@ -145,7 +164,7 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
 
 /// Records whether the installed release needs frequent health checks, and until when if the node loses the servers.
 pub(super) fn update_watch(run: &mut Execution<'_>) {
-    let files = CheckedOutFiles(run.working_copy, run.current);
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
     let memory = &run.state.memory;
     let assignment = &run.response.assignment;
     let is_watched =
@@ -153,6 +172,8 @@ pub(super) fn update_watch(run: &mut Execution<'_>) {
     // After a revert, the mail server may need some time to recover.
     let may_recover = run.events.failed.is_some() && memory.health == NodeHealth::Unhealthy;
     run.update.is_watched.set(may_recover || is_watched);
+
+    // Only a server extends the time. Otherwise a node that is cut off would treat the release as unproven forever.
     if run.remote.is_some() || !is_watched {
         run.state.watched_until = is_watched.then(|| Moment::in_seconds(assignment.bake));
     }
@@ -162,9 +183,11 @@ pub(super) fn update_watch(run: &mut Execution<'_>) {
 pub(super) fn prepare_standby(run: &mut Execution<'_>) {
     let Some(lock) = run.lock.as_ref() else { return };
     let way_back = run.state.memory.last_stable.filter(|stable| *stable != run.current);
-    let commits = way_back
-        .filter(|_| run.is_node && run.commands.mail_server.is_some())
-        .map(|release| commits_of(run.working_copy, release));
+    let has_mail_server = run.is_node && run.commands.mail_server.is_some();
+    let commits = match way_back {
+        Some(release) if has_mail_server => Some(commits_of(run.working_copy, release)),
+        _ => None,
+    };
     let mut standby = Standby::of(run.working_copy, lock);
     let prepared = match commits {
         Some(commits) => standby.prepare(&commits),
@@ -186,10 +209,13 @@ pub(super) fn has_obsolete_standby(run: &Execution<'_>) -> bool {
 /// Reverts without writing any file. `None` if that has not been prepared, or fails too.
 pub(super) fn apply_standby(run: &mut Execution<'_>, release: ReleaseId) -> Option<UpdateOutcome> {
     let commits = commits_of(run.working_copy, release);
-    let applied = Standby::of(run.working_copy, run.lock.as_ref()?).apply(&commits);
-    let applied =
-        applied.inspect_err(|error| tracing::debug!("cannot apply the prepared revert: {error}"));
-    applied.ok()?.map(UpdateOutcome::Updated)
+    match Standby::of(run.working_copy, run.lock.as_ref()?).apply(&commits) {
+        Ok(updated) => updated.map(UpdateOutcome::Updated),
+        Err(error) => {
+            tracing::debug!("cannot apply the prepared revert: {error}");
+            None
+        }
+    }
 }
 
 /// The check has rejected a release that has worked. As a failure, that would rule out the node's way back.
@@ -218,13 +244,13 @@ pub(super) fn record_working_edits(run: &mut Execution<'_>) {
         && !memory.reload_pending
         && memory.health == NodeHealth::Healthy;
     let loaded_at = run.commands.mail_server.as_ref().and_then(|server| server.loaded_at());
-    if let Some(time) = loaded_at.filter(|_| is_working) {
+    if is_working && let Some(time) = loaded_at {
         match run.working_copy.snapshot_edits(time) {
             Ok(edits) => run.state.loaded_edits = edits.map(|edits| (run.current, edits)),
             Err(error) => tracing::debug!("cannot record the local edits: {error}"),
         }
     }
-    let files = CheckedOutFiles(run.working_copy, run.current);
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
     let stable = run.state.loaded_edits.take_if(|(loaded, _)| {
         memory.last_stable.is_some_and(|stable| files.has_same_files(stable, *loaded))
     });
@@ -239,7 +265,7 @@ pub(super) fn may_skip_check(
     memory: &AgentMemory,
     release: ReleaseId,
 ) -> bool {
-    let files = CheckedOutFiles(run.working_copy, run.current);
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
     memory.may_skip_check(&files, release, || {
         let edits = run.working_copy.edits_since(&run.state.stable_edits);
         !edits.is_ok_and(|edits| edits.is_empty())

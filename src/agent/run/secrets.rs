@@ -26,7 +26,7 @@ pub(super) fn fetch_secrets(run: &mut Execution<'_>, commits: &[Oid]) -> Result<
     let Some(remote) = run.remote.as_deref_mut() else {
         return if needed.is_empty() { Ok(true) } else { Err(needs_server()) };
     };
-    match fetch(context, remote, (lock, working_copy), &needed) {
+    match fetch(context, remote, lock, working_copy, &needed) {
         Err(Error::Refused { message, hints }) => {
             let message = format!("{message}\nnote: no files were changed");
             run.events.obstacle = Some(Error::Refused { message, hints });
@@ -62,7 +62,9 @@ fn fetch_and_sync(run: &mut Execution<'_>) -> Result<(), Error> {
     let working_copy = &*run.working_copy;
     let lock = run.lock.as_ref().expect("files change only under the lock");
     let remote = run.remote.as_deref_mut().ok_or_else(needs_server)?;
-    let fetched = fetch(context, remote, (lock, working_copy), &needed_now(context, working_copy)?);
+
+    // A failure is returned last, because the plaintexts that are cached can still be repaired.
+    let fetched = fetch(context, remote, lock, working_copy, &needed_now(context, working_copy)?);
     if !working_copy.secrets().need_repair()? {
         return fetched;
     }
@@ -77,12 +79,16 @@ fn fetch_and_sync(run: &mut Execution<'_>) -> Result<(), Error> {
         // A lasting failure must not reload the mail server at every pull.
         other => {
             run.state.memory.reload_pending = was_pending;
-            return other.map_err(Error::from).and(fetched);
+            other?;
+            return fetched;
         }
     };
     context.emit(AgentEvent::PlaintextsRepaired(&repaired));
-    let changed = repaired.iter().filter(|_| run.commands.hook.is_some());
-    run.state.hook_paths.extend(changed.map(|path| String::from_utf8_lossy(path).into_owned()));
+    if run.commands.hook.is_some() {
+        for path in &repaired {
+            run.state.hook_paths.push(String::from_utf8_lossy(path).into_owned());
+        }
+    }
     run.events.has_acted = true;
     fetched
 }
@@ -92,10 +98,13 @@ pub(super) fn prune_secrets(run: &Execution<'_>) {
     let Some(lock) = run.lock.as_ref() else { return };
     let memory = &run.state.memory;
     let assignment = &run.response.assignment;
+
+    // Until it has reloaded, the mail server may run a release that is not listed below.
     let may_be_loaded = memory.reload_pending && run.commands.mail_server.is_some();
     if may_be_loaded || !SecretCache::of(&run.working_copy.paths).exists() {
         return;
     }
+
     let assigned = [assignment.release.id(), assignment.stable.id()];
     let releases = [memory.installed, memory.last_stable].into_iter().flatten().chain(assigned);
     let commits = |release: ReleaseId| commits_of(run.working_copy, release);

@@ -87,11 +87,11 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
     periodic::spawn(context, new_host, "traffic", traffic::sample)?;
     let mut retry_delays = RetryDelays::default();
     loop {
-        let error = match watch.follow_server(&mut retry_delays) {
+        let result = match watch.follow_server(&mut retry_delays) {
             Err(Error::Older { .. }) => watch.pull(),
             result => result,
         };
-        match error {
+        match result {
             Ok(()) => {}
             Err(error) if is_transient(&error) => {
                 watch.report_error_once(&error);
@@ -110,33 +110,43 @@ fn start_checks(
     new_host: NewHost<'_>,
     shutdown: &Shutdown,
 ) -> Result<(), Error> {
-    let start_monitor = |name, interval: Duration, check: fn(Context<'_>) -> Option<Finding>| {
-        let shutdown = shutdown.clone();
-        let mut last_error = None;
-        periodic::spawn(context, new_host, name, move |context| {
-            let start = Instant::now();
-            if let Some(finding) = check(context) {
-                let _postponed = shutdown.postpone();
-                let error =
-                    finding.act(context).err().inspect(|error| report_disk_error(context, error));
-                let text = error.as_ref().map(Error::to_string);
-                if let Some(error) = error
-                    && (text != last_error || matches!(error, Error::Rejected { .. }))
-                {
-                    context.emit(AgentEvent::Failed(&error));
-                }
-                last_error = text;
-            }
-            interval.saturating_sub(start.elapsed())
-        })
-    };
-    start_monitor("health", UNPROVEN_HEALTH_INTERVAL, |context| {
-        monitor::check_health(context, HEALTH_INTERVAL)
-    })?;
-    start_monitor("probe", ROUND_INTERVAL, monitor::probe)?;
+    let check_health = |context: Context<'_>| monitor::check_health(context, HEALTH_INTERVAL);
+    let health = monitor_task(check_health, UNPROVEN_HEALTH_INTERVAL, shutdown.clone());
+    periodic::spawn(context, new_host, "health", health)?;
+    let probe = monitor_task(monitor::probe, ROUND_INTERVAL, shutdown.clone());
+    periodic::spawn(context, new_host, "probe", probe)?;
     periodic::spawn(context, new_host, "probe-status", |context| {
         if status::refresh(context) { PROBE_STATUS_INTERVAL } else { UPDATE_RETRY }
     })
+}
+
+/// A periodic task that runs `check` and acts on what it finds.
+fn monitor_task(
+    check: fn(Context<'_>) -> Option<Finding>,
+    interval: Duration,
+    shutdown: Shutdown,
+) -> impl FnMut(Context<'_>) -> Duration {
+    let mut last_error = None;
+    move |context| {
+        let start = Instant::now();
+        if let Some(finding) = check(context) {
+            // A signal must not end the process in the middle of a revert.
+            let _postponed = shutdown.postpone();
+            match finding.act(context) {
+                Ok(()) => last_error = None,
+                Err(error) => {
+                    report_disk_error(context, &error);
+                    // A lasting error would otherwise be printed in every round.
+                    let text = Some(error.to_string());
+                    if text != last_error || matches!(error, Error::Rejected { .. }) {
+                        context.emit(AgentEvent::Failed(&error));
+                    }
+                    last_error = text;
+                }
+            }
+        }
+        interval.saturating_sub(start.elapsed())
+    }
 }
 
 /// Whether a retry may succeed without intervention.
@@ -191,6 +201,7 @@ impl Watch<'_> {
         let mut state = ServerState::default();
         let mut delay = Duration::ZERO;
         let mut remote = host.with_failover(&servers, Login::Service, &mut |remote| {
+            // The ETag and the heads of a server that has failed do not apply to the next one.
             state = ServerState::default();
             delay = self.poll_and_update(remote, &mut state)?;
             Ok(())
@@ -212,20 +223,20 @@ impl Watch<'_> {
         state: &mut ServerState,
     ) -> Result<Duration, Error> {
         let start = Instant::now();
-        let update_due = (state.update_due.take())
-            .unwrap_or_else(|| start + at_least_half(state.update_after.unwrap_or(MAX_WAIT)));
+        let update_due = match state.update_due.take() {
+            Some(due) => due,
+            None => start + at_least_half(state.update_after.unwrap_or(MAX_WAIT)),
+        };
         let until_update = update_due.saturating_duration_since(start).max(MIN_WAIT);
-        // Reports share the long poll's connection, so that they arrive in order.
-        let until_report = MailCounters::of(self.context).and_then(|it| it.report_interval());
-        let until_failover =
-            (!remote.options.avoids_impaired).then(|| at_least_half(IMPAIRED_WAIT));
-        let wait =
-            [until_report, until_failover].into_iter().flatten().fold(until_update, Duration::min);
+        let wait = self.poll_timeout(remote, until_update);
+
         let (mut working_copy, updates) = match state.opened.take() {
             Some((working_copy, updates)) if working_copy.is_current() => (working_copy, updates),
             _ => (working_copy_to_update(self.context)?, 0),
         };
-        self.announcement = self.announcement.take().or_else(|| announce_watch(self.context));
+        if self.announcement.is_none() {
+            self.announcement = announce_watch(self.context);
+        }
         let response = poll_heads(
             self.context,
             remote,
@@ -246,6 +257,7 @@ impl Watch<'_> {
         }
         self.context.reread_environment();
         self.report_recovery(remote);
+
         // A new member list ends the long poll, too.
         let has_new_members = self.context.host.learn_members(remote);
         let is_early = start.elapsed() < wait / 2 && !has_new_members;
@@ -255,21 +267,25 @@ impl Watch<'_> {
                 return Ok(up_to(RECONNECT_SPREAD));
             }
             HeadsResponse::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
-                (state.heads, state.etag) = (heads, etag);
+                state.heads = heads;
+                state.etag = etag;
                 // Without an ETag there can be no long poll.
                 match state.etag {
                     None => at_least_half(POLL_INTERVAL),
                     Some(_) => Duration::ZERO,
                 }
             }
+            // The server does not hold the request, so polling again at once would be a busy loop.
             _ if is_early => at_least_half(POLL_INTERVAL),
             HeadsResponse::Unchanged { .. } if wait < until_update => {
-                (state.update_due, state.opened) =
-                    (Some(update_due), Some((working_copy, updates)));
+                // The poll was cut short by `poll_timeout`, and no update is due yet.
+                state.update_due = Some(update_due);
+                state.opened = Some((working_copy, updates));
                 return Ok(Duration::ZERO);
             }
             _ => Duration::ZERO,
         };
+
         // Scan while idle. The scan would otherwise fall due during the next long poll, and compete with an update.
         if start.elapsed() >= MAX_WAIT / 2 && is_idle {
             expire_scan(&working_copy);
@@ -279,6 +295,21 @@ impl Watch<'_> {
         let is_reusable = state.update_after.is_none() && updates < UPDATES_PER_OPENING;
         state.opened = is_reusable.then_some((working_copy, updates + 1));
         Ok(delay)
+    }
+
+    /// How long the server may hold the next poll: until an update, a report or a try of another server is due.
+    fn poll_timeout(&self, remote: &Remote, until_update: Duration) -> Duration {
+        let mut wait = until_update;
+        // Reports share the long poll's connection, so that they arrive in order.
+        if let Some(counters) = MailCounters::of(self.context)
+            && let Some(until_report) = counters.report_interval()
+        {
+            wait = wait.min(until_report);
+        }
+        if !remote.options.avoids_impaired {
+            wait = wait.min(at_least_half(IMPAIRED_WAIT));
+        }
+        wait
     }
 
     /// Called when a server has an older revision or assignment than this node. The node downgrades if a majority
@@ -305,9 +336,11 @@ impl Watch<'_> {
         let is_usable = heads.iter().any(|head| head.name == working_copy.checkouts[0].subcluster);
         let heads = is_usable.then(|| heads.to_vec());
         let result = update.run(remote, working_copy, heads, OlderRevision::Rejected);
+
+        // An error that is returned ends the connection. Those that a new one cannot fix are reported here.
+        let next_check = update.is_watched.get().then_some(WATCHED_WAIT);
         let context = self.context;
         let previous_error = self.update_error.take();
-        let next_check = update.is_watched.get().then_some(WATCHED_WAIT);
         match result {
             Ok(UpdateResult::Postponed) => Ok(next_check.or(Some(UPDATE_RETRY))),
             Ok(_) => Ok(next_check),
@@ -361,9 +394,6 @@ pub struct Shutdown(Arc<RwLock<()>>);
 
 impl Shutdown {
     /// Installs the signal handlers.
-    ///
-    /// # Errors
-    /// If that fails, or the thread cannot be started.
     pub fn listen() -> Result<Self, Error> {
         let failed = |error| Error::refused(format!("cannot install signal handlers: {error}"), []);
         let busy = Arc::new(RwLock::new(()));
@@ -373,6 +403,7 @@ impl Shutdown {
         let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         drop(entered);
+
         let watched = busy.clone();
         let exit_on_signal = move || {
             runtime.block_on(async {
@@ -381,6 +412,7 @@ impl Shutdown {
                     _ = interrupt.recv() => {}
                 }
             });
+            // Waits for the guards of `postpone`, so that no trial is interrupted.
             let _idle = watched.write();
             exit(0);
         };

@@ -11,9 +11,6 @@ use crate::{Context, Error};
 ///
 /// Each task has its own thread and host, so that neither a slow task nor an unreachable server delays another one.
 /// It shares state with updates only through files, as a separate eccfg would.
-///
-/// # Errors
-/// If the thread cannot be started.
 pub fn spawn(
     context: Context<'_>,
     new_host: NewHost<'_>,

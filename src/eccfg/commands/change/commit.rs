@@ -437,7 +437,7 @@ fn update_plaintexts(session: &Session, lock: &WorkingCopyLock, working_copy: &W
         if !needed.is_empty() {
             let checkout = &working_copy.checkouts[0];
             let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-            secrets::fetch(session.agent(), &mut remote, (lock, working_copy), &needed)?;
+            secrets::fetch(session.agent(), &mut remote, lock, working_copy, &needed)?;
         }
         match is_node_working_copy(session.agent(), working_copy)? {
             _ if !SecretCache::of(&working_copy.paths).exists() => {}

@@ -177,7 +177,7 @@ fn with_secrets(
     }
     enrollment.submit_key();
     let fetched =
-        secrets::fetch(session.agent(), &mut enrollment.remote, (lock, working_copy), &needed);
+        secrets::fetch(session.agent(), &mut enrollment.remote, lock, working_copy, &needed);
     match fetched.map_err(Error::from) {
         // `eccfg register` needs a working copy.
         Err(Error::Refused { message, .. }) => Err(Error::refused(
