@@ -353,7 +353,7 @@ impl PatchWarning {
     /// A warning for each note of a diff.
     pub fn all_of(diff: &Diff) -> Vec<Self> {
         let warning = |note: &PatchNote| Self {
-            code: note.code.to_owned(),
+            code: note.code.name().to_owned(),
             path: note.path.clone(),
             message: note.message.clone(),
         };

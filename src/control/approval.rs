@@ -14,7 +14,7 @@ use ecconfigd_changes::proposals::{
     ForecastInput, ProposalHalf, Review, no_proposal, option_list, propose_again,
 };
 use ecconfigd_changes::{Findings, active_settings, prepare};
-use ecconfigd_git::diff::Diff;
+use ecconfigd_git::diff::{Diff, PatchNoteCode};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
@@ -205,17 +205,25 @@ fn status_with_patch(
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
         let options: String = options.iter().map(|option| format!(", {option}")).collect();
         let message = format!("this change is scheduled for {}{options}", utc(*at));
-        warnings.push(PatchWarning { code: "scheduled".into(), path: None, message });
+        warnings.push(PatchWarning {
+            code: PatchNoteCode::Scheduled.name().into(),
+            path: None,
+            message,
+        });
     } else if status.schedule.is_none() && !status.options.is_empty() {
         let message = format!("this change has the options {}", status.options.join(", "));
-        warnings.push(PatchWarning { code: "options".into(), path: None, message });
+        warnings.push(PatchWarning {
+            code: PatchNoteCode::Options.name().into(),
+            path: None,
+            message,
+        });
     }
     let settings = &active_settings(&app.store)?.settings;
     if required_by_rules(settings, review) > 0 && extra_approvals(&state, settings, review) > 0 {
         let message = "this change needs one more approval, because a program submitted it, and its signatures do \
                        not rule out that an approver is behind it";
         warnings.push(PatchWarning {
-            code: "unknown-author".into(),
+            code: PatchNoteCode::UnknownAuthor.name().into(),
             path: None,
             message: message.into(),
         });
@@ -368,7 +376,11 @@ fn try_approve(
     if !is_final && !request.options.is_empty() {
         let message =
             "your options have no effect, because only the last approval commits the change".into();
-        status.warnings.push(PatchWarning { code: "options".into(), path: None, message });
+        status.warnings.push(PatchWarning {
+            code: PatchNoteCode::Options.name().into(),
+            path: None,
+            message,
+        });
     }
     Ok(AcceptedApproval { status, notice, moves, needs_recount: is_new && !is_final })
 }
@@ -473,7 +485,8 @@ pub(crate) fn commit(
     let revision = |part: usize| Some(accepted.applied.get(part)?.head?.revision);
     status.revision = revision(0);
     status.global_revision = revision(1);
-    let warning = |message| PatchWarning { code: "blocks".into(), path: None, message };
+    let warning =
+        |message| PatchWarning { code: PatchNoteCode::Blocks.name().into(), path: None, message };
     status.warnings.extend(accepted.blocked.into_iter().map(warning));
     let committed = change.parts.iter().zip(&accepted.applied);
     let moves = committed

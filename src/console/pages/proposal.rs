@@ -8,6 +8,7 @@ use ecconfigd_control::rollouts::local_status;
 use ecconfigd_control::secrets;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
+use ecconfigd_git::diff::PatchNoteCode;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
@@ -26,22 +27,6 @@ use crate::html::{
 use crate::pages::rollouts::choice;
 use crate::parameters::url;
 use crate::visit::Visit;
-
-/// The codes of the warnings that do not mean that the page hides content. No reviewer can read a secret anywhere.
-const NOTHING_HIDDEN: [&str; 12] = [
-    "attributes",
-    "control",
-    "encoding",
-    "mode",
-    "name",
-    "nul",
-    "options",
-    "scheduled",
-    "secret",
-    "secret-changed",
-    "secret-reencrypted",
-    "symlink",
-];
 
 /// The URL of a proposal's page.
 pub(super) fn url_of(subcluster: &str, name: &str) -> String {
@@ -225,7 +210,11 @@ fn form(visit: &Visit, status: &ProposalStatus) -> HtmlForm {
 
 /// Why a patch with these warnings cannot be approved in the console.
 fn hidden_content((subcluster, name): (&str, &str), warnings: &[PatchWarning]) -> Option<String> {
-    warnings.iter().any(|warning| !NOTHING_HIDDEN.contains(&warning.code.as_str())).then(|| {
+    let is_harmless = |warning: &PatchWarning| {
+        warning.code.parse().is_ok_and(PatchNoteCode::allows_console_approval)
+    };
+    let is_blocked = !warnings.iter().all(is_harmless);
+    is_blocked.then(|| {
         format!(
             "this change cannot be approved here, because the console masks or omits part of it\n\
              hint: to review and approve it, run `eccfg approve {subcluster}/{name}`"

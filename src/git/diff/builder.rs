@@ -8,7 +8,9 @@ use ecconfigd_base::secret_path;
 use ecconfigd_momentum::masking::{MASK, mask_change};
 use git2::{DiffOptions, Error, Patch, Repository};
 
-use super::{Diff, DiffLine, FileDiff, Hunk, PatchEntry, PatchNote, escape, is_invisible};
+use super::{
+    Diff, DiffLine, FileDiff, Hunk, PatchEntry, PatchNote, PatchNoteCode, escape, is_invisible,
+};
 use crate::lines::{MAX_TEXT, is_comparable, lines_of};
 use crate::tree_files::{FILE, FileVersion, LINK, TreeFiles};
 
@@ -169,18 +171,26 @@ impl DiffBuilder {
         if self.diff.is_truncated || self.size > MAX_PATCH || self.read > MAX_READ {
             self.diff.is_truncated = true;
             self.omitted_files += 1;
-            self.note_hidden(&mut file, "truncated", "is not shown, because the diff is too long");
+            self.note_hidden(
+                &mut file,
+                PatchNoteCode::Truncated,
+                "is not shown, because the diff is too long",
+            );
             return Ok(());
         }
         self.add_modes(&mut file, modes);
         if file.path.as_bytes()[prefix.len()..] != *entry.path {
-            self.note(&mut file, "name", "has control or invisible characters in its name");
+            self.note(
+                &mut file,
+                PatchNoteCode::Name,
+                "has control or invisible characters in its name",
+            );
         }
         match secret {
             Some(SecretChange::OnlyEncryption) => {}
             Some(SecretChange::Plaintext) => {
                 let text = "is an encrypted secret whose plaintext has changed; it is not shown";
-                self.add_placeholder(&mut file, "secret-changed", text);
+                self.add_placeholder(&mut file, PatchNoteCode::SecretChanged, text);
             }
             None => self.add_blobs(&mut file, repository, entry)?,
         }
@@ -197,11 +207,19 @@ impl DiffBuilder {
         };
         let count = self.reencrypted;
         let text = format!("secrets that are only re-encrypted, with the same plaintext: {count}");
-        add("secret-reencrypted", count, text);
+        add(PatchNoteCode::SecretReencrypted, count, text);
         let count = self.omitted_files;
-        add("truncated", count, format!("the diff is incomplete (files not shown: {count})"));
+        add(
+            PatchNoteCode::Truncated,
+            count,
+            format!("the diff is incomplete (files not shown: {count})"),
+        );
         let count = self.omitted_notes;
-        add("more", count, format!("this list is incomplete (warnings not shown: {count})"));
+        add(
+            PatchNoteCode::More,
+            count,
+            format!("this list is incomplete (warnings not shown: {count})"),
+        );
         self.diff
     }
 
@@ -216,18 +234,28 @@ impl DiffBuilder {
         self.add_header(file, &header);
         match (old, new) {
             (_, Some(LINK)) => {
-                self.note(file, "symlink", "is a symbolic link; the diff shows only its target");
+                self.note(
+                    file,
+                    PatchNoteCode::Symlink,
+                    "is a symbolic link; the diff shows only its target",
+                );
             }
             (Some(old), Some(new)) if old != new => {
-                self.note(file, "mode", &format!("changes its mode from {old:o} to {new:o}"));
+                self.note(
+                    file,
+                    PatchNoteCode::Mode,
+                    &format!("changes its mode from {old:o} to {new:o}"),
+                );
             }
-            (None, Some(new)) if new != FILE => self.note(file, "mode", "is executable"),
+            (None, Some(new)) if new != FILE => {
+                self.note(file, PatchNoteCode::Mode, "is executable")
+            }
             _ => {}
         }
         if file.path.rsplit('/').next() == Some(".gitattributes") {
             self.note(
                 file,
-                "attributes",
+                PatchNoteCode::Attributes,
                 "can hide changes from `git diff`, but not from this diff",
             );
         }
@@ -279,27 +307,31 @@ impl DiffBuilder {
             } else {
                 "is an encrypted secret; its content is not shown"
             };
-            self.add_placeholder(file, "secret", text);
+            self.add_placeholder(file, PatchNoteCode::Secret, text);
             versions = versions.map(|version| if is_secret(version) { &[] } else { version });
         }
         let is_binary =
             |version: &[u8]| is_unreadable(version) || is_reader && version.contains(&0);
         if versions.into_iter().any(is_binary) {
             let text = format!("is a binary file; its content is not shown ({})", describe(sizes));
-            self.add_placeholder(file, "binary", &text);
+            self.add_placeholder(file, PatchNoteCode::Binary, &text);
             versions = versions.map(|version| if is_binary(version) { &[] } else { version });
         }
         // The whole files count, because a NUL byte, for example, can change the meaning of everything after it.
         if versions.iter().any(|version| version.contains(&0)) {
-            self.note_hidden(file, "nul", "contains NUL bytes, shown as <U+0000>");
+            self.note_hidden(file, PatchNoteCode::Nul, "contains NUL bytes, shown as <U+0000>");
         }
         if versions.iter().any(|version| str::from_utf8(version).is_err()) {
-            self.note_hidden(file, "encoding", "contains invalid UTF-8, shown as <0xNN>");
+            self.note_hidden(
+                file,
+                PatchNoteCode::Encoding,
+                "contains invalid UTF-8, shown as <0xNN>",
+            );
         }
         let mut chunks = versions.iter().flat_map(|version| version.utf8_chunks());
         if chunks.any(|chunk| chunk.valid().contains(|c| c != '\0' && is_invisible(c))) {
             let text = "contains control, bidirectional or invisible characters, shown as <U+NNNN>";
-            self.note_hidden(file, "control", text);
+            self.note_hidden(file, PatchNoteCode::Control, text);
         }
         self.add_hunks(file, versions)
     }
@@ -339,11 +371,15 @@ impl DiffBuilder {
             true
         })?;
         if has_masked_line {
-            self.note_hidden(file, "masked", "has masked values, which may have changed");
+            self.note_hidden(
+                file,
+                PatchNoteCode::Masked,
+                "has masked values, which may have changed",
+            );
         }
         if self.diff.is_truncated {
             let text = "is shown only in part, because the diff is too long";
-            self.note_hidden(file, "truncated", text);
+            self.note_hidden(file, PatchNoteCode::Truncated, text);
         }
         if !file.hunks.is_empty() {
             let name = |side, is_missing| {
@@ -363,22 +399,22 @@ impl DiffBuilder {
 
     fn add_too_large(&mut self, file: &mut FileDiff, sizes: [usize; 2]) {
         let text = format!("is too large to show ({})", describe(sizes));
-        self.add_placeholder(file, "too-large", &text);
+        self.add_placeholder(file, PatchNoteCode::TooLarge, &text);
     }
 
     /// Notes content that is left out, and marks its place in the text.
-    fn add_placeholder(&mut self, file: &mut FileDiff, code: &'static str, predicate: &str) {
+    fn add_placeholder(&mut self, file: &mut FileDiff, code: PatchNoteCode, predicate: &str) {
         let line = format!("File {} {predicate}\n", file.path);
         self.add_header(file, &line);
         self.note_hidden(file, code, predicate);
     }
 
-    fn note_hidden(&mut self, file: &mut FileDiff, code: &'static str, predicate: &str) {
+    fn note_hidden(&mut self, file: &mut FileDiff, code: PatchNoteCode, predicate: &str) {
         self.diff.hides_content = true;
         self.note(file, code, predicate);
     }
 
-    fn note(&mut self, file: &mut FileDiff, code: &'static str, predicate: &str) {
+    fn note(&mut self, file: &mut FileDiff, code: PatchNoteCode, predicate: &str) {
         let message = format!("{} {predicate}", file.path);
         file.notes.push(message.clone());
         if self.diff.notes.len() < MAX_NOTES {

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "libgit2")]
 mod builder;
+mod note_code;
 #[cfg(all(test, feature = "libgit2"))]
 mod tests;
 
@@ -9,6 +10,7 @@ use ecconfigd_base::print::printable_char;
 
 #[cfg(feature = "libgit2")]
 pub use self::builder::{Audience, DiffBuilder, SecretChange};
+pub use self::note_code::PatchNoteCode;
 use crate::protocol::Id;
 
 /// The change to one file. The order is that of the paths.
@@ -39,7 +41,7 @@ pub struct Diff {
 #[derive(Debug)]
 pub struct PatchNote {
     /// The kind of note, for programs. docs/json.md lists the codes.
-    pub code: &'static str,
+    pub code: PatchNoteCode,
     /// `None` if the note is about several files.
     pub path: Option<String>,
     /// The complete note, for people.

@@ -21,7 +21,7 @@ fn show(old: &[u8], files: &[(&str, &[u8], u32)], audience: Audience) -> Diff {
 }
 
 fn codes(patch: &Diff) -> String {
-    patch.notes.iter().map(|note| note.code).collect::<Vec<_>>().join(" ")
+    patch.notes.iter().map(|note| note.code.name()).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
