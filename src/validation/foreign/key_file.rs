@@ -97,6 +97,7 @@ impl PublicKey {
     /// Only the first coordinate counts, because a point may be stored without the second (SEC 1, section 2.3.3).
     fn elliptic_curve(point: Option<&[u8]>) -> Self {
         let coordinate = point.and_then(|point| match point.split_first()? {
+            // The prefixes of a compressed point.
             (2 | 3, x) => Some(x),
             (_, both) => both.get(..both.len() / 2),
         });
@@ -118,7 +119,8 @@ impl PublicKey {
     fn of_pkcs1(der: &[u8]) -> Option<Self> {
         const FIELDS: usize = 9;
         let fields = sequence(der).filter(|fields| fields.len() >= FIELDS)?;
-        Some(Self::rsa(&fields[1]))
+        let [_version, modulus, ..] = &fields[..] else { return None };
+        Some(Self::rsa(modulus))
     }
 
     /// RFC 5915, section 3.

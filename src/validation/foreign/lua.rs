@@ -7,6 +7,7 @@ use full_moon::tokenizer::{Lexer, LexerResult, Symbol, Token, TokenType, Tokeniz
 use full_moon::{Error, LuaVersion, parse_fallible};
 
 use super::invalid;
+use super::script::long_string;
 use crate::analyze::not_checked;
 
 /// Maximum number of tokens in a script that is parsed, including whitespace. Each takes up to a kilobyte.
@@ -33,10 +34,11 @@ pub(crate) fn lua(text: &str) -> Option<Diagnostic> {
         Error::AstError(error) => error.error_message().to_owned(),
         Error::TokenizerError(error) => error.error().to_string(),
     };
-    let start = error.range().0.bytes();
-    let is_backtick = text.as_bytes().get(start) == Some(&b'`');
+    let (start, _) = error.range();
+    let start = start.bytes();
+    // The parser saw the replacement, but the message must quote what is in the file.
     let message = match text.get(start..).and_then(replacement) {
-        _ if is_backtick => message.replace('@', "`"),
+        Some(("`", standard)) => message.replace(standard, "`"),
         Some((own, standard)) => {
             message.replace(&format!("`{}`", standard.trim()), &format!("`{own}`"))
         }
@@ -102,10 +104,10 @@ fn standard_lua(text: &str) -> String {
 fn string_length(text: &str, quote: char) -> usize {
     let mut chars = text.char_indices().skip(1);
     while let Some((at, c)) = chars.next() {
-        match c {
-            '\\' => drop(chars.next()),
-            _ if c == quote => return at + 1,
-            _ => {}
+        if c == '\\' {
+            chars.next();
+        } else if c == quote {
+            return at + 1;
         }
     }
     text.len()
@@ -113,10 +115,7 @@ fn string_length(text: &str, quote: char) -> usize {
 
 /// The length of the `[[...]]` or `[=[...]=]` at the start of `text`, if there is one.
 fn long_string_length(text: &str) -> Option<usize> {
-    let after = text.strip_prefix('[')?;
-    let inner = after.trim_start_matches('=').strip_prefix('[')?;
-    let closer = format!("]{}]", &after[..after.len() - inner.len() - 1]);
-    Some(inner.find(&closer).map_or(text.len(), |at| text.len() - inner.len() + at + closer.len()))
+    long_string(text).map(|(length, _)| length)
 }
 
 fn has_too_many_tokens(text: &str) -> bool {
@@ -127,6 +126,7 @@ fn has_too_many_tokens(text: &str) -> bool {
     std::iter::from_fn(|| lexer.process_next()).nth(MAX_TOKENS).is_some()
 }
 
+/// The parser is recursive, so the depth is measured first: a stack overflow would abort the process.
 fn first_error(text: &str) -> Option<Error> {
     match depth(text) {
         Err(error) => Some(Error::TokenizerError(error)),

@@ -55,50 +55,63 @@ enum Token<'t> {
     Mark(u8),
 }
 
+impl Token<'_> {
+    fn is_word_with_prefix(&self, prefix: &str) -> bool {
+        matches!(self, Self::Word(word) if word.starts_with(prefix))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Language {
+    Lua,
+    Sieve,
+}
+
 impl ScriptNames {
     pub(crate) fn of_lua(text: &str) -> Self {
         use Token::{Mark, Word};
-        let tokens = tokens(text, true);
-        let is_path = |it: &[Token<'_>]| {
-            matches!(it, [Word("package"), Mark(b'.'), Word("path" | "preload" | "loaders")])
-        };
-        let changes_module_path = tokens.windows(3).any(is_path);
-        let is_computed = |call: &[Token<'_>]| match call {
-            [Mark(b':'), Word("binding" | "binding_group"), Mark(b'('), arguments @ ..] => {
-                !matches!(arguments, [Mark(b')'), _] | [Token::Text(..), Mark(b')')])
-            }
-            _ => false,
-        };
-        let computes_bindings = tokens.windows(5).any(is_computed);
+        let tokens = tokens(text, Language::Lua);
+        let changes_module_path = tokens.windows(3).any(|field| {
+            matches!(field, [Word("package"), Mark(b'.'), Word("path" | "preload" | "loaders")])
+        });
+        let computes_bindings = tokens.windows(5).any(is_computed_binding);
         Self { mentions: mentions(&tokens, lua_argument), changes_module_path, computes_bindings }
     }
 
     pub(crate) fn of_sieve(text: &str) -> Self {
-        let tokens = tokens(text, false);
+        let tokens = tokens(text, Language::Sieve);
         let mut mentions = mentions(&tokens, sieve_argument);
         // A script that tests whether a binding exists copes without it.
-        if tokens.iter().any(|it| matches!(it, Token::Word(w) if w.starts_with("ec_valid_binding")))
-        {
-            mentions.retain(|it| !matches!(it.kind, Mentioned::Binding | Mentioned::BindingGroup));
+        if tokens.iter().any(|token| token.is_word_with_prefix("ec_valid_binding")) {
+            mentions.retain(|mention| !mention.kind.is_binding_or_group());
         }
-        let is_selection = |token: &&Token<'_>| matches!(token, Token::Word(word) if word.starts_with("ec_set_binding"));
+        let selections = tokens.iter().filter(|token| token.is_word_with_prefix("ec_set_binding"));
         let literals = mentions.iter().filter(|mention| mention.kind.is_binding_or_group());
-        let computes_bindings = tokens.iter().filter(is_selection).count() > literals.count();
+        let computes_bindings = selections.count() > literals.count();
         Self { mentions, changes_module_path: false, computes_bindings }
     }
 
     /// The heap memory in use, in bytes.
     pub(crate) fn size(&self) -> usize {
-        self.mentions.iter().map(|it| size_of_val(it) + it.name.len()).sum()
+        self.mentions.iter().map(|mention| size_of_val(mention) + mention.name.len()).sum()
     }
+}
+
+/// Whether five Lua tokens start a call that selects a binding or group with anything but one literal string.
+fn is_computed_binding(call: &[Token<'_>]) -> bool {
+    use Token::{Mark, Text, Word};
+    let [Mark(b':'), Word("binding" | "binding_group"), Mark(b'('), arguments @ ..] = call else {
+        return false;
+    };
+    !matches!(arguments, [Mark(b')'), _] | [Text(..), Mark(b')')])
 }
 
 /// Determines what a string names from the tokens before and after it.
 type Classify = fn(&[Token<'_>], &[Token<'_>]) -> Option<Mentioned>;
 
 fn mentions(tokens: &[Token<'_>], classify: Classify) -> Vec<Mention> {
-    let mention = |(at, &token): (usize, &Token<'_>)| {
-        let Token::Text(name, span) = token else { return None };
+    let mention = |at: usize| {
+        let Token::Text(name, span) = tokens[at] else { return None };
         if name.is_empty() || name.len() > MAX_NAME || name.contains(['\\', '$', '\n']) {
             return None;
         }
@@ -106,17 +119,24 @@ fn mentions(tokens: &[Token<'_>], classify: Classify) -> Vec<Mention> {
             .or_else(|| name.starts_with(WORKING_COPY).then_some(Mentioned::Path))?;
         Some(Mention { kind, name: name.into(), span })
     };
-    tokens.iter().enumerate().filter_map(mention).take(MAX_MENTIONS).collect()
+    (0..tokens.len()).filter_map(mention).take(MAX_MENTIONS).collect()
 }
 
 fn lua_argument(before: &[Token<'_>], after: &[Token<'_>]) -> Option<Mentioned> {
     use Token::{Mark, Word};
+    // A string that is only part of an argument, as in `"a" .. b`, names nothing by itself.
     let is_whole = matches!(after, [Mark(b')' | b','), ..]);
     let callee = match before {
         [.., Word("pcall"), Mark(b'('), Word("require"), Mark(b',')] => {
             return is_whole.then_some(Mentioned::OptionalModule);
         }
-        [callee @ .., Mark(b'(')] => is_whole.then_some(callee)?,
+        [callee @ .., Mark(b'(')] => {
+            if !is_whole {
+                return None;
+            }
+            callee
+        }
+        // Lua allows a call without parentheses, as in `require "a"`.
         callee => callee,
     };
     match callee {
@@ -148,7 +168,8 @@ fn sieve_argument(before: &[Token<'_>], after: &[Token<'_>]) -> Option<Mentioned
 }
 
 /// The tokens of a Lua or Sieve script, without its comments.
-fn tokens(text: &str, is_lua: bool) -> Vec<Token<'_>> {
+fn tokens(text: &str, language: Language) -> Vec<Token<'_>> {
+    let is_lua = language == Language::Lua;
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_' || !byte.is_ascii();
     let mut tokens = Vec::new();
     let mut start = 0;
@@ -157,9 +178,10 @@ fn tokens(text: &str, is_lua: bool) -> Vec<Token<'_>> {
         let through = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
         let (length, content) = match first {
             _ if first.is_ascii_whitespace() => (1, None),
-            b'-' if is_lua && rest.starts_with("--") => {
-                (long_string(&rest[2..]).map_or_else(|| through("\n"), |it| it.0 + 2), None)
-            }
+            b'-' if is_lua && rest.starts_with("--") => match long_string(&rest["--".len()..]) {
+                Some((length, _)) => ("--".len() + length, None),
+                None => (through("\n"), None),
+            },
             b'#' if !is_lua => (through("\n"), None),
             b'/' if !is_lua && rest.starts_with("/*") => (through("*/"), None),
             b't' if !is_lua && rest.starts_with("text:") => (through("\n."), None),
@@ -170,12 +192,18 @@ fn tokens(text: &str, is_lua: bool) -> Vec<Token<'_>> {
                 tokens.push(Token::Word(&rest[..length]));
                 (length, None)
             }
-            _ => is_lua.then(|| long_string(rest)).flatten().unwrap_or_else(|| {
-                tokens.push(Token::Mark(first));
-                (1, None)
-            }),
+            _ => {
+                if is_lua && let Some(string) = long_string(rest) {
+                    string
+                } else {
+                    tokens.push(Token::Mark(first));
+                    (1, None)
+                }
+            }
         };
-        tokens.extend(content.map(|it| Token::Text(it, Span { start, end: start + length })));
+        if let Some(content) = content {
+            tokens.push(Token::Text(content, Span { start, end: start + length }));
+        }
         start += length;
     }
     tokens
@@ -195,7 +223,7 @@ fn quoted(text: &str) -> (usize, Option<&str>) {
 }
 
 /// Like [`quoted`] for `[[...]]` or `[=[...]=]`, if `text` starts with one.
-fn long_string(text: &str) -> Option<(usize, Option<&str>)> {
+pub(super) fn long_string(text: &str) -> Option<(usize, Option<&str>)> {
     let level = text.strip_prefix('[')?.bytes().take_while(|&byte| byte == b'=').count();
     let body = text[1 + level..].strip_prefix('[')?;
     Some(match body.find(&format!("]{}]", "=".repeat(level))) {

@@ -1,6 +1,6 @@
 //! Renders a report as text, with a source line and carets for each diagnostic.
 
-use codespan_reporting::diagnostic as shown;
+use codespan_reporting::diagnostic as codespan;
 use codespan_reporting::term::{self, Chars, Config};
 use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::config::{Diagnostic, Severity};
@@ -65,7 +65,7 @@ fn show(diagnostic: &Diagnostic, name: &str, file: &str, style: TextStyle, text:
     let spans: Vec<_> = std::iter::once(diagnostic.span).chain(related).collect();
     let width = style.width.max(MIN_WIDTH) - MARGIN;
     let snippet = Snippet::new(name, file, &spans, width);
-    let mut diagnostic = shown(diagnostic, &snippet);
+    let mut diagnostic = to_codespan(diagnostic, &snippet);
     if !needs_snippet {
         diagnostic.labels.clear();
     }
@@ -78,29 +78,29 @@ fn show(diagnostic: &Diagnostic, name: &str, file: &str, style: TextStyle, text:
     };
 }
 
-fn shown(diagnostic: &Diagnostic, snippet: &Snippet) -> shown::Diagnostic<()> {
+fn to_codespan(diagnostic: &Diagnostic, snippet: &Snippet) -> codespan::Diagnostic<()> {
     let severity = match diagnostic.severity {
-        Severity::Error => shown::Severity::Error,
-        Severity::Warning => shown::Severity::Warning,
-        Severity::Note => shown::Severity::Note,
+        Severity::Error => codespan::Severity::Error,
+        Severity::Warning => codespan::Severity::Warning,
+        Severity::Note => codespan::Severity::Note,
     };
     let texts = std::iter::once("").chain(diagnostic.related.iter().map(|(_, text)| &text[..]));
     let labels = snippet.marks().zip(texts).enumerate().map(|(number, (range, text))| {
         let style = match number {
-            0 => shown::LabelStyle::Primary,
-            _ => shown::LabelStyle::Secondary,
+            0 => codespan::LabelStyle::Primary,
+            _ => codespan::LabelStyle::Secondary,
         };
-        shown::Label::new(style, (), range).with_message(line(text))
+        codespan::Label::new(style, (), range).with_message(printable(text))
     });
-    let help = diagnostic.help.iter().map(|help| format!("help: {}", line(help)));
-    shown::Diagnostic::new(severity)
+    let help = diagnostic.help.iter().map(|help| format!("help: {}", printable(help)));
+    codespan::Diagnostic::new(severity)
         .with_code(diagnostic.code.name())
-        .with_message(line(&diagnostic.message))
+        .with_message(printable(&diagnostic.message))
         .with_labels_iter(labels)
         .with_notes_iter(help)
 }
 
 /// Sanitizes a message for printing, since it may quote the file.
-fn line(text: &str) -> String {
+fn printable(text: &str) -> String {
     text.chars().map(printable_char).collect()
 }

@@ -66,12 +66,14 @@ impl<'c> SourceCache<'c> {
 
     /// The masked text of a file, or an empty string if the file no longer exists.
     fn of(&mut self, file: &str) -> &str {
-        let last = self.last.take().filter(|(name, _)| name == file);
-        let read = || {
+        self.last.take_if(|(name, _)| name != file);
+        let (_, text) = self.last.get_or_insert_with(|| {
             let bytes = (self.content)(file).unwrap_or_default();
-            (file.to_owned(), mask_in_place(&decode(&bytes).0))
-        };
-        &self.last.insert(last.unwrap_or_else(read)).1
+            let (text, _) = decode(&bytes);
+            // Masking must keep the offsets, because the spans refer to the original text.
+            (file.to_owned(), mask_in_place(&text))
+        });
+        text
     }
 
     /// The start and exclusive end positions of a span.

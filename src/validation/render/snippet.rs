@@ -8,7 +8,7 @@ use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::config::{Position, Span};
 
 /// Marks the omitted part of a long line.
-const MORE: &str = "...";
+const ELLIPSIS: &str = "...";
 /// How many characters of a long line are shown before the span.
 const BEFORE: usize = 20;
 const TAB: &str = "    ";
@@ -19,8 +19,15 @@ pub(super) struct Snippet {
     text: String,
     /// The range of each line in `text`, keyed by the line's index in the file.
     lines: BTreeMap<usize, Range<usize>>,
-    /// The highlighted spans: their ranges in `text`, and their start positions in the file.
-    marks: Vec<(Range<usize>, Position)>,
+    marks: Vec<Mark>,
+}
+
+/// A highlighted span.
+struct Mark {
+    /// Where it is in the snippet's text.
+    range: Range<usize>,
+    /// Where it starts in the file.
+    position: Position,
 }
 
 impl Snippet {
@@ -28,20 +35,23 @@ impl Snippet {
     pub(super) fn new(name: &str, file: &str, spans: &[Span], width: usize) -> Self {
         let starts: Vec<usize> = line_starts(file).collect();
         let line_of = |span: &Span| starts.partition_point(|start| *start <= span.start) - 1;
-        let mut wanted: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        let mut marks_by_line: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (mark, span) in spans.iter().enumerate() {
-            wanted.entry(line_of(span)).or_default().push(mark);
+            marks_by_line.entry(line_of(span)).or_default().push(mark);
         }
         // If only one line separates two shown lines, show it instead of an ellipsis.
-        let shown: Vec<usize> = wanted.keys().copied().collect();
+        let shown: Vec<usize> = marks_by_line.keys().copied().collect();
         for pair in shown.windows(2).filter(|pair| pair[1] - pair[0] == 2) {
-            wanted.entry(pair[0] + 1).or_default();
+            marks_by_line.entry(pair[0] + 1).or_default();
         }
-        let marks = spans.iter().map(|span| (0..0, Position::of(span.start, file))).collect();
+        let marks = spans
+            .iter()
+            .map(|span| Mark { range: 0..0, position: Position::of(span.start, file) })
+            .collect();
         let name = name.chars().map(printable_char).collect();
         let text = String::new();
         let mut snippet = Self { name, text, lines: BTreeMap::new(), marks };
-        for (line, marks) in wanted {
+        for (line, marks) in marks_by_line {
             let end = starts.get(line + 1).copied().unwrap_or(file.len());
             let content = file[starts[line]..end].trim_end_matches(['\r', '\n']);
             let spans = marks.iter().map(|&mark| (mark, spans[mark]));
@@ -52,7 +62,7 @@ impl Snippet {
 
     /// The ranges of the spans within the snippet.
     pub(super) fn marks(&self) -> impl Iterator<Item = Range<usize>> {
-        self.marks.iter().map(|(range, _)| range.clone())
+        self.marks.iter().map(|mark| mark.range.clone())
     }
 
     /// Adds a line that starts at byte offset `start` in the file.
@@ -66,12 +76,13 @@ impl Snippet {
     ) {
         let from = first_shown(content, start, spans, width);
         let begin = self.text.len();
-        self.text.push_str(if from == 0 { "" } else { MORE });
+        self.text.push_str(if from == 0 { "" } else { ELLIPSIS });
         // Maps byte offsets in the file to offsets in the snippet.
         let mut offsets = Vec::new();
         let mut is_cut = false;
         for (at, character) in content[from..].char_indices() {
-            is_cut = self.text.len() - begin >= width && content[from + at..].len() > MORE.len();
+            is_cut =
+                self.text.len() - begin >= width && content[from + at..].len() > ELLIPSIS.len();
             if is_cut {
                 break;
             }
@@ -82,13 +93,13 @@ impl Snippet {
             }
         }
         let end = self.text.len();
-        self.text.push_str(if is_cut { MORE } else { "" });
+        self.text.push_str(if is_cut { ELLIPSIS } else { "" });
         let offset_of = |byte: usize| {
             let next = offsets.partition_point(|(source, _)| *source < byte);
             offsets.get(next).map_or(end, |(_, shown)| *shown)
         };
         for (mark, span) in spans {
-            self.marks[*mark].0 = offset_of(span.start)..offset_of(span.end.max(span.start));
+            self.marks[*mark].range = offset_of(span.start)..offset_of(span.end.max(span.start));
         }
         self.lines.insert(line, begin..self.text.len());
         self.text.push('\n');
@@ -125,8 +136,8 @@ impl<'s> Files<'s> for Snippet {
     }
 
     fn column_number(&self, (): (), _: usize, byte: usize) -> Result<usize, Error> {
-        let mark = self.marks.iter().find(|(range, _)| range.start == byte);
-        mark.map(|(_, position)| position.column).ok_or(Error::FileMissing)
+        let mark = self.marks.iter().find(|mark| mark.range.start == byte);
+        mark.map(|mark| mark.position.column).ok_or(Error::FileMissing)
     }
 
     fn line_range(&self, (): (), line: usize) -> Result<Range<usize>, Error> {
