@@ -1,6 +1,6 @@
 //! The result of validation.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
 
 use ecconfigd_momentum::config::{Diagnostic, Severity};
@@ -13,6 +13,13 @@ pub struct FileDiagnostic {
     pub file: String,
     /// The problem in that file.
     pub diagnostic: Diagnostic,
+}
+
+impl FileDiagnostic {
+    /// Orders by file, and then by the position in it.
+    pub(crate) fn cmp_position(&self, other: &Self) -> Ordering {
+        (&self.file, self.diagnostic.span).cmp(&(&other.file, other.diagnostic.span))
+    }
 }
 
 /// The result of validation. A change with an error is rejected.
@@ -52,12 +59,15 @@ impl Report {
 
     /// The totals, such as `3 errors, 1 warning in 2 files`.
     pub fn summary(&self) -> String {
-        let severities = [Severity::Error, Severity::Warning, Severity::Note];
-        let counts = severities.into_iter().map(|severity| (self.count(severity), severity.into()));
-        let counts =
-            counts.filter(|(count, _)| *count > 0).map(|(count, name)| counted(count, name));
+        let mut counts = Vec::new();
+        for severity in [Severity::Error, Severity::Warning, Severity::Note] {
+            let count = self.count(severity);
+            if count > 0 {
+                counts.push(counted(count, severity.into()));
+            }
+        }
         let files: BTreeSet<&str> = self.diagnostics.iter().map(|found| &found.file[..]).collect();
-        format!("{} in {}", counts.collect::<Vec<_>>().join(", "), counted(files.len(), "file"))
+        format!("{} in {}", counts.join(", "), counted(files.len(), "file"))
     }
 }
 

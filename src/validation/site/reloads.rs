@@ -1,9 +1,9 @@
 //! What a single reload does not apply, according to Momentum's manuals. For restarts, see `restarts`.
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use data_encoding::HEXLOWER;
 use ecconfigd_evaluate::options::OptionScope;
 use ecconfigd_evaluate::{MergedStanza, NodeId, Resolver};
 use ecconfigd_momentum::assumptions::{STATS_PORT, STATS_SCRIPT};
@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use super::Site;
 
 /// The stanzas that open ports.
-const LISTENERS: [OptionScope; 6] = [
+pub(super) const LISTENERS: [OptionScope; 6] = [
     OptionScope::ControlListener,
     OptionScope::EcclusterListener,
     OptionScope::EcstreamListener,
@@ -128,12 +128,16 @@ impl Endpoint {
 
     /// The address at which this machine reaches the endpoint.
     fn local_address(&self) -> Option<SocketAddr> {
-        let address = match self.address()? {
-            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
-            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
-            address => address,
-        };
-        Some(SocketAddr::new(address, self.port))
+        Some(SocketAddr::new(local_address(self.address()?), self.port))
+    }
+}
+
+/// The address at which a machine reaches its own listener.
+pub(super) fn local_address(bound: IpAddr) -> IpAddr {
+    match bound {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        address => address,
     }
 }
 
@@ -183,12 +187,7 @@ fn duravip_hash(
         }
     }
     let digest = Sha256::digest(Vec::from_iter(lines).join("\n"));
-    let mut hash = String::new();
-    for byte in digest {
-        // Writing to a string cannot fail.
-        let _ = write!(hash, "{byte:02x}");
-    }
-    Some(hash)
+    Some(HEXLOWER.encode(&digest))
 }
 
 /// Without the script, a request would only reach the listener's other APIs. A floating address may be on another node.
@@ -213,6 +212,7 @@ fn stats_listener<'c>(
     };
     let usable = listens.iter().copied().filter(is_usable);
     let addresses = usable.filter_map(|listen| Endpoint::of(listen)?.local_address());
+    // Prefers the usual port, and then the loopback address.
     addresses.min_by_key(|address| (address.port() != STATS_PORT, !address.ip().is_loopback()))
 }
 

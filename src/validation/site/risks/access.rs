@@ -16,9 +16,17 @@ use ipnet::IpNet;
 use super::Change;
 use super::grants::{DOMAIN_LISTS, OPTIONS, covers, is_denied, items, lost_service, relaying};
 use super::listeners::{
-    self, Endpoint, LOOKUP_STEPS, MAX_STEPS, PASSWORD_STORES, huge_network, is_any_domain, v4, v6,
+    self, COMPARISONS_PER_STEP, Endpoint, LOOKUP_STEPS, MAX_STEPS, PASSWORD_STORES, huge_network,
+    is_any_domain, v4, v6,
 };
 use super::losses::{LossMessage, LossOrigin, Losses, listed};
+
+/// Maximum number of new endpoints with one address that are compared. More are a port conflict.
+const MAX_SUCCESSORS: usize = 8;
+/// How many list items that are parsed or copied count as one of [`MAX_STEPS`].
+const ITEMS_PER_STEP: usize = 2;
+/// The same for the networks of peers that are aggregated.
+const PEERS_PER_STEP: usize = 4;
 
 /// Nodes with the same listeners before the change, and the same ones after it.
 struct Class {
@@ -49,8 +57,7 @@ pub(super) fn find<'c>(
         is_edited || pair.old.map(|old| old.listen) != pair.new.map(|new| new.listen)
     });
     if is_edited {
-        let smtp = new_endpoints.iter().filter(|new| new.listener.scope() == Some(EsmtpListener));
-        let nodes = smtp.fold(change.after.root().incomplete(), |nodes, new| &nodes - &new.nodes);
+        let nodes = listeners::with_unknown_smtp(change.after, &new_endpoints);
         pairs.push(Pair { old: None, new: None, nodes });
     }
     if pairs.is_empty() {
@@ -60,7 +67,7 @@ pub(super) fn find<'c>(
         Search { old: Side::new(before), new: Side::new(change.after), steps: MAX_STEPS, losses };
     let classes = classes(change, before, &mut search.steps)?;
     for pair in &pairs {
-        search.spend(classes.len() / 16)?;
+        search.spend(classes.len() / COMPARISONS_PER_STEP)?;
         for class in classes.iter().filter(|class| class.nodes.intersects(&pair.nodes)) {
             search.compare(&Pair { nodes: &class.nodes & &pair.nodes, ..*pair }, class.old_node)?;
         }
@@ -92,8 +99,9 @@ fn successors<'a, 'c>(
         let candidates =
             [old.address, Some(wildcard)].map(|address| by_address.get(&key(old, address)));
         let mut rest = change.same_nodes(&old.nodes);
-        // More endpoints with one address are a port conflict.
-        for &new in candidates.into_iter().flatten().flat_map(|same| same.iter().take(8)) {
+        for &new in
+            candidates.into_iter().flatten().flat_map(|same| same.iter().take(MAX_SUCCESSORS))
+        {
             let nodes = &rest & &new.nodes;
             if !nodes.is_empty() {
                 rest = &rest - &nodes;
@@ -112,6 +120,7 @@ fn successors<'a, 'c>(
     pairs
 }
 
+/// Groups the nodes, so that one comparison can stand for each group. Returns `None` when the steps are used up.
 fn classes(change: &Change<'_>, before: &Configuration, steps: &mut usize) -> Option<Vec<Class>> {
     let mut old_classes = HashMap::new();
     for (index, class) in listeners::classes(before, &OPTIONS, steps)?.iter().enumerate() {
@@ -213,10 +222,14 @@ impl<'c> Search<'_, '_, 'c> {
         start: String,
         line: Option<Setting<'c>>,
     ) {
-        let name = pair.new.map_or("the listeners".to_owned(), Endpoint::label);
-        let stanza = pair.new.map_or(self.new.root, |new| new.listen);
-        let origin =
-            line.map_or(LossOrigin::stanza(stanza), |setting| LossOrigin::Line(setting.location()));
+        let (name, stanza) = match pair.new {
+            Some(endpoint) => (endpoint.label(), endpoint.listen),
+            None => ("the listeners".to_owned(), self.new.root),
+        };
+        let origin = match line {
+            Some(setting) => LossOrigin::Line(setting.location()),
+            None => LossOrigin::stanza(stanza),
+        };
         self.losses.add(LossMessage::new(code, start, ""), name, origin, &pair.nodes);
     }
 
@@ -232,6 +245,8 @@ impl<'c> Search<'_, '_, 'c> {
         let inner = named.into_iter().filter(|peer| *peer != everyone && everyone.contains(peer));
         let inner: Vec<_> = inner.collect();
         let is_smtp = pair.old.is_none_or(|old| old.listener.scope() == Some(EsmtpListener));
+
+        // Everyone comes first, so that what all clients lose is not repeated for each peer.
         let mut lost_by_everyone = None;
         let mut no_longer_relaying = BTreeSet::new();
         let mut edited_list = None;
@@ -242,28 +257,27 @@ impl<'c> Search<'_, '_, 'c> {
             // A new `Peer` is meant to treat its clients differently, unless it takes relaying away from them.
             let is_known = clients == everyone || old_networks.contains(&clients);
             if is_known && !is_denied(&old) {
-                let lost = lost_service(&old, &new, is_smtp);
-                if let Some(service) =
-                    lost.filter(|service| lost_by_everyone != Some(service.action))
+                if let Some(service) = lost_service(&old, &new, is_smtp)
+                    && lost_by_everyone != Some(service.action)
                 {
-                    let mut who = "clients".to_owned();
-                    if clients == everyone {
+                    let start = if clients == everyone {
                         lost_by_everyone = Some(service.action);
+                        format!("clients can no longer {} ", service.action)
                     } else {
-                        who += &format!(" from {}", shown(clients));
-                    }
-                    let start = format!("{who} can no longer {} ", service.action);
+                        format!("clients from {} can no longer {} ", shown(clients), service.action)
+                    };
                     self.report(pair, service.code, start, None);
                 }
                 if is_denied(&new) {
                     continue;
                 }
+                // Clients that may relay can send to any domain.
                 if is_smtp && !relaying(&new, clients).contains(&clients) {
                     self.compare_domains(pair, &old, &new)?;
                 }
             }
             if is_smtp {
-                let lost = self.lost_networks(pair, [&old, &new], clients, &inner)?;
+                let lost = self.lost_networks(pair, &old, &new, clients, &inner)?;
                 if !lost.is_empty() {
                     edited_list = edited_list.or_else(|| edited_hosts(&old, &new));
                     no_longer_relaying.extend(lost);
@@ -284,7 +298,8 @@ impl<'c> Search<'_, '_, 'c> {
     fn lost_networks(
         &mut self,
         pair: &Pair<'_, 'c>,
-        [old, new]: [&Chain<'c>; 2],
+        old: &Chain<'c>,
+        new: &Chain<'c>,
         clients: IpNet,
         peers: &[IpNet],
     ) -> Option<Vec<String>> {
@@ -292,11 +307,11 @@ impl<'c> Search<'_, '_, 'c> {
         let mut allowed = relaying(new, clients);
         let lists =
             [old, new].into_iter().filter_map(|chain| chain.resolve("relay_hosts").setting());
-        self.spend(lists.flat_map(items).count() / 2)?;
+        self.spend(lists.flat_map(items).count() / ITEMS_PER_STEP)?;
         if was_allowed == allowed {
             return Some(Vec::new());
         }
-        self.spend(peers.len() / 4)?;
+        self.spend(peers.len() / PEERS_PER_STEP)?;
         let remaining: BTreeSet<_> = allowed.iter().map(IpNet::addr).collect();
         allowed.extend(peers.iter().filter(|peer| **peer != clients && clients.contains(*peer)));
         let allowed: HashSet<_> = IpNet::aggregate(&allowed).into_iter().collect();
@@ -324,7 +339,7 @@ impl<'c> Search<'_, '_, 'c> {
         for list in &DOMAIN_LISTS {
             let Some(old_list) = old.resolve(list.option).setting() else { continue };
             let new_list = new.resolve(list.option).setting();
-            self.spend(items(old_list).count() / 16)?;
+            self.spend(items(old_list).count() / COMPARISONS_PER_STEP)?;
             if new_list.is_some_and(|new_list| items(new_list).eq(items(old_list))) {
                 continue;
             }
@@ -332,7 +347,7 @@ impl<'c> Search<'_, '_, 'c> {
                 list.successors.iter().filter_map(|option| new.resolve(option).setting());
             let accepted: HashSet<_> =
                 successors.flat_map(items).map(str::to_ascii_lowercase).collect();
-            self.spend((accepted.len() + items(old_list).count()) / 2)?;
+            self.spend((accepted.len() + items(old_list).count()) / ITEMS_PER_STEP)?;
             let domains = items(old_list).map(str::to_ascii_lowercase);
             // To stop accepting every domain is to close an open relay.
             let lost =

@@ -44,7 +44,8 @@ impl Acknowledgments {
 /// The codes that a comment lists. Any text after them is the reason.
 fn codes(comment: &str) -> impl Iterator<Item = Code> {
     let directive = comment.trim_start_matches(['#', '/', '*', ' ', '\t']).strip_prefix("eccfg:");
-    let list = directive.and_then(|it| it.trim_start().strip_prefix("allow")).unwrap_or_default();
+    let list =
+        directive.and_then(|rest| rest.trim_start().strip_prefix("allow")).unwrap_or_default();
     let words = list.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
     words
         .filter(|word| !word.is_empty())

@@ -41,26 +41,32 @@ fn addresses(configuration: &Configuration) -> BTreeMap<&str, Addresses<'_>> {
         nodes.all().iter().filter(|node| nodes[*node].name.is_empty()).collect();
     let mut found = BTreeMap::new();
     for stanza in bindings(configuration) {
-        let scopes = || stanza.ancestors().filter(|scope| scope.parent().is_some());
-        let setting = |name| {
-            let options = scopes().filter_map(|scope| scope.option(name));
-            union(options.map(|option| option.nodes()))
-        };
-        let with = &setting("bind_address") & stanza.nodes();
+        let with = &nodes_setting(stanza, "bind_address") & stanza.nodes();
         let mut without = stanza.nodes() - &with;
         if !without.is_empty() {
-            let exempt = INDIRECT_DELIVERY.into_iter().map(setting);
-            let gaps = stanza.gaps().take_while(|gap| gap.stanza != root).take(MAX_GAPS);
-            let gaps = gaps.map(|gap| gap.nodes.clone());
+            let mut exempt =
+                union(INDIRECT_DELIVERY.iter().map(|name| nodes_setting(stanza, name)));
+            // An unreadable include in the binding or its group may set the address.
+            for gap in stanza.gaps().take_while(|gap| gap.stanza != root).take(MAX_GAPS) {
+                exempt |= gap.nodes;
+            }
             // If addresses are set per node, a node without a directory does not exist.
-            let assumed = (!with.is_empty()).then(|| no_directory.clone());
-            without = &without - &union(exempt.chain(gaps).chain(assumed));
+            if !with.is_empty() {
+                exempt |= &no_directory;
+            }
+            without = &without - &exempt;
         }
         if let Some(name) = stanza.argument().filter(|name| *name != "default") {
             found.insert(name, Addresses { stanza, with, without });
         }
     }
     found
+}
+
+/// The nodes on which a binding or its group sets an option.
+fn nodes_setting(binding: MergedStanza<'_>, name: &str) -> NodeSet {
+    let scopes = binding.ancestors().filter(|scope| scope.parent().is_some());
+    union(scopes.filter_map(|scope| scope.option(name)).map(|option| option.nodes()))
 }
 
 /// Finds the bindings that lose their address, and new ones without an address unless that is usual at the site.
@@ -90,7 +96,8 @@ pub(super) fn missing<'c>(change: &Change<'c>) -> Vec<Risk<'c>> {
             code: Code::BindingWithoutAddress,
             identity: (binding.stanza.key(), String::new()),
             message: format!(
-                "{} has no Bind_Address, so its mail is sent from the node's default address and can fail SPF",
+                "{} has no Bind_Address, so its mail is sent from the node's default address and \
+                 can fail SPF",
                 label(binding.stanza)
             ),
             places: openings(binding.stanza, &nodes),
@@ -127,22 +134,28 @@ fn assignments(binding: MergedStanza<'_>) -> Vec<Assignment<'_>> {
     found
 }
 
-/// Finds the addresses that two bindings have, or that the files of two nodes claim.
-pub(super) fn shared(configuration: &Configuration) -> Vec<Risk<'_>> {
-    let is_indirect = |binding: &MergedStanza<'_>| {
-        let mut stanzas = binding.ancestors();
-        stanzas.any(|stanza| INDIRECT_DELIVERY.iter().any(|name| stanza.option(name).is_some()))
-    };
-    let direct = bindings(configuration).filter(|binding| !is_indirect(binding));
-    let mut by_address = BTreeMap::<IpAddr, Vec<Assignment<'_>>>::new();
+fn is_indirect(binding: MergedStanza<'_>) -> bool {
+    binding
+        .ancestors()
+        .any(|stanza| INDIRECT_DELIVERY.iter().any(|name| stanza.option(name).is_some()))
+}
+
+fn users_by_address(configuration: &Configuration) -> BTreeMap<IpAddr, Vec<Assignment<'_>>> {
+    let direct = bindings(configuration).filter(|binding| !is_indirect(*binding));
+    let mut by_address = BTreeMap::<_, Vec<_>>::new();
     for assignment in direct.flat_map(assignments) {
         let users = by_address.entry(assignment.address).or_default();
         if users.len() < MAX_SHARING {
             users.push(assignment);
         }
     }
+    by_address
+}
+
+/// Finds the addresses that two bindings have, or that the files of two nodes claim.
+pub(super) fn shared(configuration: &Configuration) -> Vec<Risk<'_>> {
     let mut found = Vec::new();
-    for (address, users) in &by_address {
+    for (address, users) in &users_by_address(configuration) {
         let [first, others @ ..] = &users[..] else { continue };
         let nodes = union(users.iter().map(|user| user.nodes.clone()));
         // One statement for a whole group or for all nodes is deliberate. Its risk has no place, so it is never
@@ -155,14 +168,16 @@ pub(super) fn shared(configuration: &Configuration) -> Vec<Risk<'_>> {
             others.iter().find(|other| other.binding.argument() != first.binding.argument());
         let (identity, message) = if let Some(other) = other {
             let message = format!(
-                "{} and {} both send from {address}, so they share one reputation and one reverse DNS name",
+                "{} and {} both send from {address}, so they share one reputation and one \
+                 reverse DNS name",
                 label(first.binding),
                 label(other.binding)
             );
             (format!("{address} in two bindings"), message)
         } else if nodes.len() > 1 && !nodes.is_subset(&turned_on(first.binding, "enable_duravip")) {
             let message = format!(
-                "{} has the address {address} on several nodes without DuraVIP, so only one of them can send from it",
+                "{} has the address {address} on several nodes without DuraVIP, so only one of \
+                 them can send from it",
                 label(first.binding)
             );
             (format!("{address} on two nodes"), message)
@@ -206,7 +221,9 @@ fn managed_addresses(configuration: &Configuration) -> Vec<ManagedAddress<'_>> {
         let following = owner.option("duravip_follow").map(|option| option.nodes());
         let managed = &turned_on(owner, "enable_duravip") | &following.unwrap_or_default();
         let nodes = &endpoint.nodes & &managed;
-        if let Some(address) = endpoint.address.filter(|_| !nodes.is_empty()) {
+        if let Some(address) = endpoint.address
+            && !nodes.is_empty()
+        {
             found.push(ManagedAddress { owner, address, places: openings(owner, &nodes), nodes });
         }
     }
@@ -237,12 +254,15 @@ pub(super) fn without_topology(configuration: &Configuration) -> Vec<Risk<'_>> {
         if nodes.is_empty() {
             continue;
         }
-        places.extend(cluster.into_iter().flat_map(|cluster| openings(cluster, &nodes)));
+        if let Some(cluster) = cluster {
+            places.extend(openings(cluster, &nodes));
+        }
         found.push(Risk {
             code: Code::BrokenDuravip,
             identity: (root.key(), address.to_string()),
             message: format!(
-                "no Topology of the cluster contains {address}, so DuraVIP cannot bring up the address of {}",
+                "no Topology of the cluster contains {address}, so DuraVIP cannot bring up the \
+                 address of {}",
                 label(owner)
             ),
             places,

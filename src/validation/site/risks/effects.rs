@@ -111,6 +111,18 @@ impl Transition {
         Self { unless, ..self }
     }
 
+    fn matches(&self, value: &ChangedValue<'_>) -> bool {
+        let has_outcome = match self.to {
+            Outcome::Becomes(to) => has(to, value.after) && !has(to, value.before),
+            Outcome::Removed => match (value.before.setting(), value.after.setting()) {
+                (Some(old), Some(new)) => is_wider(new.stanza(), old.stanza()),
+                (Some(_), None) => true,
+                (None, _) => false,
+            },
+        };
+        has_outcome && has(self.from, value.before)
+    }
+
     fn is_for(&self, option: &str) -> bool {
         self.options.split(' ').any(|name| name == option)
     }
@@ -200,30 +212,39 @@ pub(super) fn find<'c>(
                 is_removal: false,
                 nodes: &value.nodes - &change.unknown_before,
             });
-            continue;
-        }
-        let end = format!(" {}", harm.effect);
-        let deleted = value.before.setting().filter(|old| !is_read(*old, change.after, node));
-        if let Some(old) = deleted {
-            let mut name = format!("{} {}", old.name(), position(old.stanza()));
-            if harm.is_limit {
-                name += &format!(" (was {}, now {})", amount(value.before), amount(value.after));
-            }
-            let origin =
-                LossOrigin::Removed { stanza: old.stanza(), file: Some(old.location().file) };
-            losses.add(LossMessage::new(harm.code, "removing ", end), name, origin, &value.nodes);
-        } else if let Some(setting) = value.after.setting().or(value.before.setting())
-            && !harm.is_limit
-        {
-            // No statement has changed, so a binding has another group or an endpoint another pathway. That is how
-            // limits are meant to change, for example after a warm-up.
-            let start = format!("the different {} that now applies to ", setting.name());
-            let name = format!("{:.120}", value.example);
-            let origin = LossOrigin::stanza(setting.stanza());
-            losses.add(LossMessage::new(harm.code, start, end), name, origin, &value.nodes);
+        } else {
+            let deleted = value.before.setting().filter(|old| !is_read(*old, change.after, node));
+            add_loss(value, deleted, &harm, losses);
         }
     }
     risks
+}
+
+/// Records a harm that no new statement causes. `deleted` is the old statement, if it is no longer read.
+fn add_loss<'c>(
+    value: &ChangedValue<'c>,
+    deleted: Option<Setting<'c>>,
+    harm: &Harm,
+    losses: &mut Losses<'_, 'c>,
+) {
+    let end = format!(" {}", harm.effect);
+    if let Some(old) = deleted {
+        let mut name = format!("{} {}", old.name(), position(old.stanza()));
+        if harm.is_limit {
+            name += &format!(" (was {}, now {})", amount(value.before), amount(value.after));
+        }
+        let origin = LossOrigin::Removed { stanza: old.stanza(), file: Some(old.location().file) };
+        losses.add(LossMessage::new(harm.code, "removing ", end), name, origin, &value.nodes);
+    } else if let Some(setting) = value.after.setting().or(value.before.setting())
+        && !harm.is_limit
+    {
+        // No statement has changed, so a binding has another group or an endpoint another pathway. That is how
+        // limits are meant to change, for example after a warm-up.
+        let start = format!("the different {} that now applies to ", setting.name());
+        let name = format!("{:.120}", value.example);
+        let origin = LossOrigin::stanza(setting.stanza());
+        losses.add(LossMessage::new(harm.code, start, end), name, origin, &value.nodes);
+    }
 }
 
 /// Whether a node of the other revision reads the same statement in the same stanza, even if it is overridden there.
@@ -262,7 +283,9 @@ impl<'c> Assessor<'c> {
     fn harm(&self, value: &ChangedValue<'c>) -> Option<Harm> {
         let setting = value.after.setting().or(value.before.setting())?;
         // A module may have an unrelated option of the same name.
-        setting.option().spec().filter(|spec| spec.is_core())?;
+        if !setting.option().spec()?.is_core() {
+            return None;
+        }
         let harm = match Limit::of(&value.option) {
             Some(limit) => self.of_limit(limit, value)?,
             None => self.of_transition(value)?,
@@ -280,15 +303,9 @@ impl<'c> Assessor<'c> {
 
     fn of_limit(&self, limit: &Limit, value: &ChangedValue<'c>) -> Option<Harm> {
         let jump = limit.jump(value.before, value.after)?;
-        let is_first = |new: Setting<'_>| {
-            let is_narrow = is_particular(new.stanza()) || new.stanza().scope() == Some(Binding);
-            let before = self.before.configuration;
-            let is_new_stanza =
-                before.stanza(new.stanza().key()).is_none() && !covers_all_mail(new.stanza());
-            is_new_stanza || is_narrow && before.option(new.option().key()).is_none()
-        };
-        let is_first_pace =
-            limit.is_pace && jump.is_lower && value.after.setting().is_some_and(is_first);
+        let is_first_pace = limit.is_pace
+            && jump.is_lower
+            && value.after.setting().is_some_and(|new| self.is_first_own_value(new));
         // A domain's limits are deleted together with its stanza, but a whole file is rarely dropped on purpose.
         let is_cleanup = value.before.setting().is_some_and(|old| {
             let is_file_read =
@@ -304,39 +321,45 @@ impl<'c> Assessor<'c> {
     fn of_transition(&self, value: &ChangedValue<'c>) -> Option<Harm> {
         let settings = [value.before, value.after].into_iter().filter_map(Resolved::setting);
         let stanzas: Vec<_> = settings.map(Setting::stanza).collect();
-        let is_all_mail = stanzas.iter().all(|stanza| covers_all_mail(*stanza));
-        let particular = || stanzas.iter().copied().filter(|stanza| is_particular(*stanza));
-        let is_gone = |old: Setting<'_>| {
-            let new = value.after.setting().map(Setting::stanza);
-            new.is_none_or(|new| is_wider(new, old.stanza()))
-        };
-        let has_option = |name: &str| {
-            let around = stanzas.iter().flat_map(|stanza| stanza.ancestors());
-            let mut remaining =
-                around.filter_map(|stanza| self.after.configuration.stanza(stanza.key()));
-            remaining.any(|stanza| stanza.option(name).is_some())
-        };
-        let applies = |transition: &&Transition| {
-            let is_reached = match transition.to {
-                Outcome::Becomes(to) => has(to, value.after) && !has(to, value.before),
-                Outcome::Removed => value.before.setting().is_some_and(is_gone),
-            };
-            let is_in_reach = match transition.reach {
-                Anywhere => true,
-                AllMail => is_all_mail,
-                SomeMail => !is_all_mail,
-                AllDomains => particular().next().is_none(),
-                Internet => particular().all(|stanza| self.providers.has(stanza)),
-            };
-            is_reached
-                && is_in_reach
-                && has(transition.from, value.before)
-                && !transition.unless.split_whitespace().any(has_option)
-        };
-        let mut candidates =
-            TRANSITIONS.iter().filter(|transition| transition.is_for(&value.option));
-        let transition = candidates.find(applies)?;
+        let transition = TRANSITIONS.iter().find(|transition| {
+            transition.is_for(&value.option)
+                && self.is_in_reach(transition.reach, &stanzas)
+                && transition.matches(value)
+                && !transition
+                    .unless
+                    .split_whitespace()
+                    .any(|name| self.is_set_around(&stanzas, name))
+        })?;
         Some(Harm { code: transition.code, effect: transition.effect.to_owned(), is_limit: false })
+    }
+
+    /// Whether the setting is in a new stanza, or in one for a domain, host, peer or binding that inherited its value.
+    fn is_first_own_value(&self, new: Setting<'_>) -> bool {
+        let stanza = new.stanza();
+        let before = self.before.configuration;
+        let is_new_stanza = before.stanza(stanza.key()).is_none() && !covers_all_mail(stanza);
+        let is_narrow = is_particular(stanza) || stanza.scope() == Some(Binding);
+        is_new_stanza || (is_narrow && before.option(new.option().key()).is_none())
+    }
+
+    fn is_in_reach(&self, reach: Reach, stanzas: &[MergedStanza<'c>]) -> bool {
+        let mut stanzas = stanzas.iter().copied();
+        match reach {
+            Anywhere => true,
+            AllMail => stanzas.all(covers_all_mail),
+            SomeMail => !stanzas.all(covers_all_mail),
+            AllDomains => !stanzas.any(is_particular),
+            Internet => stanzas.all(|stanza| !is_particular(stanza) || self.providers.has(stanza)),
+        }
+    }
+
+    /// Whether, after the change, one of the stanzas or one around them has the option.
+    fn is_set_around(&self, stanzas: &[MergedStanza<'c>], option: &str) -> bool {
+        stanzas
+            .iter()
+            .flat_map(|stanza| stanza.ancestors())
+            .filter_map(|stanza| self.after.configuration.stanza(stanza.key()))
+            .any(|stanza| stanza.option(option).is_some())
     }
 }
 
@@ -370,12 +393,12 @@ fn is_private_address(text: &str) -> bool {
 struct Side<'c> {
     configuration: &'c Configuration,
     arguments: OnceCell<HashSet<Cow<'c, str>>>,
-    tested_patterns: Cell<usize>,
+    patterns: PatternBudget,
 }
 
 impl<'c> Side<'c> {
     fn new(configuration: &'c Configuration) -> Self {
-        Self { configuration, arguments: OnceCell::new(), tested_patterns: Cell::new(0) }
+        Self { configuration, arguments: OnceCell::new(), patterns: PatternBudget::default() }
     }
 
     /// Whether there is a stanza for the same domain, host or peer anywhere, or for one that this pattern matches.
@@ -388,17 +411,14 @@ impl<'c> Side<'c> {
             return true;
         }
         let Some(pattern) = stanza.pattern() else { return false };
-        self.tested_patterns.update(|count| count + 1);
-        let mut names = arguments.iter().filter(|name| !name.starts_with('/'));
-        self.tested_patterns.get() <= MAX_PATTERNS
-            && DomainPattern::new(pattern)
-                .is_ok_and(|pattern| names.any(|name| pattern.is_match(name)))
+        let names = arguments.iter().map(|name| &**name).filter(|name| !name.starts_with('/'));
+        self.patterns.matches_any(pattern, names)
     }
 }
 
 #[derive(Default)]
 struct Providers {
-    tested_patterns: Cell<usize>,
+    patterns: PatternBudget,
 }
 
 impl Providers {
@@ -407,9 +427,23 @@ impl Providers {
         let Some(pattern) = stanza.pattern() else {
             return stanza.normalized_argument().is_some_and(|name| PROVIDERS.contains(&&*name));
         };
-        self.tested_patterns.update(|count| count + 1);
-        self.tested_patterns.get() <= MAX_PATTERNS
-            && DomainPattern::new(pattern)
-                .is_ok_and(|pattern| PROVIDERS.iter().any(|name| pattern.is_match(name)))
+        self.patterns.matches_any(pattern, PROVIDERS)
+    }
+}
+
+/// Compiles at most [`MAX_PATTERNS`] regular expressions. Later ones match nothing.
+#[derive(Default)]
+struct PatternBudget {
+    used: Cell<usize>,
+}
+
+impl PatternBudget {
+    fn matches_any<'n>(&self, pattern: &str, names: impl IntoIterator<Item = &'n str>) -> bool {
+        self.used.update(|count| count + 1);
+        if self.used.get() > MAX_PATTERNS {
+            return false;
+        }
+        let Ok(pattern) = DomainPattern::new(pattern) else { return false };
+        names.into_iter().any(|name| pattern.is_match(name))
     }
 }

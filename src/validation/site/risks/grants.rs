@@ -158,10 +158,11 @@ pub(super) fn relaying(chain: &Chain<'_>, clients: IpNet) -> Vec<IpNet> {
     if is_denied(chain) {
         return Vec::new();
     }
-    let switches = ["open_relay", "always_allow"].into_iter();
-    let mut switches = switches.flat_map(|option| possible_settings(chain, option));
-    if switches.any(|switch| switch.value().as_bool() == Some(true)) {
-        return vec![clients];
+    for option in ["open_relay", "always_allow"] {
+        let switches = possible_settings(chain, option);
+        if switches.iter().any(|switch| switch.value().as_bool() == Some(true)) {
+            return vec![clients];
+        }
     }
     let hosts = possible_settings(chain, "relay_hosts").into_iter().flat_map(items);
     hosts.filter_map(|host| intersection(network(host)?, clients)).collect()

@@ -32,19 +32,15 @@ pub(super) fn find(site: &Site) -> Vec<Risk<'_>> {
 
 /// Finds the signing keys that are replaced in place. Their DNS record cannot change at the same moment.
 pub(super) fn replaced<'c>(before: &Site, after: &'c Site) -> Vec<Risk<'c>> {
-    let key_in = |site: &Site, file: &str| site.key_file(file)?.private_key.ok();
-    let is_replaced = |file: &str| {
-        let keys = key_in(before, file).zip(key_in(after, file));
-        keys.is_some_and(|(old, new)| new.algorithm == old.algorithm && new.differs_from(old))
-    };
-    if !after.key_files.keys().any(|file| is_replaced(file)) {
+    if !after.key_files.keys().any(|file| is_replaced(before, after, file)) {
         return Vec::new();
     }
     let mut risks = Vec::new();
     for used in key_uses(after) {
-        if used.role == KeyRole::SigningKey && is_replaced(used.file) {
+        if used.role == KeyRole::SigningKey && is_replaced(before, after, used.file) {
             let message = format!(
-                "{} is another key under the same selector, so signatures fail until DNS has its public key",
+                "{} is another key under the same selector, so signatures fail until DNS has its \
+                 public key",
                 named(&used)
             );
             // A comment that stays in the file must not excuse the next replacement.
@@ -52,6 +48,12 @@ pub(super) fn replaced<'c>(before: &Site, after: &'c Site) -> Vec<Risk<'c>> {
         }
     }
     risks
+}
+
+fn is_replaced(before: &Site, after: &Site, file: &str) -> bool {
+    let key_in = |site: &Site| site.key_file(file)?.private_key.ok();
+    let (Some(old), Some(new)) = (key_in(before), key_in(after)) else { return false };
+    new.algorithm == old.algorithm && new.differs_from(old)
 }
 
 /// Reports a file that does not contain what its option needs.
@@ -181,6 +183,7 @@ impl<'u, 'c> Pairs<'u, 'c> {
             let uses = self.by_option.get(&option.key()).map_or(&[][..], Vec::as_slice);
             self.work += uses.len() + option.settings().len();
             if self.work > MAX_WORK {
+                // The remaining nodes were not examined, so they must not be reported as lacking a key.
                 resolution.unset = NodeSet::default();
             }
             if resolution.unset.is_empty() {
@@ -248,8 +251,8 @@ impl<'u, 'c> Pairs<'u, 'c> {
         let mut found = risk(Code::WrongKey, certificate, message);
         found.places.push(key.setting.location());
         // An attempt to repair the pair with another wrong file is a new problem.
-        found.identity.1 = format!("{:?} {actual:?}", expected.key);
-        self.risks.push(Risk { nodes, ..found });
+        let identity = (certificate.stanza.key(), format!("{:?} {actual:?}", expected.key));
+        self.risks.push(Risk { identity, nodes, ..found });
     }
 }
 

@@ -5,6 +5,7 @@ use ecconfigd_momentum::config::Code::{self, ExtremeValue, LostMail};
 
 use super::values::{CONNECTIONS, THROTTLES, rate};
 
+/// The smallest change that is reported. The messages of [`Limit::jump`] repeat this number.
 const FACTOR: f64 = 20.0;
 
 pub(super) struct Limit {
@@ -43,7 +44,8 @@ const LIMITS: &[Limit] = &[
     Limit { options: CONNECTIONS, unlimited: &["-1", ""], too_low: 1.0, ..PACE },
     Limit { options: THROTTLES, too_low: 1.0 / 60.0, ..PACE },
     Limit {
-        options: "max_deliveries_per_connection max_recipients_per_connection max_recipients_per_batch",
+        options: "max_deliveries_per_connection max_recipients_per_connection \
+                  max_recipients_per_batch",
         ..PACE
     },
     Limit {
@@ -70,7 +72,8 @@ const LIMITS: &[Limit] = &[
         ..TIME
     },
     Limit {
-        options: "connect_timeout ehlo_timeout mailfrom_timeout rcptto_timeout body_timeout rset_timeout",
+        options: "connect_timeout ehlo_timeout mailfrom_timeout rcptto_timeout body_timeout \
+                  rset_timeout",
         if_lower: "delivery to slow hosts fails (the unit is seconds)",
         if_higher: "slow hosts tie up the connections",
         ..TIME
@@ -83,7 +86,8 @@ const LIMITS: &[Limit] = &[
     },
     Limit { options: "inbound_throttle_messages", too_low: 1.0 / 60.0, ..INBOUND },
     Limit {
-        options: "max_recipients_per_message max_receptions_per_connection listener_sessions service_sessions",
+        options: "max_recipients_per_message max_receptions_per_connection listener_sessions \
+                  service_sessions",
         too_low: 1.0,
         ..INBOUND
     },
@@ -133,7 +137,9 @@ impl Limit {
         // Rates are rounded, and a factor of exactly 20 must count.
         let is_large = old.max(new) / old.min(new) >= FACTOR - 1e-9;
         // A limit of zero allowed nothing, so raising it is a repair.
-        if !is_large || old == 0.0 || old.is_infinite() && new > self.too_low {
+        let is_repair = old == 0.0;
+        let is_plausible_first_limit = old.is_infinite() && new > self.too_low;
+        if !is_large || is_repair || is_plausible_first_limit {
             return None;
         }
         let change = if old.is_infinite() {

@@ -4,7 +4,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ecconfigd_api::SmtpListener;
-use ecconfigd_evaluate::options::OptionScope;
 use ecconfigd_evaluate::options::OptionScope::*;
 use ecconfigd_evaluate::{
     Chain, Configuration, Location, MergedStanza, NodeSet, Resolver, Setting, network,
@@ -14,13 +13,17 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::grants::{has_item, is_on};
 use super::{Risk, label, openings, turned_off};
+use crate::site::reloads::{LISTENERS, local_address};
 
 /// Maximum number of stanzas and list items to visit. Endpoints, peers and nodes multiply.
 pub(super) const MAX_STEPS: usize = 2_000_000;
 /// What one lookup of an endpoint's options costs, in steps.
 pub(super) const LOOKUP_STEPS: usize = 20;
-/// The longest IPv4 and IPv6 prefixes of a network that is too large to belong to one trusted party.
-const HUGE_PREFIXES: (u8, u8) = (12, 20);
+/// How many cheap comparisons count as one step.
+pub(super) const COMPARISONS_PER_STEP: usize = 16;
+/// The longest prefix of a network that is too large to belong to one trusted party.
+const HUGE_IPV4_PREFIX: u8 = 12;
+const HUGE_IPV6_PREFIX: u8 = 20;
 const OPEN_RELAY: &str = "an open relay, so anyone can send spam through it";
 
 pub(super) const fn v4(first: u8, second: u8, prefix: u8) -> IpNet {
@@ -88,50 +91,62 @@ impl<'c> Endpoint<'c> {
         Some(Self { listener, listen, port, address, nodes: enabled(listener, listen) })
     }
 
+    fn all_of(listener: MergedStanza<'c>) -> impl Iterator<Item = Self> {
+        listener.children_in(Listen).filter_map(move |listen| Self::new(listener, listen))
+    }
+
     pub(super) fn label(&self) -> String {
         format!("{} > {}", label(self.listener), label(self.listen))
     }
 
     pub(super) fn is_public(&self) -> bool {
-        self.address.is_some_and(|it| it.is_unspecified() || !is_private(it.into()))
+        self.address.is_some_and(|address| address.is_unspecified() || !is_private(address.into()))
     }
 
     pub(super) fn is_local(&self) -> bool {
-        self.port.starts_with('/') || self.address.is_some_and(|it| it.is_loopback())
+        self.port.starts_with('/') || self.address.is_some_and(|address| address.is_loopback())
+    }
+
+    fn inner_stanzas(&self) -> impl Iterator<Item = MergedStanza<'c>> {
+        self.listen.children().chain(self.listener.children())
+    }
+
+    /// The whole internet, and each large part of it that a `Peer` treats differently.
+    fn internet_clients(&self) -> BTreeSet<IpNet> {
+        let peers = self.inner_stanzas().filter(|stanza| stanza.is("peer"));
+        let mut clients: BTreeSet<_> =
+            peers.filter_map(|peer| huge_network(peer.argument()?)).collect();
+        let is_ipv6 = self.address.is_some_and(|address| address.is_ipv6());
+        clients.insert(if is_ipv6 { v6(0, 0) } else { v4(0, 0, 0) });
+        clients
     }
 
     /// Whether both cannot be bound, given that they have the same port.
     fn overlaps(&self, other: &Self) -> bool {
-        match self.address.zip(other.address) {
-            Some((a, b)) if a.is_ipv4() != b.is_ipv4() => false,
-            Some((a, b)) => a == b || a.is_unspecified() || b.is_unspecified(),
-            None => self.listen.argument() == other.listen.argument(),
-        }
+        let (Some(own), Some(theirs)) = (self.address, other.address) else {
+            return self.listen.argument() == other.listen.argument();
+        };
+        own.is_ipv4() == theirs.is_ipv4()
+            && (own == theirs || own.is_unspecified() || theirs.is_unspecified())
     }
 }
 
 /// The nodes on which an endpoint is enabled.
 pub(super) fn enabled(listener: MergedStanza<'_>, listen: MergedStanza<'_>) -> NodeSet {
-    let own = listen.option("enable").map(|it| it.nodes()).unwrap_or_default();
-    let inherited = &turned_off(listener, "enable") - &own;
-    &(listen.nodes() - &turned_off(listen, "enable")) - &inherited
+    let with_own_switch = listen.option("enable").map(|option| option.nodes()).unwrap_or_default();
+    let off_by_listener = &turned_off(listener, "enable") - &with_own_switch;
+    &(listen.nodes() - &turned_off(listen, "enable")) - &off_by_listener
 }
 
 /// The enabled ESMTP listeners of the first known node, with what they offer to a client on that node. Sockets, host
 /// names and listeners that expect the PROXY protocol are left out.
 pub fn smtp_listeners<'c>(configuration: &'c Configuration) -> Vec<SmtpListener> {
     let resolver = Resolver::new(configuration);
-    let endpoints = configuration.root().children_in(EsmtpListener).flat_map(|listener| {
-        listener.children_in(Listen).filter_map(move |listen| Endpoint::new(listener, listen))
-    });
+    let endpoints = configuration.root().children_in(EsmtpListener).flat_map(Endpoint::all_of);
     let describe = |endpoint: Endpoint<'c>| {
         let node = (&endpoint.nodes & &configuration.nodes().known()).first()?;
         let address = endpoint.address?;
-        let client = match address {
-            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
-            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
-            address => address,
-        };
+        let client = local_address(address);
         let chain = resolver.inbound(endpoint.listen, &client.to_string(), node);
         let listener = SmtpListener {
             endpoint: SocketAddr::new(address, endpoint.port.parse().ok()?),
@@ -151,7 +166,7 @@ pub(super) fn is_private(network: IpNet) -> bool {
 /// Parses a network if it is a large part of the internet.
 pub(super) fn huge_network(text: &str) -> Option<IpNet> {
     network(text).filter(|network| {
-        let longest = if network.addr().is_ipv4() { HUGE_PREFIXES.0 } else { HUGE_PREFIXES.1 };
+        let longest = if network.addr().is_ipv4() { HUGE_IPV4_PREFIX } else { HUGE_IPV6_PREFIX };
         network.prefix_len() <= longest && !is_private(*network)
     })
 }
@@ -160,46 +175,67 @@ pub(super) fn huge_network(text: &str) -> Option<IpNet> {
 pub(super) fn is_any_domain(pattern: &str) -> bool {
     let rest = pattern.trim_start_matches(['*', '.']);
     let is_country = rest.len() == 2 && rest.bytes().all(|byte| byte.is_ascii_alphabetic());
-    let is_generic = ["", "com", "net", "org"].iter().any(|it| it.eq_ignore_ascii_case(rest));
+    let is_generic =
+        ["", "com", "net", "org"].iter().any(|generic| generic.eq_ignore_ascii_case(rest));
     pattern.starts_with('*') && (is_country || is_generic)
 }
 
 /// The endpoints that are enabled on any node.
 pub(super) fn endpoints(configuration: &Configuration) -> Vec<Endpoint<'_>> {
-    let root = configuration.root();
-    let listeners = root.children().filter(|stanza| {
-        const KINDS: [OptionScope; 6] = [
-            ControlListener,
-            EcclusterListener,
-            EcstreamListener,
-            EsmtpListener,
-            HttpListener,
-            XmppListener,
-        ];
-        stanza.scope().is_some_and(|scope| KINDS.contains(&scope))
-    });
-    let endpoints = listeners.flat_map(|listener| {
-        listener.children_in(Listen).filter_map(move |listen| Endpoint::new(listener, listen))
-    });
-    endpoints.filter(|endpoint| !endpoint.nodes.is_empty()).collect()
+    let mut endpoints = Vec::new();
+    for listener in configuration.root().children() {
+        if listener.scope().is_some_and(|scope| LISTENERS.contains(&scope)) {
+            endpoints
+                .extend(Endpoint::all_of(listener).filter(|endpoint| !endpoint.nodes.is_empty()));
+        }
+    }
+    endpoints
 }
 
 /// Finds the risks of all listeners.
 pub(super) fn find(configuration: &Configuration) -> Vec<Risk<'_>> {
     let endpoints = endpoints(configuration);
     let mut search = Search { configuration, steps: MAX_STEPS, risks: Vec::new() };
-    if search.port_conflicts(&endpoints).and_then(|()| search.access(&endpoints)).is_none()
-        && let Some(last) = endpoints.last()
-    {
+    let is_complete =
+        search.port_conflicts(&endpoints).is_some() && search.access(&endpoints).is_some();
+    // Otherwise, a large configuration could get an open relay past `refuse_risks`.
+    if !is_complete && let Some(last) = endpoints.last() {
         let message = "there are too many listeners and peers to rule out an open relay".to_owned();
-        search.add(Code::OpenRelay, last, &last.nodes, (String::new(), Vec::new()), message);
+        search.add(Code::OpenRelay, last, &last.nodes, Cause::default(), message);
     }
     search.unknown_listeners(&endpoints);
     search.risks
 }
 
 /// What makes an endpoint dangerous, and the lines that say so.
-type Cause<'c> = (String, Vec<Location<'c>>);
+#[derive(Default)]
+struct Cause<'c> {
+    description: String,
+    places: Vec<Location<'c>>,
+}
+
+impl<'c> Cause<'c> {
+    /// A boolean option that is on.
+    fn of_switch(option: &str, setting: Setting<'c>) -> Self {
+        let mut description = format!("{option} = true");
+        let mut places = vec![setting.location()];
+        let stanza = setting.stanza();
+        if stanza.is("peer") {
+            description += &format!(" in {}", label(stanza));
+            places.extend(openings(stanza, setting.readers()));
+        }
+        Self { description, places }
+    }
+
+    /// The first item of a list that lets anyone relay.
+    fn of_list(option: &str, setting: Setting<'c>, is_open: ItemTest) -> Option<Self> {
+        let item = setting.value().items().find(|item| item.text().is_some_and(is_open))?;
+        Some(Self {
+            description: format!("\"{:.60}\" in {option}", item.text()?),
+            places: vec![item.location(), setting.location()],
+        })
+    }
+}
 
 /// The methods return `None` when the steps are used up.
 struct Search<'c> {
@@ -222,9 +258,9 @@ impl<'c> Search<'c> {
         cause: Cause<'c>,
         message: String,
     ) {
-        let (cause, mut places) = cause;
+        let Cause { description, mut places } = cause;
         places.extend(openings(at.listen, nodes));
-        let identity = (at.listen.key(), cause);
+        let identity = (at.listen.key(), description);
         let nodes = nodes.clone();
         self.risks.push(Risk { code, identity, message, places, is_removal: false, nodes });
     }
@@ -234,27 +270,34 @@ impl<'c> Search<'c> {
         for later in endpoints {
             let same_port = by_port.entry(later.port).or_default();
             // A site may have one endpoint for each of thousands of addresses, and the comparison is cheap.
-            self.spend(same_port.len() / 16)?;
-            for earlier in same_port.iter().filter(|it| it.overlaps(later)) {
+            self.spend(same_port.len() / COMPARISONS_PER_STEP)?;
+            for earlier in same_port.iter().filter(|earlier| earlier.overlaps(later)) {
                 self.spend(1)?;
                 if !earlier.nodes.intersects(&later.nodes) {
                     continue;
                 }
                 self.spend(LOOKUP_STEPS)?;
-                let nodes = &earlier.nodes & &later.nodes;
-                let places = [later, earlier].map(|it| openings(it.listen, &nodes)).concat();
-                // The identity must not depend on the order of the text.
-                let mut pair = [later, earlier];
-                pair.sort_by_cached_key(|it| it.label().to_ascii_lowercase());
-                let [one, other] = pair.map(Endpoint::label);
-                let message =
-                    format!("{one} and {other} use the same port, so one of them cannot start");
-                let cause = other.to_ascii_lowercase().replace('*', "");
-                self.add(Code::PortConflict, pair[0], &nodes, (cause, places), message);
+                self.add_port_conflict(earlier, later);
             }
             same_port.push(later);
         }
         Some(())
+    }
+
+    fn add_port_conflict(&mut self, earlier: &Endpoint<'c>, later: &Endpoint<'c>) {
+        let nodes = &earlier.nodes & &later.nodes;
+        let mut places = openings(later.listen, &nodes);
+        places.extend(openings(earlier.listen, &nodes));
+
+        // The identity must not depend on the order of the text.
+        let mut pair = [later, earlier];
+        pair.sort_by_cached_key(|endpoint| endpoint.label().to_ascii_lowercase());
+        let [first, second] = pair;
+        let other = second.label();
+        let message =
+            format!("{} and {other} use the same port, so one of them cannot start", first.label());
+        let description = other.to_ascii_lowercase().replace('*', "");
+        self.add(Code::PortConflict, first, &nodes, Cause { description, places }, message);
     }
 
     /// Checks what a client on the internet may do at each endpoint.
@@ -262,29 +305,23 @@ impl<'c> Search<'c> {
         let resolver = Resolver::new(self.configuration);
         let top_level = RELAY_OPTIONS.map(|(option, _)| option);
         let classes = classes(self.configuration, &top_level, &mut self.steps)?;
-        for endpoint in endpoints.iter().filter(|it| !it.is_local()) {
-            let peers =
-                || [endpoint.listen, endpoint.listener].into_iter().flat_map(|it| it.children());
-            let cost = LOOKUP_STEPS + peers().count();
-            self.spend(cost + classes.len() / 16)?;
-            let peers = peers().filter(|it| it.is("peer"));
-            let mut clients: BTreeSet<_> =
-                peers.filter_map(|it| huge_network(it.argument()?)).collect();
-            let is_ipv6 = endpoint.address.is_some_and(|it| it.is_ipv6());
-            clients.insert(if is_ipv6 { v6(0, 0) } else { v4(0, 0, 0) });
-            for nodes in classes.iter().filter(|it| it.intersects(&endpoint.nodes)) {
+        for endpoint in endpoints.iter().filter(|endpoint| !endpoint.is_local()) {
+            let cost = LOOKUP_STEPS + endpoint.inner_stanzas().count();
+            self.spend(cost + classes.len() / COMPARISONS_PER_STEP)?;
+            let clients = endpoint.internet_clients();
+            for nodes in classes.iter().filter(|class| class.intersects(&endpoint.nodes)) {
                 let Some(node) = nodes.first() else { continue };
                 for client in &clients {
                     self.spend(cost)?;
                     let chain = resolver.inbound(endpoint.listen, &client.to_string(), node);
-                    self.client(endpoint, &chain, nodes)?;
+                    self.check_client(endpoint, &chain, nodes)?;
                 }
             }
         }
         Some(())
     }
 
-    fn client(
+    fn check_client(
         &mut self,
         endpoint: &Endpoint<'c>,
         chain: &Chain<'c>,
@@ -293,7 +330,8 @@ impl<'c> Search<'c> {
         let (code, consequence) = match endpoint.listener.scope() {
             Some(EsmtpListener) => {
                 for cause in self.relay_causes(endpoint.is_public(), chain)? {
-                    let message = format!("{} makes {} {OPEN_RELAY}", cause.0, endpoint.label());
+                    let message =
+                        format!("{} makes {} {OPEN_RELAY}", cause.description, endpoint.label());
                     self.add(Code::OpenRelay, endpoint, nodes, cause, message);
                 }
                 return Some(());
@@ -305,12 +343,14 @@ impl<'c> Search<'c> {
             }
             _ => return Some(()),
         };
-        if let Some(places) = without_authentication(chain).filter(|_| endpoint.is_public()) {
+        if endpoint.is_public()
+            && let Some(places) = without_authentication(chain)
+        {
             let message = format!(
                 "{} is public and has no authentication, so anyone can {consequence}",
                 endpoint.label()
             );
-            self.add(code, endpoint, nodes, (String::new(), places), message);
+            self.add(code, endpoint, nodes, Cause { description: String::new(), places }, message);
         }
         Some(())
     }
@@ -323,34 +363,30 @@ impl<'c> Search<'c> {
             chain.resolve(option).setting().into_iter().chain(others).collect()
         };
         // On a private address, only a setting that names the internet is suspect.
-        let is_exposed = |it: &Setting<'_>| is_public || it.stanza().is("peer");
+        let is_exposed = |setting: &Setting<'_>| is_public || setting.stanza().is("peer");
         let mut causes = Vec::new();
         let is_denied = chain.resolve("always_deny").as_bool() == Some(true);
         for (option, applies) in [("Open_Relay", true), ("Always_Allow", !is_denied)] {
-            let on = settings(option).into_iter().filter(|it| it.value().as_bool() == Some(true));
-            for setting in on.filter(|it| applies && is_exposed(it)) {
-                let peer = Some(setting.stanza()).filter(|it| it.is("peer"));
-                let place = peer.map(|it| format!(" in {}", label(it))).unwrap_or_default();
-                let mut places = vec![setting.location()];
-                places.extend(peer.into_iter().flat_map(|it| openings(it, setting.readers())));
-                causes.push((format!("{option} = true{place}"), places));
+            for setting in settings(option) {
+                if applies && setting.value().as_bool() == Some(true) && is_exposed(&setting) {
+                    causes.push(Cause::of_switch(option, setting));
+                }
             }
         }
+
         for (option, is_open) in RELAY_OPTIONS {
             for setting in settings(option) {
                 let count = setting.value().items().count();
                 self.spend(count)?;
-                let mut items = setting.value().items();
-                let open = items.find(|item| item.text().is_some_and(is_open));
                 let by_sender = option == "relay_for_sending_domains";
                 if by_sender && !is_exposed(&setting) {
                     continue;
                 }
-                if let Some(item) = open {
-                    let cause = format!("\"{:.60}\" in {option}", item.text().unwrap_or_default());
-                    causes.push((cause, vec![item.location(), setting.location()]));
+                if let Some(cause) = Cause::of_list(option, setting, is_open) {
+                    causes.push(cause);
                 } else if by_sender && count == 0 {
-                    causes.push((format!("an empty {option}"), vec![setting.location()]));
+                    let description = format!("an empty {option}");
+                    causes.push(Cause { description, places: vec![setting.location()] });
                 }
             }
         }
@@ -360,24 +396,39 @@ impl<'c> Search<'c> {
     /// Checks the global options of the nodes whose SMTP listeners may be in a file that cannot be read.
     fn unknown_listeners(&mut self, endpoints: &[Endpoint<'c>]) {
         let root = self.configuration.root();
-        let smtp = endpoints.iter().filter(|it| it.listener.scope() == Some(EsmtpListener));
-        let unknown = smtp.fold(root.incomplete(), |nodes, it| &nodes - &it.nodes);
-        for (option, is_open) in RELAY_OPTIONS.into_iter().filter(|_| !unknown.is_empty()) {
-            for (setting, nodes) in root.option(option).into_iter().flat_map(|it| it.winners()) {
-                let mut items = setting.value().items();
-                let Some(item) = items.find(|it| it.text().is_some_and(is_open)) else { continue };
-                let cause = format!("\"{:.60}\" in {option}", item.text().unwrap_or_default());
+        let unknown = with_unknown_smtp(self.configuration, endpoints);
+        if unknown.is_empty() {
+            return;
+        }
+        for (name, is_open) in RELAY_OPTIONS {
+            let Some(option) = root.option(name) else { continue };
+            for (setting, nodes) in option.winners() {
+                let Some(cause) = Cause::of_list(name, setting, is_open) else { continue };
                 self.risks.push(Risk {
                     code: Code::OpenRelay,
-                    message: format!("{cause} makes the server {OPEN_RELAY}"),
-                    identity: (root.key(), cause),
-                    places: vec![item.location(), setting.location()],
+                    message: format!("{} makes the server {OPEN_RELAY}", cause.description),
+                    identity: (root.key(), cause.description),
+                    places: cause.places,
                     is_removal: false,
                     nodes: &nodes & &unknown,
                 });
             }
         }
     }
+}
+
+/// The nodes that have no SMTP endpoint, but include unreadable text that may define one.
+pub(super) fn with_unknown_smtp(
+    configuration: &Configuration,
+    endpoints: &[Endpoint<'_>],
+) -> NodeSet {
+    let mut nodes = configuration.root().incomplete();
+    for endpoint in endpoints {
+        if endpoint.listener.scope() == Some(EsmtpListener) {
+            nodes = &nodes - &endpoint.nodes;
+        }
+    }
+    nodes
 }
 
 /// Partitions the nodes so that those of a class have the same listeners and pathways, and the same values of these
@@ -402,13 +453,17 @@ pub(super) fn classes(
         options.extend(stanza.options());
     }
     sets.extend(options.into_iter().flat_map(|option| option.winners()).map(|(_, nodes)| nodes));
+
     let mut classes = vec![configuration.nodes().all().clone()];
     for set in &sets {
-        *steps = steps.checked_sub(1 + classes.len() / 16)?;
-        let split =
-            classes.iter_mut().filter(|class| class.intersects(set) && !class.is_subset(set));
-        let outside: Vec<_> =
-            split.map(|class| &std::mem::replace(class, &*class & set) - set).collect();
+        *steps = steps.checked_sub(1 + classes.len() / COMPARISONS_PER_STEP)?;
+        let mut outside = Vec::new();
+        for class in &mut classes {
+            if class.intersects(set) && !class.is_subset(set) {
+                outside.push(&*class - set);
+                *class = &*class & set;
+            }
+        }
         classes.extend(outside);
     }
     Some(classes)
@@ -417,10 +472,11 @@ pub(super) fn classes(
 /// The lines that turn authentication off, or `None` if the chain's client must authenticate or is denied.
 fn without_authentication<'c>(chain: &Chain<'c>) -> Option<Vec<Location<'c>>> {
     let set_to = |option: &str, value: bool| {
-        chain.resolve(option).setting().filter(|it| it.value().as_bool() == Some(value))
+        chain.resolve(option).setting().filter(|setting| setting.value().as_bool() == Some(value))
     };
-    let mode = chain.resolve("tls_verify_mode").setting().and_then(|it| it.value().text());
-    let needs_certificate = mode.is_some_and(|it| it.eq_ignore_ascii_case("require"));
+    let mode =
+        chain.resolve("tls_verify_mode").setting().and_then(|setting| setting.value().text());
+    let needs_certificate = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("require"));
     if set_to("always_deny", true).is_some() || needs_certificate {
         return None;
     }

@@ -32,6 +32,7 @@ mod values;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::config::{Code, Diagnostic};
 
 pub(crate) use self::acknowledgments::Acknowledgments;
@@ -62,13 +63,20 @@ struct Risk<'c> {
     nodes: NodeSet,
 }
 
+/// One node, as each revision numbers it.
+struct PairedNode {
+    new: NodeId,
+    /// Before it had a directory, a node read the files of the node without one.
+    old: Option<NodeId>,
+}
+
 /// One program's configuration before and after a change.
 struct Change<'c> {
     /// `None` if all files are new.
     before: Option<&'c Configuration>,
     after: &'c Configuration,
-    /// Each node of `after`, and the same node in `before`. A new node read the files of one without a directory.
-    nodes: Vec<(NodeId, Option<NodeId>)>,
+    /// Each node of `after`, in ascending order.
+    nodes: Vec<PairedNode>,
     /// Whether both number their nodes alike, so that sets need no conversion.
     has_same_nodes: bool,
     /// The nodes that could not read some text before the change, which may have had what seems to be new.
@@ -78,25 +86,37 @@ struct Change<'c> {
     unknown_after: NodeSet,
 }
 
+fn named_nodes(configuration: &Configuration) -> impl Iterator<Item = (&str, NodeId)> {
+    let nodes = configuration.nodes();
+    nodes.all().iter().map(move |node| (nodes[node].name.as_str(), node))
+}
+
+/// Pairs the nodes by name. The node without a directory has the empty name.
+fn pair_nodes(before: Option<&Configuration>, after: &Configuration) -> Vec<PairedNode> {
+    let old_nodes: HashMap<_, _> = before.into_iter().flat_map(named_nodes).collect();
+    let new_names: HashSet<_> = named_nodes(after).map(|(name, _)| name).collect();
+    let gone = before.into_iter().flat_map(named_nodes).find(|(name, _)| !new_names.contains(name));
+
+    let mut pairs = Vec::new();
+    for (name, new) in named_nodes(after) {
+        let mut old = old_nodes.get(name).or(old_nodes.get("")).copied();
+        // When nothing in their directories is read any longer, nodes are represented by the one without a directory.
+        if old.is_none() && name.is_empty() {
+            old = gone.map(|(_, node)| node);
+        }
+        pairs.push(PairedNode { new, old });
+    }
+    pairs
+}
+
 impl<'c> Change<'c> {
     fn new(before: Option<&'c Configuration>, after: &'c Configuration) -> Self {
-        let named = |configuration: &'c Configuration| {
-            let nodes = configuration.nodes();
-            nodes.all().iter().map(move |node| (nodes[node].name.as_str(), node))
-        };
-        let old: HashMap<_, _> = before.into_iter().flat_map(named).collect();
-        // When nothing in their directories is read any longer, nodes are represented by the one without a directory.
-        let new: HashSet<_> = named(after).map(|(name, _)| name).collect();
-        let gone = before.into_iter().flat_map(named).find(|(name, _)| !new.contains(name));
-        let pair = |(name, node): (&str, NodeId)| {
-            let replaced = gone.filter(|_| name.is_empty()).map(|(_, node)| node);
-            (node, old.get(name).or(old.get("")).copied().or(replaced))
-        };
-        let has_same_nodes = before.is_some_and(|before| named(before).eq(named(after)));
+        let has_same_nodes =
+            before.is_some_and(|before| named_nodes(before).eq(named_nodes(after)));
         let mut change = Self {
             before,
             after,
-            nodes: named(after).map(pair).collect(),
+            nodes: pair_nodes(before, after),
             has_same_nodes,
             unknown_before: NodeSet::default(),
             unknown_after: NodeSet::default(),
@@ -105,15 +125,24 @@ impl<'c> Change<'c> {
         change
     }
 
+    /// Sets `unknown_before` and `unknown_after`.
     fn compare_gaps(&mut self) {
-        let mut gaps = HashMap::<_, [NodeSet; 2]>::new();
-        for (side, configuration) in [self.before, Some(self.after)].into_iter().enumerate() {
-            for gap in configuration.into_iter().flat_map(Configuration::gaps) {
-                gaps.entry((gap.cause, gap.path)).or_default()[side] |= gap.nodes;
-            }
+        #[derive(Default)]
+        struct Affected {
+            old: NodeSet,
+            new: NodeSet,
         }
+
+        let mut gaps = HashMap::<_, Affected>::new();
+        for gap in self.before.into_iter().flat_map(Configuration::gaps) {
+            gaps.entry((gap.cause, gap.path)).or_default().old |= gap.nodes;
+        }
+        for gap in self.after.gaps() {
+            gaps.entry((gap.cause, gap.path)).or_default().new |= gap.nodes;
+        }
+
         let nodes = self.after.nodes();
-        for ((cause, _), [old, new]) in gaps {
+        for ((cause, _), Affected { old, new }) in gaps {
             let old = self.same_nodes(&old);
             self.unknown_before |= &(&old - &new);
             self.unknown_after |= &(&new - &old);
@@ -127,14 +156,14 @@ impl<'c> Change<'c> {
 
     /// The same node before the change.
     fn old_node(&self, node: NodeId) -> Option<NodeId> {
-        let index = self.nodes.binary_search_by_key(&node, |(new, _)| *new).ok()?;
-        self.nodes[index].1
+        let index = self.nodes.binary_search_by_key(&node, |pair| pair.new).ok()?;
+        self.nodes[index].old
     }
 
     /// What worked before the change and no longer does.
     fn effects(&self, policy: &PolicyScripts<'_>) -> Vec<Risk<'c>> {
         let Some(before) = self.before else { return Vec::new() };
-        let pairs = self.nodes.iter().filter_map(|&(new, old)| Some([old?, new]));
+        let pairs = self.nodes.iter().filter_map(|pair| Some([pair.old?, pair.new]));
         let changed = changed_values(before, self.after, pairs, &effects::is_examined);
         let mut losses = Losses::new(self);
         let mut risks = effects::find(self, before, &changed.values, &mut losses);
@@ -153,8 +182,8 @@ impl<'c> Change<'c> {
         if self.has_same_nodes || old.is_empty() {
             return old.clone();
         }
-        let same = self.nodes.iter().filter(|(_, it)| it.is_some_and(|it| old.contains(it)));
-        same.map(|(node, _)| *node).collect()
+        let same = self.nodes.iter().filter(|pair| pair.old.is_some_and(|node| old.contains(node)));
+        same.map(|pair| pair.new).collect()
     }
 
     /// Those of `nodes` for which a risk that the `old` nodes had is new. A node that is added as a copy of
@@ -163,9 +192,10 @@ impl<'c> Change<'c> {
         if self.has_same_nodes || old.is_empty() {
             return nodes - old;
         }
-        let had = |it: Option<NodeId>| it.map_or(!old.is_empty(), |it| old.contains(it));
-        let new = self.nodes.iter().filter(|(node, it)| nodes.contains(*node) && !had(*it));
-        new.map(|(node, _)| *node).collect()
+        let was_spared = |pair: &PairedNode| pair.old.is_some_and(|node| !old.contains(node));
+        let affected =
+            self.nodes.iter().filter(|pair| nodes.contains(pair.new) && was_spared(pair));
+        affected.map(|pair| pair.new).collect()
     }
 
     /// The risks that `find` returns only after the change, or that are no longer acknowledged.
@@ -186,8 +216,13 @@ impl<'c> Change<'c> {
     ) -> Vec<Risk<'c>> {
         // A risk without a place is never reported, so it is no reason to examine the old revision.
         risks.retain(|risk| !risk.places.is_empty());
+        if risks.is_empty() {
+            return risks;
+        }
+        let Some(before) = self.before else { return risks };
+
         let mut known = HashMap::<_, NodeSet>::new();
-        for old in self.before.filter(|_| !risks.is_empty()).into_iter().flat_map(find_old) {
+        for old in find_old(before) {
             if !old.is_acknowledged(site_before) {
                 *known.entry((old.code, old.identity)).or_default() |= &old.nodes;
             }
@@ -201,7 +236,25 @@ impl<'c> Change<'c> {
     }
 }
 
-impl Risk<'_> {
+impl<'c> Risk<'c> {
+    /// The line to report, preferably in a changed file. `None` if the risk needs no warning.
+    fn place_to_report(&self, before: &Site, after: &Site) -> Option<Location<'c>> {
+        if self.nodes.is_empty() {
+            return None;
+        }
+        let is_acknowledged = if self.is_removal {
+            adds_acknowledgment(before, after, self.code)
+        } else {
+            self.is_acknowledged(after)
+        };
+        if is_acknowledged {
+            return None;
+        }
+        let in_changed_file =
+            self.places.iter().find(|place| is_changed(before, after, place.file));
+        in_changed_file.or(self.places.first()).copied()
+    }
+
     fn is_acknowledged(&self, site: &Site) -> bool {
         self.places.iter().any(|place| {
             let file = site.files.get(place.file);
@@ -227,6 +280,48 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
     let old = (!before.files.is_empty()).then_some(before);
     let server = Change::new(old.map(Site::configuration), after.configuration());
     let manager = Change::new(old.map(Site::manager_configuration), after.manager_configuration());
+    let by_program = [
+        (Product::MailServer, mail_server_risks(&server, before, after)),
+        (Product::Manager, manager.introduced(before, listeners::find)),
+    ];
+
+    // One line can cause a risk on many endpoints, and in both programs.
+    let mut merged = BTreeMap::new();
+    for (program, risks) in by_program {
+        for risk in risks {
+            let Some(place) = risk.place_to_report(before, after) else { continue };
+            // One line can also name many keys, and each needs its own repair.
+            let is_distinct = risk.is_removal || risk.code == Code::WrongKey;
+            let key = (risk.code, place, is_distinct.then(|| risk.message.clone()));
+            let nodes = risk.nodes.clone();
+            let (first, first_program) = merged.entry(key).or_insert((risk, program));
+            // The programs number their nodes independently, so their sets cannot be mixed.
+            if *first_program == program {
+                first.nodes |= &nodes;
+            }
+        }
+    }
+
+    let mut counts = HashMap::<Code, usize>::new();
+    let mut found = Vec::new();
+    for ((code, place, _), (risk, program)) in merged {
+        let count = counts.entry(code).or_default();
+        *count += 1;
+        if *count > MAX_REPORTED {
+            continue;
+        }
+        let help = match program {
+            Product::Manager => risk.help("the cluster manager"),
+            Product::MailServer => risk.help(&server.after.nodes().describe(&risk.nodes)),
+        };
+        let diagnostic = Diagnostic::warning(place.span, code, risk.message).with_help(help);
+        found.push(FileDiagnostic { file: place.file.to_owned(), diagnostic });
+    }
+    found.sort_by(FileDiagnostic::cmp_position);
+    found
+}
+
+fn mail_server_risks<'c>(server: &Change<'c>, before: &'c Site, after: &'c Site) -> Vec<Risk<'c>> {
     let mut risks = server.introduced(before, listeners::find);
     for find in
         [values::find, addresses::shared, addresses::without_topology, addresses::unknown_owners]
@@ -235,6 +330,7 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
     }
     risks.extend(addresses::missing(&server));
     risks.retain(|risk| !risk.nodes.is_empty());
+
     // A line that is dangerous by itself gets only that warning, which is the more specific one.
     let reported: HashSet<_> = risks.iter().flat_map(|risk| &risk.places).copied().collect();
     let is_repeated = |risk: &Risk<'_>| {
@@ -244,55 +340,22 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
     // What `global` loses by itself, each subcluster may have.
     let is_partial = before.has_only_global() && after.has_only_global();
     for risk in server.effects(&PolicyScripts::new(before, after)) {
-        if !(is_repeated(&risk) || is_partial && risk.is_removal) {
+        let may_be_in_subcluster = is_partial && risk.is_removal;
+        if !is_repeated(&risk) && !may_be_in_subcluster {
             risks.push(risk);
         }
     }
+
     risks.extend(server.without_known(before, keys::find(after), |_| keys::find(before)));
     risks.extend(keys::replaced(before, after));
-    let risks = risks.into_iter().map(|risk| (risk, false));
-    let of_manager = manager.introduced(before, listeners::find).into_iter().map(|it| (it, true));
+    risks
+}
 
-    // One line can cause a risk on many endpoints, and in both programs.
-    let mut merged = BTreeMap::new();
-    for (risk, is_manager) in risks.chain(of_manager).filter(|(risk, _)| !risk.nodes.is_empty()) {
-        let is_acknowledged = if risk.is_removal {
-            adds_acknowledgment(before, after, risk.code)
-        } else {
-            risk.is_acknowledged(after)
-        };
-        let is_changed = |place: &&Location<'_>| {
-            let files = before.files.get(place.file).zip(after.files.get(place.file));
-            !files.is_some_and(|(old, new)| Arc::ptr_eq(old, new))
-        };
-        let place = risk.places.iter().find(is_changed).or(risk.places.first());
-        let Some(&place) = place.filter(|_| !is_acknowledged) else { continue };
-        // One line can also name many keys, and each needs its own repair.
-        let is_distinct = risk.is_removal || risk.code == Code::WrongKey;
-        let key = (risk.code, place, is_distinct.then(|| risk.message.clone()));
-        let nodes = risk.nodes.clone();
-        let (first, is_of_manager) = merged.entry(key).or_insert((risk, is_manager));
-        if *is_of_manager == is_manager {
-            first.nodes |= &nodes;
-        }
+fn is_changed(before: &Site, after: &Site, path: &str) -> bool {
+    match (before.files.get(path), after.files.get(path)) {
+        (Some(old), Some(new)) => !Arc::ptr_eq(old, new),
+        _ => true,
     }
-    let mut counts = HashMap::<Code, usize>::new();
-    let mut found = Vec::new();
-    for ((code, place, _), (risk, is_manager)) in merged {
-        let count = counts.entry(code).or_default();
-        *count += 1;
-        if *count <= MAX_REPORTED {
-            let help = if is_manager {
-                risk.help("the cluster manager")
-            } else {
-                risk.help(&server.after.nodes().describe(&risk.nodes))
-            };
-            let diagnostic = Diagnostic::warning(place.span, code, risk.message).with_help(help);
-            found.push(FileDiagnostic { file: place.file.to_owned(), diagnostic });
-        }
-    }
-    found.sort_by(|a, b| (&a.file, a.diagnostic.span).cmp(&(&b.file, b.diagnostic.span)));
-    found
 }
 
 /// Removed text has no line for a comment. An older comment does not count, or it would hide all later removals.
@@ -320,7 +383,8 @@ fn position(stanza: MergedStanza<'_>) -> String {
 
 /// A stanza's name and argument for a message, with a bounded length.
 fn label(stanza: MergedStanza<'_>) -> String {
-    let argument = stanza.argument().map(|it| format!(" \"{it:.60}\"")).unwrap_or_default();
+    let argument =
+        stanza.argument().map(|argument| format!(" \"{argument:.60}\"")).unwrap_or_default();
     format!("{:.60}{argument}", stanza.name())
 }
 

@@ -191,6 +191,7 @@ pub(super) fn find<'c>(
             // The script was most likely renamed.
             Kind::Script => &lost - &with_new_script,
             Kind::SigningDomain if is_signed_alike(feature.stanza, change.after) => continue,
+            // A node that has lost the whole signer gets that warning instead.
             Kind::SigningDomain => &lost & new.nodes(Kind::Signer, ""),
             // It has moved to another node.
             Kind::Group | Kind::Binding if !gained(kind, name).is_empty() => continue,
@@ -199,6 +200,7 @@ pub(super) fn find<'c>(
             {
                 continue;
             }
+            // A suspended binding sent no mail.
             Kind::Binding => {
                 &lost - &change.same_nodes(&turned_on(feature.stanza, "suspend_delivery"))
             }
@@ -216,14 +218,26 @@ pub(super) fn find<'c>(
 fn is_signed_alike(domain: MergedStanza<'_>, after: &Configuration) -> bool {
     let Some(old_module) = domain.parent() else { return false };
     let Some(new_module) = after.stanza(old_module.key()) else { return false };
-    let text = |stanzas: &[MergedStanza<'_>], name: &str| {
-        let option = stanzas.iter().find_map(|stanza| stanza.option(name))?;
-        Some(option.settings().last()?.value().text()?.to_owned())
-    };
-    let signature = |stanzas: &[MergedStanza<'_>]| {
-        let selector = text(stanzas, "selector")?;
-        let key = text(stanzas, "key")?.replacen("%{d}", domain.argument()?, 1);
-        Some([key.replacen("%{s}", &selector, 1), selector])
-    };
-    signature(&[new_module]).is_some_and(|new| Some(new) == signature(&[domain, old_module]))
+    let Some(new) = Signer::of(domain, &[new_module]) else { return false };
+    Signer::of(domain, &[domain, old_module]) == Some(new)
+}
+
+#[derive(PartialEq)]
+struct Signer {
+    key_path: String,
+    selector: String,
+}
+
+impl Signer {
+    /// What signs for `domain` if each option comes from the first of `stanzas` that sets it.
+    fn of(domain: MergedStanza<'_>, stanzas: &[MergedStanza<'_>]) -> Option<Self> {
+        let value_of = |name: &str| {
+            let option = stanzas.iter().find_map(|stanza| stanza.option(name))?;
+            option.settings().last()?.value().text()
+        };
+        let selector = value_of("selector")?;
+        let key_path =
+            value_of("key")?.replacen("%{d}", domain.argument()?, 1).replacen("%{s}", selector, 1);
+        Some(Self { key_path, selector: selector.to_owned() })
+    }
 }

@@ -15,7 +15,7 @@ fn main(text: &str) -> TestFiles {
 
 fn codes(before: &TestFiles, after: &TestFiles) -> String {
     let found = introduced(&before.site(), &after.site());
-    Vec::from_iter(found.iter().map(|it| it.diagnostic.code.name())).join(" ")
+    Vec::from_iter(found.iter().map(|risk| risk.diagnostic.code.name())).join(" ")
 }
 
 /// Checks lines of the form `BEFORE => AFTER`, or `AFTER` alone, which follow an SMTP listener on port 25.
@@ -24,7 +24,7 @@ fn assert_codes(expected: &str, changes: &str) {
     for change in changes.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (before, after) = change.split_once("=>").unwrap_or(("", change));
         let [before, after] = [before, after]
-            .map(|it| main(&format!("ESMTP_Listener {{ Listen \":25\" {{ }} }}\n{it}")));
+            .map(|text| main(&format!("ESMTP_Listener {{ Listen \":25\" {{ }} }}\n{text}")));
         assert!(after.site().configuration().gaps().next().is_none(), "{change}");
         assert_eq!(codes(&before, &after), expected, "{change}");
     }
@@ -324,7 +324,7 @@ fn the_policy_rejects_risks_that_are_not_acknowledged() {
         let settings = Settings::parse(format!("validation {{ {policy} }}").as_bytes()).unwrap();
         let report =
             validate_change(&main("").site(), &main(text).site(), settings.validation.of("west"));
-        report.diagnostics.first().map(|it| it.diagnostic.severity)
+        report.diagnostics.first().map(|found| found.diagnostic.severity)
     };
     let risky = "Blackhole = true";
     assert_eq!(severity("refuse_risks = ( open-relay )", risky), Some(Severity::Warning));

@@ -102,7 +102,9 @@ impl Values {
         match self {
             Is(value) => normalize("enable", text) == value.to_string(),
             OneOf(words) => words.iter().any(|word| word.eq_ignore_ascii_case(text)),
-            Between(min, max) => text.parse().is_ok_and(|it: i64| (min..=max).contains(&it)),
+            Between(min, max) => {
+                text.parse().is_ok_and(|number: i64| (min..=max).contains(&number))
+            }
             Where(test) => test(text),
             Loopback => {
                 let host = text.strip_prefix("smtp://").unwrap_or(text);
@@ -115,7 +117,8 @@ impl Values {
 
     pub(super) fn matches(self, setting: Setting<'_>) -> bool {
         let mut items = setting.value().items().filter_map(|item| item.text()).peekable();
-        let is_set = |option| setting.stanza().ancestors().any(|it| it.option(option).is_some());
+        let is_set =
+            |option| setting.stanza().ancestors().any(|stanza| stanza.option(option).is_some());
         match self {
             // Another port or protocol leads to a local filter or mailbox server.
             Loopback if is_set("remote_smtp_port") || is_set("delivery_method") => false,
@@ -132,7 +135,8 @@ impl Rule {
         let is_in_reach = |option: &MergedOption<'_>| match self.reach {
             AllMail => covers_all_mail(option.stanza()),
             Anywhere => {
-                option.stanza().scope().is_some_and(|it| it.is_core()) && option.spec().is_some()
+                option.stanza().scope().is_some_and(|scope| scope.is_core())
+                    && option.spec().is_some()
             }
         };
         named.filter(is_in_reach).collect()
@@ -155,9 +159,13 @@ impl Rule {
 
 /// Finds the values that are dangerous by themselves.
 pub(super) fn find(configuration: &Configuration) -> Vec<Risk<'_>> {
-    let of_rule =
-        |rule: &'static Rule| rule.options(configuration).into_iter().flat_map(|it| rule.risks(it));
-    RULES.iter().flat_map(of_rule).collect()
+    let mut risks = Vec::new();
+    for rule in RULES {
+        for option in rule.options(configuration) {
+            risks.extend(rule.risks(option));
+        }
+    }
+    risks
 }
 
 pub(super) fn covers_all_mail(stanza: MergedStanza<'_>) -> bool {
@@ -180,17 +188,19 @@ pub(super) fn is_off(text: &str) -> bool {
 
 pub(super) fn is_loopback(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost")
-        || host.trim_matches(['[', ']']).parse().is_ok_and(|it: IpAddr| it.is_loopback())
+        || host.trim_matches(['[', ']']).parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 fn is_temporary(path: &str) -> bool {
-    ["/tmp", "/var/tmp", "/dev/shm", "/run"].iter().any(|it| Path::new(path).starts_with(it))
+    ["/tmp", "/var/tmp", "/dev/shm", "/run"]
+        .iter()
+        .any(|directory| Path::new(path).starts_with(directory))
 }
 
 /// Parses a throttle into its count and its seconds.
 pub(super) fn rate(text: &str) -> Option<(u64, u64)> {
     let (count, seconds) = text.split_once('/').unwrap_or((text, "1"));
-    count.parse().ok().zip(seconds.parse().ok())
+    Some((count.parse().ok()?, seconds.parse().ok()?))
 }
 
 /// A count of zero means no limit. The first day of a warm-up can be as slow, but allows more than a few messages.
