@@ -52,7 +52,10 @@ pub(super) fn is_always_analyzed(path: &str) -> bool {
 
 /// Warns if a change leaves the directories of some nodes unchecked.
 pub(crate) fn omitted_nodes(before: &Site, after: &Site) -> Option<FileDiagnostic> {
-    let file = omitted_file(after).filter(|_| omitted_file(before).is_none())?;
+    let file = omitted_file(after)?;
+    if omitted_file(before).is_some() {
+        return None;
+    }
     let message =
         "there are too many node directories, so this one and later ones were not checked";
     let diagnostic = Diagnostic::warning(Span::default(), Code::TooLarge, message);
@@ -85,20 +88,29 @@ fn programs(site: &Site) -> impl Iterator<Item = &Configuration> {
 
 /// A file in the first directory that is not evaluated as a node's because there are too many.
 fn omitted_file(site: &Site) -> Option<&str> {
-    let prefix = format!("{}/", programs(site).find_map(|it| it.nodes().first_omitted())?);
+    let prefix =
+        format!("{}/", programs(site).find_map(|program| program.nodes().first_omitted())?);
     site.configuration().files().map(|(path, _)| path).find(|path| path.starts_with(&prefix))
 }
 
 /// A place where a node reads text that a limit keeps from the checks.
 fn first_unchecked(site: &Site) -> Option<(&str, Span)> {
     let large = site.files.iter().find(|(path, analysis)| {
-        analysis.diagnostics.iter().any(|it| it.code == Code::TooLarge) && site.is_read(path)
+        analysis.diagnostics.iter().any(|diagnostic| diagnostic.code == Code::TooLarge)
+            && site.is_read(path)
     });
-    let file = large.map(|(path, _)| path.as_str()).or_else(|| omitted_file(site));
-    file.map(|file| (file, Span::default())).or_else(|| {
-        let gap = programs(site).flat_map(|it| it.gaps()).find(|it| it.cause == GapCause::Limit)?;
-        Some(gap.include.map_or((gap.path, Span::default()), |it| (it.file, it.span)))
-    })
+    if let Some((path, _)) = large {
+        return Some((path, Span::default()));
+    }
+    if let Some(path) = omitted_file(site) {
+        return Some((path, Span::default()));
+    }
+    let gap =
+        programs(site).flat_map(Configuration::gaps).find(|gap| gap.cause == GapCause::Limit)?;
+    match gap.include {
+        Some(include) => Some((include.file, include.span)),
+        None => Some((gap.path, Span::default())),
+    }
 }
 
 #[cfg(test)]

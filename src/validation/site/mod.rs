@@ -32,6 +32,7 @@ pub use risks::smtp_listeners;
 
 use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile};
+use ecconfigd_momentum::answers::Product;
 
 use self::limits::{MAX_ANALYZED_BYTES, is_always_analyzed, skipped};
 use super::{FileAnalysis, Format, KeyFileSummary};
@@ -42,16 +43,10 @@ pub trait Files {
     fn paths(&self) -> Vec<String>;
 
     /// The result of [`super::analyze`] for this file. Implementations may cache it.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>>;
 
     /// The result of [`KeyFileSummary::of_secret`] for this `.age` file, or `None` if its plaintext is not available.
     /// It is only called for the secrets that the configuration uses as keys or certificates.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     fn secret_key_file(&self, _path: &str) -> io::Result<Option<KeyFileSummary>> {
         Ok(None)
     }
@@ -94,9 +89,6 @@ impl Default for Site {
 
 impl Site {
     /// Analyzes the files. An included file is treated as configuration regardless of its name.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn read(files: &dyn Files) -> io::Result<Self> {
         let known = files.nodes();
         Self::read_with(files, &known, known.is_empty(), Format::of)?.with_key_files(files)
@@ -104,17 +96,11 @@ impl Site {
 
     /// Like [`Self::read`], for validation with nodes that certainly exist. Unlike with [`Files::nodes`], the files are
     /// also checked for a node without a directory.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn read_with_nodes(files: &dyn Files, nodes: &[NodeProfile]) -> io::Result<Self> {
         Self::read_with(files, nodes, true, Format::of)?.with_key_files(files)
     }
 
     /// Analyzes only the files that some node reads as configuration. This is enough for everything but validation.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn read_configuration(files: &dyn Files) -> io::Result<Self> {
         let known = files.nodes();
         Self::read_with(files, &known, known.is_empty(), |_| None)
@@ -122,9 +108,6 @@ impl Site {
 
     /// The site for `files`, which differ from those of this one only in the content of the `edited` paths. Both share
     /// their merged trees. Returns `None` if those would differ, so that the site has to be read anew.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn with_edits(&self, files: &dyn Files, edited: &[String]) -> io::Result<Option<Self>> {
         // Beyond the limit, the size of one file decides which others are skipped.
         if self.analyzed_bytes > MAX_ANALYZED_BYTES
@@ -154,24 +137,25 @@ impl Site {
     /// Whether both have the same input for the checks across files: the merged trees, the keys, and the names in the
     /// scripts. `changed` has at least the files that differ.
     pub(crate) fn has_same_references(&self, other: &Self, changed: &[&str]) -> bool {
-        let has_same_names = |path: &&str| {
-            let versions = self.files.get(*path).zip(other.files.get(*path));
-            versions.is_some_and(|(one, another)| one.script == another.script)
+        let has_same_names = |path: &&str| match (self.files.get(*path), other.files.get(*path)) {
+            (Some(own), Some(theirs)) => own.script == theirs.script,
+            _ => false,
         };
         Arc::ptr_eq(&self.configurations, &other.configurations)
             && self.key_files == other.key_files
             && changed.iter().all(has_same_names)
     }
 
-    /// `format` selects the files to analyze even if no node reads them.
+    /// `has_others` adds a node without a directory.
+    /// `checked_format` selects the files to analyze even if no node reads them.
     fn read_with(
         files: &dyn Files,
         known: &[NodeProfile],
         has_others: bool,
-        format: fn(&str) -> Option<Format>,
+        checked_format: fn(&str) -> Option<Format>,
     ) -> io::Result<Self> {
         let paths = files.paths();
-        let checked = paths.iter().filter_map(|path| Some((path.clone(), format(path)?)));
+        let checked = paths.iter().filter_map(|path| Some((path.clone(), checked_format(path)?)));
         let checked: Vec<_> = checked.collect();
         let mut size = 0;
         let mut analyze = |path: &str, format| {
@@ -183,12 +167,20 @@ impl Site {
         let mut analyses = BTreeMap::new();
         let mut failure = None;
         let mut load = |path: &str| {
-            let own = Format::of(path);
-            let format =
-                own.filter(|&it| it == Format::MsgcServer).unwrap_or(Format::Configuration);
-            let analysis = analyze(path, format).map_err(|error| failure = Some(error)).ok()?;
+            let format_by_name = Format::of(path);
+            let format = match format_by_name {
+                Some(Format::MsgcServer) => Format::MsgcServer,
+                _ => Format::Configuration,
+            };
+            let analysis = match analyze(path, format) {
+                Ok(analysis) => analysis,
+                Err(error) => {
+                    failure = Some(error);
+                    return None;
+                }
+            };
             // Including the settings must not turn off their validation.
-            if own != Some(Format::Settings) {
+            if format_by_name != Some(Format::Settings) {
                 analyses.insert(path.to_owned(), Arc::clone(&analysis));
             }
             Some(Arc::clone(&analysis.source))
@@ -196,7 +188,10 @@ impl Site {
         let is_searched = |directory: &str| files.is_searched(directory);
         let configurations =
             Configurations::read(paths, known, has_others, &is_searched, &mut load);
-        failure.map_or(Ok(()), Err)?;
+        if let Some(error) = failure {
+            return Err(error);
+        }
+
         // These come last, so that they cannot use up the budget of the files that nodes read.
         let mut unread = Vec::new();
         for (path, format) in checked {
@@ -244,6 +239,13 @@ impl Site {
         &self.configurations.manager
     }
 
+    fn configuration_of(&self, product: Product) -> &Configuration {
+        match product {
+            Product::MailServer => self.configuration(),
+            Product::Manager => self.manager_configuration(),
+        }
+    }
+
     /// Whether the content of this file matters to the checks. For all other files, only the path does.
     pub fn is_analyzed(&self, path: &str) -> bool {
         self.files.contains_key(path)
@@ -257,9 +259,13 @@ impl Site {
 
     /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
-        let files = self.files.keys().map(|path| 64 + path.len());
-        let key_files =
-            self.key_files.keys().map(|path| 64 + path.len() + size_of::<KeyFileSummary>());
+        /// An estimate for an entry of a map, without the text of its key.
+        const ENTRY_OVERHEAD: usize = 64;
+        let files = self.files.keys().map(|path| ENTRY_OVERHEAD + path.len());
+        let key_files = self
+            .key_files
+            .keys()
+            .map(|path| ENTRY_OVERHEAD + path.len() + size_of::<KeyFileSummary>());
         files.chain(key_files).sum::<usize>()
             + self.analyzed_bytes
             + self.configuration().size()

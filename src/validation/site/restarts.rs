@@ -47,15 +47,13 @@ pub fn restarts(before: &Site, after: &Site) -> Vec<RestartNeeded> {
 
 /// Like [`restarts`], for one of the two programs.
 pub fn restarts_of(product: Product, before: &Site, after: &Site) -> Vec<RestartNeeded> {
-    let [old, new] = [before, after].map(match product {
-        Product::MailServer => Site::configuration,
-        Product::Manager => Site::manager_configuration,
-    });
+    let old = before.configuration_of(product);
+    let new = after.configuration_of(product);
     let pairs = node_pairs(old, new);
     let old_revision = Revision::new(old, new);
     let new_revision = Revision::new(new, old);
     let mut needed = BTreeSet::new();
-    changed_bindings([&old_revision, &new_revision], &pairs, &mut needed);
+    changed_bindings(&old_revision, &new_revision, &pairs, &mut needed);
     for direction in Direction::both(&old_revision, &new_revision, &pairs) {
         direction.find(&mut needed);
     }
@@ -85,17 +83,17 @@ pub(crate) fn changed_routes(before: &Site, after: &Site) -> Vec<RestartNeeded> 
 fn added_adaptive_module(
     old: &Configuration,
     new: &Configuration,
-    pairs: &BTreeSet<[NodeId; 2]>,
+    pairs: &BTreeSet<NodePair>,
 ) -> Option<RestartNeeded> {
     let has = |configuration: &Configuration, scope, node| {
         configuration.root().children_in(scope).any(|stanza| stanza.nodes().contains(node))
     };
     let module = new.root().children_in(OptionScope::Adaptive).next()?;
     let location = module.openings().next()?.location;
-    let is_added = |&[old_node, new_node]: &[NodeId; 2]| {
-        has(new, OptionScope::Adaptive, new_node)
-            && has(new, OptionScope::Eventloop, new_node)
-            && !has(old, OptionScope::Adaptive, old_node)
+    let is_added = |pair: &NodePair| {
+        has(new, OptionScope::Adaptive, pair.new)
+            && has(new, OptionScope::Eventloop, pair.new)
+            && !has(old, OptionScope::Adaptive, pair.old)
     };
     pairs.iter().any(is_added).then(|| RestartNeeded::at(module.name(), location, true))
 }
@@ -123,19 +121,41 @@ pub fn may_need_restart(before: &FileAnalysis, after: &FileAnalysis) -> bool {
 
 /// One node for each distinct pair of an old and a new profile. An assumed node that only one revision has is compared
 /// with the node without a directory.
-fn node_pairs(old: &Configuration, new: &Configuration) -> BTreeSet<[NodeId; 2]> {
-    let [old, new] = [old, new].map(|configuration| {
-        let groups =
-            configuration.groups().iter().filter_map(|group| Some((group, group.first()?)));
-        let nodes = groups.flat_map(|(group, first)| group.iter().map(move |node| (node, first)));
-        BTreeMap::from_iter(nodes.map(|(node, first)| (&*configuration.nodes()[node].name, first)))
-    });
+fn node_pairs(old: &Configuration, new: &Configuration) -> BTreeSet<NodePair> {
+    let old = representatives(old);
+    let new = representatives(new);
     let find =
         |nodes: &BTreeMap<&str, NodeId>, name: &str| nodes.get(name).or(nodes.get("")).copied();
     old.keys()
         .chain(new.keys())
-        .filter_map(|name| Some([find(&old, name)?, find(&new, name)?]))
+        .filter_map(|name| Some(NodePair { old: find(&old, name)?, new: find(&new, name)? }))
         .collect()
+}
+
+/// Maps each node's name to the first node of its group, which reads the same files.
+fn representatives(configuration: &Configuration) -> BTreeMap<&str, NodeId> {
+    let mut by_name = BTreeMap::new();
+    for group in configuration.groups() {
+        let Some(first) = group.first() else { continue };
+        for node in group.iter() {
+            by_name.insert(configuration.nodes()[node].name.as_str(), first);
+        }
+    }
+    by_name
+}
+
+/// One node, as each revision numbers it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct NodePair {
+    old: NodeId,
+    new: NodeId,
+}
+
+/// A [`NodePair`] as a [`Direction`] sees it.
+#[derive(Clone, Copy)]
+struct DirectedPair {
+    this: NodeId,
+    other: NodeId,
 }
 
 /// One program's configuration before or after the change.
@@ -165,6 +185,11 @@ impl<'c> Revision<'c> {
         revision
     }
 
+    /// The nodes that have the counterpart of a stanza of the other revision.
+    fn nodes_with(&self, stanza: MergedStanza<'_>) -> &'c NodeSet {
+        self.configuration.stanza(stanza.key()).map_or(NodeSet::EMPTY, MergedStanza::nodes)
+    }
+
     /// Whether a statement of the other revision may only seem to be absent, because its file, or one that includes
     /// it, is unreadable in this one.
     fn may_conceal(&self, file: &str, node: NodeId) -> bool {
@@ -178,21 +203,17 @@ struct Direction<'r, 'c> {
     this: &'r Revision<'c>,
     other: &'r Revision<'c>,
     is_new: bool,
-    /// The nodes to compare, in `this` and in `other`.
-    pairs: Vec<[NodeId; 2]>,
+    pairs: Vec<DirectedPair>,
 }
 
 impl<'r, 's> Direction<'r, 's> {
-    /// From the new revision to the old one, and back. Each pair has an old node and a new one.
-    fn both(
-        old: &'r Revision<'s>,
-        new: &'r Revision<'s>,
-        pairs: &BTreeSet<[NodeId; 2]>,
-    ) -> [Self; 2] {
-        let reversed = pairs.iter().map(|&[old_node, new_node]| [new_node, old_node]);
+    /// From the new revision to the old one, and back.
+    fn both(old: &'r Revision<'s>, new: &'r Revision<'s>, pairs: &BTreeSet<NodePair>) -> [Self; 2] {
+        let from_new = pairs.iter().map(|pair| DirectedPair { this: pair.new, other: pair.old });
+        let from_old = pairs.iter().map(|pair| DirectedPair { this: pair.old, other: pair.new });
         [
-            Self { this: new, other: old, is_new: true, pairs: reversed.collect() },
-            Self { this: old, other: new, is_new: false, pairs: pairs.iter().copied().collect() },
+            Self { this: new, other: old, is_new: true, pairs: from_new.collect() },
+            Self { this: old, other: new, is_new: false, pairs: from_old.collect() },
         ]
     }
 
@@ -208,12 +229,15 @@ impl<'r, 's> Direction<'r, 's> {
             });
             if is_whole {
                 whole.insert(stanza.key());
-                self.lone_stanza(stanza)
-                    .into_iter()
-                    .for_each(|location| report(stanza.name(), location));
+                if let Some(location) = self.lone_stanza(stanza) {
+                    report(stanza.name(), location);
+                }
             }
-            let options = stanza.options().filter(|_| !is_binding_or_group(stanza));
-            for option in options {
+            // `changed_bindings` compares their options.
+            if is_binding_or_group(stanza) {
+                continue;
+            }
+            for option in stanza.options() {
                 let is_static = is_whole || needs_restart(option.specs(), stanza);
                 let is_in_static_file =
                     |setting: &Setting<'_>| is_read_only_at_start(setting.location().file);
@@ -235,13 +259,9 @@ impl<'r, 's> Direction<'r, 's> {
             return None;
         }
         let location = stanza.openings().next()?.location;
-        let others = self
-            .other
-            .configuration
-            .stanza(stanza.key())
-            .map_or(NodeSet::EMPTY, MergedStanza::nodes);
-        let is_lone = |&[own, other]: &[NodeId; 2]| {
-            stanza.nodes().contains(own)
+        let others = self.other.nodes_with(stanza);
+        let is_lone = |&DirectedPair { this, other }: &DirectedPair| {
+            stanza.nodes().contains(this)
                 && !others.contains(other)
                 && !self.other.may_conceal(location.file, other)
         };
@@ -252,48 +272,55 @@ impl<'r, 's> Direction<'r, 's> {
     fn changes<'c>(&self, option: MergedOption<'c>) -> Vec<Setting<'c>> {
         let stanza = option.stanza();
         let counterpart = self.other.configuration.option(option.key());
-        let binding = stanza.ancestors().find(|it| it.scope() == Some(OptionScope::Binding));
-        let with_binding = binding.map(|binding| {
-            self.other
-                .configuration
-                .stanza(binding.key())
-                .map_or(NodeSet::EMPTY, MergedStanza::nodes)
-        });
-        let is_inherited =
-            |name: &str| stanza.ancestors().skip(1).any(|it| it.option(name).is_some());
-        let default =
-            option.spec().filter(|spec| !spec.default.is_empty() && !is_inherited(spec.name));
-        let default = default.map(|spec| normalize(spec.name, spec.default));
+        let binding = stanza.ancestors().find(|outer| outer.scope() == Some(OptionScope::Binding));
+        let with_binding = binding.map(|binding| self.other.nodes_with(binding));
+        let default = applicable_default(option);
+
         // The nodes of the other revision that have each value.
         let mut values: BTreeMap<String, NodeSet> = BTreeMap::new();
         let winners = counterpart.map(MergedOption::winners).unwrap_or_default();
         for (setting, nodes) in &winners {
             *values.entry(setting.normalized()).or_default() |= nodes;
         }
-        let is_changed = |(setting, nodes): &(Setting<'_>, NodeSet)| {
+
+        let mut changed = Vec::new();
+        for (setting, nodes) in option.winners() {
             let value = setting.normalized();
             let same = values.get(&value).unwrap_or(NodeSet::EMPTY);
             if same == self.other.configuration.nodes().all() {
-                return false;
+                continue;
             }
-            let mut differing = self
-                .pairs
-                .iter()
-                .filter(|&&[own, other]| nodes.contains(own) && !same.contains(other));
-            differing.any(|&[own, other]| {
-                let is_change = match counterpart.and_then(|it| it.winner(other)) {
+            for &DirectedPair { this, other } in &self.pairs {
+                if !nodes.contains(this) || same.contains(other) {
+                    continue;
+                }
+                let is_change = match counterpart.and_then(|option| option.winner(other)) {
                     // A changed value is reported once, at its new setting.
-                    Some(old) => self.is_new && !self.this.may_conceal(old.location().file, own),
+                    Some(old) => self.is_new && !self.this.may_conceal(old.location().file, this),
+                    // Stating the default needs no restart, and neither does adding or removing a whole binding.
                     None => {
                         default.as_ref() != Some(&value)
-                            && with_binding.is_none_or(|it| it.contains(other))
+                            && with_binding.is_none_or(|nodes| nodes.contains(other))
                     }
                 };
-                is_change && !self.other.may_conceal(setting.location().file, other)
-            })
-        };
-        option.winners().into_iter().filter(is_changed).map(|(setting, _)| setting).collect()
+                if is_change && !self.other.may_conceal(setting.location().file, other) {
+                    changed.push(setting);
+                    break;
+                }
+            }
+        }
+        changed
     }
+}
+
+/// The option's normalized default, unless an enclosing stanza has a value that would apply instead.
+fn applicable_default(option: MergedOption<'_>) -> Option<String> {
+    let spec = option.spec()?;
+    let mut enclosing = option.stanza().ancestors().skip(1);
+    if spec.default.is_empty() || enclosing.any(|stanza| stanza.option(spec.name).is_some()) {
+        return None;
+    }
+    Some(normalize(spec.name, spec.default))
 }
 
 fn is_binding_or_group(stanza: MergedStanza<'_>) -> bool {
@@ -303,51 +330,71 @@ fn is_binding_or_group(stanza: MergedStanza<'_>) -> bool {
 /// Adds the options of bindings and groups. They are compared for each binding, because it can move to another group,
 /// and a statement can move between it and its group.
 fn changed_bindings(
-    [old, new]: [&Revision<'_>; 2],
-    pairs: &BTreeSet<[NodeId; 2]>,
+    old: &Revision<'_>,
+    new: &Revision<'_>,
+    pairs: &BTreeSet<NodePair>,
     needed: &mut BTreeSet<RestartNeeded>,
 ) {
-    let stanzas = [old, new].into_iter().flat_map(|it| it.configuration.stanzas());
-    let options = stanzas.filter(|it| is_binding_or_group(*it)).flat_map(MergedStanza::options);
-    let options = options.filter(|it| needs_restart(it.specs(), it.stanza()));
-    for name in BTreeSet::from_iter(options.map(|it| it.name().to_ascii_lowercase())) {
-        let [before, after] = [old, new].map(|it| values_by_binding(it.configuration, &name));
-        for (binding, after) in &after {
-            let Some(before) = before.get(binding) else { continue };
-            let mut by_value: BTreeMap<&str, NodeSet> = BTreeMap::new();
-            before.iter().for_each(|it| *by_value.entry(&it.value).or_default() |= &it.nodes);
-            for now in after {
-                let same = by_value.get(&*now.value).unwrap_or(NodeSet::EMPTY);
-                if same == old.configuration.nodes().all() {
-                    continue;
-                }
-                let differs =
-                    |it: &&[NodeId; 2]| now.nodes.contains(it[1]) && !same.contains(it[0]);
-                for &[old_node, new_node] in pairs.iter().filter(differs) {
-                    let Some(was) = before.iter().find(|it| it.nodes.contains(old_node)) else {
-                        continue;
-                    };
-                    let is_concealed = |it: &BindingValue<'_>, other: &Revision<'_>, node| {
-                        it.setting.is_some_and(|it| other.may_conceal(it.location().file, node))
-                    };
-                    // The more specific statement is the one that starts or stops applying.
-                    let is_new = now.rank <= was.rank;
-                    if let Some(setting) = if is_new { now.setting } else { was.setting }
-                        && is_binding_or_group(setting.stanza())
-                        && !is_concealed(was, new, new_node)
-                        && !is_concealed(now, old, old_node)
-                    {
-                        needed.insert(RestartNeeded::at(
-                            setting.name(),
-                            setting.location(),
-                            is_new,
-                        ));
-                    }
-                }
+    let stanzas = old.configuration.stanzas().chain(new.configuration.stanzas());
+    let options: BTreeSet<String> = stanzas
+        .filter(|stanza| is_binding_or_group(*stanza))
+        .flat_map(MergedStanza::options)
+        .filter(|option| needs_restart(option.specs(), option.stanza()))
+        .map(|option| option.name().to_ascii_lowercase())
+        .collect();
+
+    for option in options {
+        let old_bindings = values_by_binding(old.configuration, &option);
+        for (binding, new_values) in values_by_binding(new.configuration, &option) {
+            // A reload can add a binding.
+            let Some(old_values) = old_bindings.get(binding) else { continue };
+            compare_binding(old, old_values, new, &new_values, pairs, needed);
+        }
+    }
+}
+
+/// Adds the statements that change one option of one binding on any node.
+fn compare_binding(
+    old: &Revision<'_>,
+    old_values: &[BindingValue<'_>],
+    new: &Revision<'_>,
+    new_values: &[BindingValue<'_>],
+    pairs: &BTreeSet<NodePair>,
+    needed: &mut BTreeSet<RestartNeeded>,
+) {
+    let mut old_nodes_by_value: BTreeMap<&str, NodeSet> = BTreeMap::new();
+    for was in old_values {
+        *old_nodes_by_value.entry(&was.value).or_default() |= &was.nodes;
+    }
+
+    for now in new_values {
+        let same = old_nodes_by_value.get(&*now.value).unwrap_or(NodeSet::EMPTY);
+        if same == old.configuration.nodes().all() {
+            continue;
+        }
+        for pair in pairs {
+            if !now.nodes.contains(pair.new) || same.contains(pair.old) {
+                continue;
+            }
+            let Some(was) = old_values.iter().find(|was| was.nodes.contains(pair.old)) else {
+                continue;
+            };
+            // The more specific statement is the one that starts or stops applying.
+            let is_new = now.rank <= was.rank;
+            let cause = if is_new { now } else { was };
+            if let Some(setting) = cause.setting
+                && is_binding_or_group(setting.stanza())
+                && !was.may_be_concealed(new, pair.new)
+                && !now.may_be_concealed(old, pair.old)
+            {
+                needed.insert(RestartNeeded::at(setting.name(), setting.location(), is_new));
             }
         }
     }
 }
+
+/// The rank of a value that neither the binding nor its group sets.
+const OUTER_RANK: usize = 2;
 
 /// The value of an option for one binding on some nodes.
 struct BindingValue<'c> {
@@ -355,44 +402,70 @@ struct BindingValue<'c> {
     value: String,
     /// `None` for the default.
     setting: Option<Setting<'c>>,
-    /// 0 for the binding's own value, 1 for its group's, and 2 for any other.
+    /// 0 for the binding's own value, 1 for its group's, and otherwise [`OUTER_RANK`].
     rank: usize,
     nodes: NodeSet,
+}
+
+impl BindingValue<'_> {
+    fn may_be_concealed(&self, other: &Revision<'_>, node: NodeId) -> bool {
+        self.setting.is_some_and(|setting| other.may_conceal(setting.location().file, node))
+    }
 }
 
 fn values_by_binding<'c>(
     configuration: &'c Configuration,
     option: &str,
 ) -> BTreeMap<&'c str, Vec<BindingValue<'c>>> {
-    let default = specs(option).iter().find(|it| it.scopes.contains(&OptionScope::Binding));
+    let default = specs(option).iter().find(|spec| spec.scopes.contains(&OptionScope::Binding));
     let default = normalize(option, default.map_or("", |spec| spec.default));
     let mut bindings: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let mut add = |name: &'c str, stanza: MergedStanza<'c>, mut rest: NodeSet| {
-        let values = bindings.entry(name).or_default();
-        for (depth, stanza) in stanza.ancestors().enumerate() {
-            let rank = if is_binding_or_group(stanza) { depth } else { 2 };
-            let found = stanza.option(option).filter(|_| !rest.is_empty());
-            for (setting, nodes) in found.into_iter().flat_map(MergedOption::winners) {
-                let value = setting.normalized();
-                let nodes = &nodes & &rest;
-                rest = &rest - &nodes;
-                values.push(BindingValue { value, setting: Some(setting), rank, nodes });
-            }
-        }
-        values.push(BindingValue { value: default.clone(), setting: None, rank: 2, nodes: rest });
-        values.retain(|it| !it.nodes.is_empty());
-    };
+
     // The binding `default` exists without a stanza.
     let mut implicit = configuration.nodes().all().clone();
-    for binding in configuration.stanzas().filter(|it| it.scope() == Some(OptionScope::Binding)) {
+    for binding in
+        configuration.stanzas().filter(|stanza| stanza.scope() == Some(OptionScope::Binding))
+    {
         let Some(name) = binding.argument() else { continue };
         if name == "default" {
             implicit = &implicit - binding.nodes();
         }
-        add(name, binding, binding.nodes().clone());
+        let values = bindings.entry(name).or_default();
+        add_values(values, binding, binding.nodes().clone(), option, &default);
     }
-    add("default", configuration.root(), implicit);
+    let values = bindings.entry("default").or_default();
+    add_values(values, configuration.root(), implicit, option, &default);
     bindings
+}
+
+/// Partitions the nodes in `rest` by the value that a binding sets or inherits.
+fn add_values<'c>(
+    values: &mut Vec<BindingValue<'c>>,
+    binding: MergedStanza<'c>,
+    mut rest: NodeSet,
+    option: &str,
+    default: &str,
+) {
+    for (depth, stanza) in binding.ancestors().enumerate() {
+        if rest.is_empty() {
+            break;
+        }
+        let Some(found) = stanza.option(option) else { continue };
+        let rank = if is_binding_or_group(stanza) { depth } else { OUTER_RANK };
+        for (setting, nodes) in found.winners() {
+            let value = setting.normalized();
+            let nodes = &nodes & &rest;
+            rest = &rest - &nodes;
+            values.push(BindingValue { value, setting: Some(setting), rank, nodes });
+        }
+    }
+    values.push(BindingValue {
+        value: default.to_owned(),
+        setting: None,
+        rank: OUTER_RANK,
+        nodes: rest,
+    });
+    values.retain(|value| !value.nodes.is_empty());
 }
 
 /// Whether changing this option or stanza in `parent` requires a restart.

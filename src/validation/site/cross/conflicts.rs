@@ -4,12 +4,12 @@
 use std::collections::HashMap;
 
 use ecconfigd_evaluate::options::OptionScope;
-use ecconfigd_evaluate::{MergedStanza, NodeSet, Setting, normalize};
+use ecconfigd_evaluate::{MergedOption, MergedStanza, NodeSet, Setting, normalize};
 use ecconfigd_momentum::config::Code;
 
 use super::survey::Survey;
 use super::{
-    Change, MAX_REPORTED, Problem, file_name, is_global, is_node_specific, shown, split_top,
+    Change, MAX_REPORTED, Problem, file_name, is_global, is_node_specific, shown, top_directory,
 };
 use crate::FileDiagnostic;
 
@@ -32,7 +32,8 @@ const VENDOR_FILES: [&str; 6] = [
 pub(super) fn check_groups(change: &Change<'_>) -> Vec<FileDiagnostic> {
     let report = |problem: Problem<'_, ()>| {
         let message = format!("Binding {:?} is in more than one group", shown(&problem.subject));
-        let help = "use the same Binding_Group wherever the binding appears, or rename one of the bindings";
+        let help = "use the same Binding_Group wherever the binding appears, or rename one of \
+                    the bindings";
         let help = change.after.help(&problem.nodes, help);
         problem.origin.warn(Code::ConflictingValue, &message, &help)
     };
@@ -47,7 +48,7 @@ fn in_two_groups<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, ()>> {
         let earlier = grouped.entry(name).or_default();
         let nodes = &*earlier & binding.nodes();
         *earlier |= binding.nodes();
-        let opening = binding.openings().find(|it| it.readers.intersects(&nodes))?;
+        let opening = binding.openings().find(|opening| opening.readers.intersects(&nodes))?;
         let origin = opening.location.into();
         Some(Problem { origin, subject: name.to_owned(), nodes, detail: () })
     };
@@ -55,9 +56,15 @@ fn in_two_groups<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, ()>> {
     bindings.filter_map(problem).take(MAX_CONFLICTS).collect()
 }
 
+/// Two values of one option, of which only the winner takes effect.
+struct Conflict<'s> {
+    winner: Setting<'s>,
+    loser: Setting<'s>,
+}
+
 pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
-    let report = |problem: Problem<'_, (Setting<'_>, Setting<'_>)>| {
-        let (winner, loser) = problem.detail;
+    let report = |problem: Problem<'_, Conflict<'_>>| {
+        let Conflict { winner, loser } = problem.detail;
         let place = match winner.stanza().parent() {
             Some(_) => format!(
                 " in {}",
@@ -81,32 +88,30 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
     change.introduced(conflicts).into_iter().take(MAX_REPORTED).map(report).collect()
 }
 
-fn conflicts<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, (Setting<'s>, Setting<'s>)>> {
+fn conflicts<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, Conflict<'s>>> {
     let mut problems = Vec::new();
     let mut work = 0;
-    for option in survey.configuration.options().filter(|it| it.settings().len() > 1) {
-        // Nodes usually each have their own setting, and read no other.
-        let mut seen = NodeSet::default();
-        let overlaps = option.settings().any(|setting| {
-            let overlaps = seen.intersects(setting.readers());
-            seen |= setting.readers();
-            overlaps
-        });
+    for option in survey.configuration.options().filter(|option| option.settings().len() > 1) {
         // An undocumented option may be one that can be repeated.
-        if !overlaps || option.spec().is_none() {
+        if !is_read_repeatedly(option) || option.spec().is_none() {
             continue;
         }
-        let values: Vec<_> = option.settings().map(|it| (it, it.normalized())).collect();
+        let values: Vec<_> =
+            option.settings().map(|setting| (setting, setting.normalized())).collect();
         for (winner, nodes) in option.winners() {
             let value = winner.normalized();
-            let losers = values.iter().filter(|(it, _)| it.readers().intersects(&nodes));
-            let losers = losers.filter(|(_, other)| *other != value).map(|&(it, _)| it);
             work += values.len();
             if work > MAX_WORK {
                 return problems;
             }
             let mut count = 0;
-            for loser in losers.filter(|it| it.location().file != winner.location().file) {
+            for &(loser, ref other_value) in &values {
+                let is_overridden = loser.readers().intersects(&nodes)
+                    && *other_value != value
+                    && loser.location().file != winner.location().file;
+                if !is_overridden {
+                    continue;
+                }
                 if work > MAX_WORK || problems.len() == MAX_CONFLICTS {
                     return problems;
                 }
@@ -117,7 +122,7 @@ fn conflicts<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, (Setting<'s>, Setting<'
                         origin: winner.location().into(),
                         subject: format!("{:?} {count}", option.key()),
                         nodes: &(&nodes & loser.readers()) & &survey.nodes,
-                        detail: (winner, loser),
+                        detail: Conflict { winner, loser },
                     });
                 }
             }
@@ -126,13 +131,25 @@ fn conflicts<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, (Setting<'s>, Setting<'
     problems
 }
 
+/// Whether any node reads several settings of the option. Nodes usually each have their own, and read no other.
+fn is_read_repeatedly(option: MergedOption<'_>) -> bool {
+    let mut seen = NodeSet::default();
+    for setting in option.settings() {
+        if seen.intersects(setting.readers()) {
+            return true;
+        }
+        seen |= setting.readers();
+    }
+    false
+}
+
 /// Whether the files are arranged so that one overrides the other.
 fn is_deliberate(winner: Setting<'_>, loser: Setting<'_>, work: &mut usize) -> bool {
     let new = winner.location().file;
     let old = loser.location().file;
     let stanza = winner.stanza();
     let is_more_specific =
-        split_top(new).0 != split_top(old).0 && (is_node_specific(new) || is_global(old));
+        top_directory(new) != top_directory(old) && (is_node_specific(new) || is_global(old));
     if is_more_specific || file_name(new).starts_with("local_changes") {
         return true;
     }
@@ -143,15 +160,20 @@ fn is_deliberate(winner: Setting<'_>, loser: Setting<'_>, work: &mut usize) -> b
     let restates_default = loser.option().spec().is_some_and(|spec| {
         stanza.parent().is_none() && normalize(spec.name, spec.default) == loser.normalized()
     });
+    if is_default || restates_default || file_name(new).contains("override") {
+        return true;
+    }
     // A stanza that includes a template can override what the template sets.
-    let mut is_template = || {
-        stanza.ancestors().any(|stanza| {
-            let mut opens =
-                |file| stanza.openings().inspect(|_| *work += 1).any(|it| it.location.file == file);
-            opens(new) && !opens(old)
-        })
-    };
-    is_default || restates_default || file_name(new).contains("override") || is_template()
+    stanza
+        .ancestors()
+        .any(|outer| is_opened_in(outer, new, work) && !is_opened_in(outer, old, work))
+}
+
+fn is_opened_in(stanza: MergedStanza<'_>, file: &str, work: &mut usize) -> bool {
+    stanza.openings().any(|opening| {
+        *work += 1;
+        opening.location.file == file
+    })
 }
 
 fn is_sites_own(stanza: MergedStanza<'_>) -> bool {

@@ -7,8 +7,11 @@ use ecconfigd_evaluate::{Gap, GapCause, NodeSet};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::{Code, Severity};
 
+use super::needed::ADD_IT;
 use super::survey::Survey;
-use super::{Change, MAX_REPORTED, MAX_SUGGESTIONS, Origin, Problem, file_name, split_top};
+use super::{
+    Change, MAX_REPORTED, MAX_SUGGESTIONS, Origin, Problem, below_top, file_name, top_directory,
+};
 use crate::{FileDiagnostic, Format};
 
 /// Maximum number of includes that cannot be followed that are compared between revisions.
@@ -38,13 +41,11 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
 /// Reports the main files whose removal leaves nodes without one.
 fn lost_main_files(change: &Change<'_>) -> Vec<FileDiagnostic> {
     let after = &change.after;
-    let (old, new) = if after.is_manager {
-        (change.old_site.manager_configuration(), after.configuration)
-    } else {
-        (change.old_site.configuration(), after.configuration)
-    };
+    let old = change.old_site.configuration_of(after.product);
+    let new = after.configuration;
     let is_any_left = new.nodes().all().iter().any(|node| new.main_file(node).is_some());
-    if after.is_manager && is_any_left {
+    // Only one node runs the cluster manager, and it could be one that still has a main file.
+    if after.is_manager() && is_any_left {
         return Vec::new();
     }
     let mut lost = BTreeMap::<_, NodeSet>::new();
@@ -63,26 +64,31 @@ fn lost_main_files(change: &Change<'_>) -> Vec<FileDiagnostic> {
             lost.entry(file).or_default().insert(node);
         }
     }
-    let program = if after.is_manager { "cluster manager" } else { "mail server" };
-    let report = |(file, nodes): (&str, NodeSet)| {
+    let program = if after.is_manager() { "cluster manager" } else { "mail server" };
+    let mut found = Vec::new();
+    for (file, nodes) in lost.into_iter().take(MAX_REPORTED) {
         // Nodes without a directory may not exist.
-        let is_certain = !is_any_left || nodes.iter().any(|it| !old.nodes()[it].name.is_empty());
+        let is_certain =
+            !is_any_left || nodes.iter().any(|node| !old.nodes()[node].name.is_empty());
         let severity = if is_certain { Severity::Error } else { Severity::Warning };
         let mut message = format!("the {program} cannot start without {file}");
         if is_any_left {
             message += &format!(" on {}", old.nodes().describe(&nodes));
         }
         let help = format!("restore the file, which must be named {}", file_name(file));
-        Origin::whole(file).report(severity, Code::MissingMainFile, &message, &help)
-    };
-    lost.into_iter().take(MAX_REPORTED).map(report).collect()
+        found.push(Origin::whole(file).report(severity, Code::MissingMainFile, &message, &help));
+    }
+    found
 }
 
 fn unfollowed(change: &Change<'_>) -> Vec<FileDiagnostic> {
     let after = &change.after;
     let is_local =
         |gap: &Gap<'_>| gap.cause == GapCause::Missing && change.policy.is_node_local(gap.path);
-    let report = |(index, problem): (usize, Problem<'_, Gap<'_>>)| {
+    let problems = change.introduced(gaps).into_iter().filter(|problem| !is_local(&problem.detail));
+
+    let mut found = Vec::new();
+    for problem in problems.take(MAX_REPORTED) {
         let (code, message, help) = match problem.detail.cause {
             GapCause::Cycle => (
                 Code::IncludeCycle,
@@ -91,27 +97,25 @@ fn unfollowed(change: &Change<'_>) -> Vec<FileDiagnostic> {
             ),
             GapCause::Limit => (
                 Code::TooLarge,
-                "included files are too many, too large or too deeply nested, so parts of the configuration were not checked",
+                "included files are too many, too large or too deeply nested, so parts of the \
+                 configuration were not checked",
                 "include fewer files, or include them in fewer stanzas".to_owned(),
             ),
-            _ => {
-                let path = (index < MAX_SUGGESTIONS).then_some(problem.detail.path);
-                (Code::MissingInclude, NOT_FOUND, include_help(after, path))
+            _ if found.len() < MAX_SUGGESTIONS => {
+                (Code::MissingInclude, NOT_FOUND, include_help(after, problem.detail.path))
             }
+            _ => (Code::MissingInclude, NOT_FOUND, ADD_IT.to_owned()),
         };
-        problem.origin.warn(code, message, &after.help(&problem.nodes, &help))
-    };
-    let problems = change.introduced(gaps).into_iter().filter(|it| !is_local(&it.detail));
-    problems.take(MAX_REPORTED).enumerate().map(report).collect()
+        found.push(problem.origin.warn(code, message, &after.help(&problem.nodes, &help)));
+    }
+    found
 }
 
-fn include_help(survey: &Survey<'_>, path: Option<&str>) -> String {
-    let name = path.map(file_name);
-    match name.and_then(|name| similar(name, survey.file_names())) {
-        Some(other) if Some(other) != name => format!("did you mean {other:?}?"),
-        _ => "add the file or fix the path, or add the path to `node_local` in global/ecconfigd.conf if the file \
-              exists only on the nodes"
-            .to_owned(),
+fn include_help(survey: &Survey<'_>, path: &str) -> String {
+    let name = file_name(path);
+    match similar(name, survey.file_names()) {
+        Some(other) if other != name => format!("did you mean {other:?}?"),
+        _ => ADD_IT.to_owned(),
     }
 }
 
@@ -145,7 +149,7 @@ fn lost_node_files(change: &Change<'_>) -> Vec<FileDiagnostic> {
     let after = &change.after;
     let old = change.old_site.configuration();
     let new = after.configuration;
-    if after.is_manager {
+    if after.is_manager() {
         return Vec::new();
     }
     let names = old.nodes().all().iter().map(|node| old.nodes()[node].name.as_str());
@@ -153,22 +157,26 @@ fn lost_node_files(change: &Change<'_>) -> Vec<FileDiagnostic> {
     let vanished: HashSet<_> =
         vanished.filter(|name| !after.below(&format!("{name}/")).is_empty()).collect();
     let removed = old.files().filter(|(path, readers)| {
-        !readers.is_empty() && vanished.contains(split_top(path).0) && !after.has(path)
+        !readers.is_empty() && vanished.contains(top_directory(path)) && !after.has(path)
     });
-    let report = |(path, _): (&str, _)| {
-        let (node, name) = split_top(path);
-        let is_shared = [GLOBAL, "default"].iter().any(|top| after.has(&format!("{top}/{name}")));
-        if is_shared || change.policy.is_node_local(name) {
-            return None;
-        }
-        let others = after.named(file_name(name)).iter().filter(|it| split_top(it).1 == name);
-        let (other, reader) =
-            others.filter_map(|&it| Some((it, new.readers(it).first()?))).next()?;
-        let include = new.reads(reader).find(|read| read.path == other)?.include?;
-        let help = format!("this affects {node}; restore {path}, or remove the node's directory");
-        Some(Origin::from(include).warn(Code::MissingInclude, NOT_FOUND, &help))
-    };
-    removed.take(MAX_SUGGESTIONS).filter_map(report).collect()
+    removed.take(MAX_SUGGESTIONS).filter_map(|(path, _)| lost_node_file(change, path)).collect()
+}
+
+/// Warns at the include through which another node reads its own version of the removed file.
+fn lost_node_file(change: &Change<'_>, path: &str) -> Option<FileDiagnostic> {
+    let after = &change.after;
+    let new = after.configuration;
+    let node = top_directory(path);
+    let name = below_top(path);
+    let is_shared = [GLOBAL, "default"].iter().any(|top| after.has(&format!("{top}/{name}")));
+    if is_shared || change.policy.is_node_local(name) {
+        return None;
+    }
+    let mut others = after.named(file_name(name)).iter().filter(|other| below_top(other) == name);
+    let (other, reader) = others.find_map(|&other| Some((other, new.readers(other).first()?)))?;
+    let include = new.reads(reader).find(|read| read.path == other)?.include?;
+    let help = format!("this affects {node}; restore {path}, or remove the node's directory");
+    Some(Origin::from(include).warn(Code::MissingInclude, NOT_FOUND, &help))
 }
 
 /// The files that are only read because they are in an included directory, and do not look like configuration.
@@ -182,35 +190,40 @@ fn strays<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, &'static str>> {
 }
 
 fn stray_kind(path: &str) -> Option<&'static str> {
+    use Format::{Json, Lua, Pem, Sieve, Xml};
     let name = file_name(path).to_ascii_lowercase();
-    let is_copy_word = |word: &str| {
-        let word = word.trim_end_matches(|c: char| c.is_ascii_digit());
-        COPY_WORDS.split(' ').any(|it| it == word)
-    };
-    let stem = name.strip_suffix(".conf");
-    let is_copy = match stem.map(|stem| (stem, "")).or_else(|| name.rsplit_once(".conf")) {
+    if is_copy(&name) {
+        return Some("backup or editor file");
+    }
+    let is_other_format = name.starts_with("readme")
+        || name.ends_with(".md")
+        || matches!(Format::of(path), Some(Lua | Sieve | Json | Xml | Pem));
+    is_other_format.then_some("file of another format")
+}
+
+/// Whether a file name, in lower case, looks like that of a backup.
+fn is_copy(name: &str) -> bool {
+    match name.rsplit_once(".conf") {
         // `old.conf` and `backup.conf` may well be about old domains or a backup MX.
         Some((stem, "")) => {
             // Compares text: these are the names that file managers give to copies.
-            stem.rsplit_once('.').is_some_and(|(_, it)| ["bak", "old", "orig"].contains(&it))
+            matches!(stem.rsplit_once('.'), Some((_, "bak" | "old" | "orig")))
                 || stem.ends_with(" copy")
                 || stem.ends_with(')')
                 || stem.starts_with("copy of ")
         }
+        // Such as `a.conf.1`, but not `a.config`.
         Some((_, ending)) if !ending.starts_with(|c: char| c.is_ascii_alphabetic()) => true,
         _ => {
             name.ends_with(['~', '#'])
-                || name.rsplit_once('.').is_some_and(|(_, it)| it.split('-').any(is_copy_word))
+                || name
+                    .rsplit_once('.')
+                    .is_some_and(|(_, extension)| extension.split('-').any(is_copy_word))
         }
-    };
-    let is_other = name.starts_with("readme")
-        || name.ends_with(".md")
-        || Format::of(path).is_some_and(|it| {
-            matches!(it, Format::Lua | Format::Sieve | Format::Json | Format::Xml | Format::Pem)
-        });
-    match (is_copy, is_other) {
-        (true, _) => Some("backup or editor file"),
-        (_, true) => Some("file of another format"),
-        _ => None,
     }
+}
+
+fn is_copy_word(word: &str) -> bool {
+    let word = word.trim_end_matches(|c: char| c.is_ascii_digit());
+    COPY_WORDS.split(' ').any(|known| known == word)
 }

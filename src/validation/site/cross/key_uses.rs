@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_evaluate::{MergedOption, MergedStanza, NodeSet, Setting};
-use ecconfigd_momentum::include_path::WORKING_COPY;
+use ecconfigd_momentum::answers::Product;
 
+use super::in_working_copy;
 use super::keys::{self, SigningKey};
 use super::survey::Survey;
 use crate::Site;
@@ -43,7 +44,8 @@ pub(crate) struct KeyUse<'s> {
 
 /// The uses of files that are in the repository.
 pub(crate) fn key_uses(site: &Site) -> Vec<KeyUse<'_>> {
-    let mut collector = Collector { survey: Survey::empty(site, false), uses: Vec::new() };
+    let mut collector =
+        Collector { survey: Survey::empty(site, Product::MailServer), uses: Vec::new() };
     for option in site.configuration().options() {
         collector.tls_option(option);
     }
@@ -96,22 +98,13 @@ impl<'s> Collector<'s> {
 
     /// The files that a module's path with `%{d}` names for the domains that have no stanza in it.
     fn keys_of_other_domains(&mut self, module: MergedStanza<'s>, path: &str) -> Vec<&'s str> {
-        let template = path.strip_prefix(WORKING_COPY).and_then(|path| path.strip_prefix('/'));
-        let Some(template) = template else { return Vec::new() };
+        let Some(template) = in_working_copy(path) else { return Vec::new() };
         let Some((prefix, suffix)) = template.split_once("%{d}") else { return Vec::new() };
         let candidates = self.survey.below(prefix).to_vec();
         if !self.survey.spend(candidates.len()) {
             return Vec::new();
         }
-        // The domain can appear repeatedly, as in `%{d}/%{d}.key`.
-        let separator = suffix.split("%{d}").next().unwrap_or_default();
-        let domain_of = |file: &'s str| {
-            let rest = &file[prefix.len()..];
-            let last = rest.strip_suffix(separator);
-            let first = rest.split_once(separator).map(|(domain, _)| domain);
-            let mut domains = first.into_iter().chain(last);
-            domains.find(|domain| is_domain(domain) && template.replace("%{d}", domain) == file)
-        };
+        let domain_of = |file: &'s str| domain_in(file, template);
         let domains: BTreeSet<&str> = candidates.iter().copied().filter_map(domain_of).collect();
         // Beside `example.com.pem`, `example.com.pub.pem` is its public key rather than another domain's.
         let is_companion = |domain: &str| {
@@ -131,6 +124,20 @@ impl<'s> Collector<'s> {
             self.uses.push(found);
         }
     }
+}
+
+/// The domain for which a path with `%{d}` expands to `file`.
+fn domain_in<'f>(file: &'f str, template: &str) -> Option<&'f str> {
+    let mut literals = template.split("%{d}");
+    let rest = file.strip_prefix(literals.next()?)?;
+    // The domain can appear repeatedly, as in `%{d}/%{d}.key`, and can itself contain the text that follows it.
+    let separator = literals.next()?;
+    let shortest = rest.split_once(separator).map(|(domain, _)| domain);
+    let longest = rest.strip_suffix(separator);
+    [shortest, longest]
+        .into_iter()
+        .flatten()
+        .find(|domain| is_domain(domain) && template.replace("%{d}", domain) == file)
 }
 
 fn is_domain(text: &str) -> bool {

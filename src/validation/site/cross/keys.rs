@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use ecconfigd_evaluate::{MergedStanza, NodeSet, Setting, TreeKey};
 use ecconfigd_momentum::config::Code;
-use ecconfigd_momentum::include_path::WORKING_COPY;
 
-use super::survey::{FileUse, Survey};
-use super::{Change, MAX_REPORTED, Origin, shown};
+use super::survey::{FileRole, FileUse, Survey};
+use super::{Change, MAX_REPORTED, Origin, in_working_copy, shown};
 use crate::FileDiagnostic;
 
 /// The modules that sign with the file in their option `key`.
@@ -23,14 +22,17 @@ pub(super) fn survey<'s>(survey: &mut Survey<'s>, module: MergedStanza<'s>) {
     if !SIGNERS.iter().any(|name| module.is(name)) {
         return;
     }
-    let domains = module.children().filter(|it| DOMAIN_STANZAS.iter().any(|name| it.is(name)));
+    let domains =
+        module.children().filter(|child| DOMAIN_STANZAS.iter().any(|name| child.is(name)));
     let has_domains = module.children().next().is_some();
     for stanza in domains.chain([module]) {
         for (key, nodes) in inherited(survey, stanza, "key", stanza.nodes()) {
-            let Some((key, template)) = key.and_then(|it| Some((it, text(it)?))) else { continue };
+            let Some(key) = key else { continue };
+            let Some(template) = text(key) else { continue };
             for (selector, nodes) in inherited(survey, stanza, "selector", &nodes) {
                 let path = template.replace("%{s}", selector.and_then(text).unwrap_or("*"));
-                let file = FileUse::new(key.value().location().into(), "key", &path, &nodes);
+                let file =
+                    FileUse::new(key.value().location().into(), FileRole::Key, &path, &nodes);
                 if stanza != module {
                     one_domain(survey, file, key, stanza);
                     continue;
@@ -72,26 +74,29 @@ pub(super) fn has_stanza(module: MergedStanza<'_>, domain: &str) -> bool {
 pub(super) struct KeyTemplate<'s> {
     module: TreeKey,
     origin: Origin<'s>,
-    /// The parts of the path in the working copy before and after the domain.
-    around: (String, String),
+    /// The path in the working copy up to the domain.
+    prefix: String,
+    /// The path after the domain.
+    suffix: String,
     nodes: NodeSet,
 }
 
 /// Marks the keys that a path can expand to.
 fn any_domain<'s>(survey: &mut Survey<'s>, file: FileUse<'s>, module: Option<TreeKey>) {
     if !file.path.contains(['*', '%']) {
-        return survey.file(file);
+        return survey.follow_file(file);
     }
-    let path = file.path.strip_prefix(WORKING_COPY).and_then(|it| it.strip_prefix('/'));
-    let Some(path) = path else { return };
+    let Some(path) = in_working_copy(&file.path) else { return };
     survey.find_all(&path.replace("%{d}", "*"));
-    if let (Some(module), Some((prefix, suffix))) = (module, path.split_once("%{d}"))
-        && ![prefix, suffix].iter().any(|it| it.contains(['*', '%']))
+    if let Some(module) = module
+        && let Some((prefix, suffix)) = path.split_once("%{d}")
+        && ![prefix, suffix].iter().any(|part| part.contains(['*', '%']))
         && survey.key_templates.len() < MAX_TEMPLATES
     {
-        let around = (prefix.to_owned(), suffix.to_owned());
+        let prefix = prefix.to_owned();
+        let suffix = suffix.to_owned();
         let FileUse { origin, nodes, .. } = file;
-        survey.key_templates.push(KeyTemplate { module, origin, around, nodes });
+        survey.key_templates.push(KeyTemplate { module, origin, prefix, suffix, nodes });
     }
 }
 
@@ -103,12 +108,12 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
         let before = change.before();
         let nodes = change.as_before(&new.nodes);
         let is_same =
-            |it: &&KeyTemplate<'_>| it.module == new.module && it.nodes.intersects(&nodes);
+            |old: &&KeyTemplate<'_>| old.module == new.module && old.nodes.intersects(&nodes);
         let Some(old) = before.key_templates.iter().find(is_same) else { continue };
-        let (prefix, suffix) = &old.around;
+        let KeyTemplate { prefix, suffix, .. } = old;
         let keys = before.below(prefix).iter();
         for domain in keys.filter_map(|key| key[prefix.len()..].strip_suffix(suffix.as_str())) {
-            let path = format!("{}{domain}{}", new.around.0, new.around.1);
+            let path = format!("{}{domain}{}", new.prefix, new.suffix);
             let is_listed = |survey: &Survey<'_>| {
                 let module = survey.configuration.stanza(new.module);
                 module.is_some_and(|module| has_stanza(module, domain))
@@ -124,35 +129,41 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
             }
         }
     }
-    let report = |(path, (domain, new)): (String, (&str, &KeyTemplate<'_>))| {
+
+    let mut found = Vec::new();
+    for (path, (domain, template)) in lost {
         let message = format!("key {:?} not found", shown(&path));
         let help = format!(
             "add the key, unless mail from {:?} no longer needs to be signed",
             shown(domain)
         );
-        new.origin.warn(Code::MissingFile, &message, &after.help(&new.nodes, &help))
-    };
-    lost.into_iter().map(report).collect()
+        let help = after.help(&template.nodes, &help);
+        found.push(template.origin.warn(Code::MissingFile, &message, &help));
+    }
+    found
 }
 
+/// Records the key of a domain that has a stanza, and the nodes that lack it.
 fn one_domain<'s>(
     survey: &mut Survey<'s>,
     file: FileUse<'s>,
     setting: Setting<'s>,
     stanza: MergedStanza<'s>,
 ) {
-    let is_literal = |it: &&str| it.len() <= MAX_LENGTH && !it.contains(['/', '*']);
+    let is_literal = |domain: &&str| domain.len() <= MAX_LENGTH && !domain.contains(['/', '*']);
     let Some(domain) = stanza.argument().filter(is_literal) else {
         return any_domain(survey, file.optional(), None);
     };
     // A key that the domain inherits is missing because of the domain's stanza.
-    let opening = stanza.openings().find(|it| it.readers.intersects(&file.nodes));
-    let argument = opening.and_then(|it| it.argument).filter(|_| stanza.option("key").is_none());
-    let origin = argument.map_or(file.origin, Into::into);
+    let opening = stanza.openings().find(|opening| opening.readers.intersects(&file.nodes));
+    let origin = match opening.and_then(|opening| opening.argument) {
+        Some(argument) if stanza.option("key").is_none() => argument.into(),
+        _ => file.origin,
+    };
     for (base, nodes) in inherited(survey, stanza, "base_domain", &file.nodes) {
         let expanded = |domain: &str| file.path.replace("%{d}", domain);
         let path = expanded(base.and_then(text).unwrap_or(domain));
-        let file = FileUse::new(origin, "key", &path, &nodes);
+        let file = FileUse::new(origin, FileRole::Key, &path, &nodes);
         if path.contains('*') {
             any_domain(survey, file.optional(), None);
             continue;
@@ -169,7 +180,7 @@ fn one_domain<'s>(
 }
 
 fn text(setting: Setting<'_>) -> Option<&str> {
-    setting.value().text().filter(|it| !it.is_empty() && it.len() <= MAX_LENGTH)
+    setting.value().text().filter(|text| !text.is_empty() && text.len() <= MAX_LENGTH)
 }
 
 /// Partitions the nodes by the setting that a stanza has or inherits from its module.
@@ -181,8 +192,8 @@ fn inherited<'s>(
 ) -> Vec<(Option<Setting<'s>>, NodeSet)> {
     let mut parts = Vec::new();
     let mut rest = nodes.clone();
-    let in_module = stanza.ancestors().filter(|it| it.parent().is_some());
-    for option in in_module.filter_map(|it| it.option(name)) {
+    let in_module = stanza.ancestors().filter(|outer| outer.parent().is_some());
+    for option in in_module.filter_map(|outer| outer.option(name)) {
         if !survey.spend(option.settings().len()) {
             return Vec::new();
         }

@@ -28,7 +28,9 @@ mod unused;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
+use ecconfigd_momentum::include_path::WORKING_COPY;
 use ecconfigd_settings::ValidationSettings;
 
 pub(crate) use key_uses::{KeyRole, KeyUse, key_uses};
@@ -57,13 +59,9 @@ pub(crate) fn introduced(
     if before.has_only_global() && after.has_only_global() {
         return Vec::new();
     }
-    let [server, manager] = [false, true].map(|is_manager| Change {
-        old_site: before,
-        before: OnceCell::new(),
-        old_nodes: OnceCell::new(),
-        after: Survey::new(after, is_manager),
-        policy,
-    });
+    let server = Change::new(before, after, Product::MailServer, policy);
+    let manager = Change::new(before, after, Product::Manager, policy);
+
     let mut found = Vec::new();
     for change in [&server, &manager] {
         found.extend(includes::check(change));
@@ -74,11 +72,17 @@ pub(crate) fn introduced(
     found.extend(conflicts::check(&server));
     found.extend(conflicts::check_groups(&server));
     found.extend(unused::check(&server, &manager));
+
+    // Both programs find the problems of a file that both read.
     let mut seen = HashSet::new();
-    found.retain(|it| {
-        seen.insert((it.file.clone(), it.diagnostic.span, it.diagnostic.message.clone()))
+    found.retain(|problem| {
+        seen.insert((
+            problem.file.clone(),
+            problem.diagnostic.span,
+            problem.diagnostic.message.clone(),
+        ))
     });
-    found.sort_by(|a, b| (&a.file, a.diagnostic.span).cmp(&(&b.file, b.diagnostic.span)));
+    found.sort_by(FileDiagnostic::cmp_position);
     found
 }
 
@@ -107,8 +111,24 @@ struct Problem<'s, D> {
 }
 
 impl<'s> Change<'s> {
+    fn new(
+        before: &'s Site,
+        after: &'s Site,
+        product: Product,
+        policy: &'s ValidationSettings,
+    ) -> Self {
+        Self {
+            old_site: before,
+            before: OnceCell::new(),
+            old_nodes: OnceCell::new(),
+            after: Survey::new(after, product),
+            policy,
+        }
+    }
+
+    /// Surveys the old revision on first use, so that a check that finds nothing does not pay for it.
     fn before(&self) -> &Survey<'s> {
-        self.before.get_or_init(|| Survey::new(self.old_site, self.after.is_manager))
+        self.before.get_or_init(|| Survey::new(self.old_site, self.after.product))
     }
 
     /// The problems that have a new subject, occur in more places, or affect a node that they did not affect.
@@ -122,24 +142,36 @@ impl<'s> Change<'s> {
         }
         let old = self.before().merged(find(self.before()));
         let mut old_nodes = HashMap::<_, NodeSet>::new();
+        // For each old subject, in how many more places it occurs now.
         let mut surplus = HashMap::new();
-        let mut in_file = HashMap::<_, usize>::new();
+        let mut unmatched_in_file = HashMap::<_, usize>::new();
         for problem in &old {
             *old_nodes.entry(&*problem.subject).or_default() |= &problem.nodes;
             *surplus.entry(problem.subject.clone()).or_insert(0_isize) -= 1;
-            *in_file.entry((problem.subject.clone(), problem.origin.file)).or_default() += 1;
+            *unmatched_in_file
+                .entry((problem.subject.clone(), problem.origin.file))
+                .or_default() += 1;
         }
         for problem in &new {
             surplus.entry(problem.subject.clone()).and_modify(|count| *count += 1);
         }
+
         let mut translated = HashMap::new();
         new.retain(|problem| {
             let Some(affected) = old_nodes.get(&*problem.subject) else { return true };
-            let left = in_file.entry((problem.subject.clone(), problem.origin.file)).or_default();
+            let left = unmatched_in_file
+                .entry((problem.subject.clone(), problem.origin.file))
+                .or_default();
+            // Without a surplus, a problem that is new in its file has only moved there.
             let is_further = *left == 0 && surplus[&problem.subject] > 0;
             *left = left.saturating_sub(1);
-            let nodes = translated.entry(problem.nodes.clone());
-            is_further || !nodes.or_insert_with_key(|it| self.as_before(it)).is_subset(affected)
+            if is_further {
+                return true;
+            }
+            let nodes = translated
+                .entry(problem.nodes.clone())
+                .or_insert_with_key(|nodes| self.as_before(nodes));
+            !nodes.is_subset(affected)
         });
         new
     }
@@ -150,10 +182,10 @@ impl<'s> Change<'s> {
         let new = self.after.configuration.nodes();
         let by_name = self
             .old_nodes
-            .get_or_init(|| old.all().iter().map(|it| (old[it].name.as_str(), it)).collect());
+            .get_or_init(|| old.all().iter().map(|node| (old[node].name.as_str(), node)).collect());
         nodes
             .iter()
-            .filter_map(|it| by_name.get(new[it].name.as_str()).or_else(|| by_name.get("")))
+            .filter_map(|node| by_name.get(new[node].name.as_str()).or_else(|| by_name.get("")))
             .copied()
             .collect()
     }
@@ -163,22 +195,25 @@ impl<'s> Survey<'s> {
     /// Combines the problems of a statement that is read more than once.
     fn merged<D>(&self, problems: Vec<Problem<'s, D>>) -> Vec<Problem<'s, D>> {
         let mut merged = BTreeMap::<_, Problem<'s, D>>::new();
-        for problem in problems.into_iter().filter(|it| !it.nodes.is_empty()) {
-            match merged.get_mut(&(problem.origin, problem.subject.clone())) {
-                Some(same) => same.nodes |= &problem.nodes,
-                None => drop(merged.insert((problem.origin, problem.subject.clone()), problem)),
+        for problem in problems.into_iter().filter(|problem| !problem.nodes.is_empty()) {
+            let key = (problem.origin, problem.subject.clone());
+            if let Some(same) = merged.get_mut(&key) {
+                same.nodes |= &problem.nodes;
+            } else {
+                merged.insert(key, problem);
             }
         }
         // Only one node runs the cluster manager, and it could be any of them.
-        let is_certain = |it: &Problem<'s, D>| {
-            !self.is_manager || self.configuration.readers(it.origin.file).is_subset(&it.nodes)
+        let is_certain = |problem: &Problem<'s, D>| {
+            !self.is_manager()
+                || self.configuration.readers(problem.origin.file).is_subset(&problem.nodes)
         };
         merged.into_values().filter(is_certain).collect()
     }
 
     /// Adds the nodes to a help text, unless all are affected.
     fn help(&self, nodes: &NodeSet, help: &str) -> String {
-        if self.is_manager || nodes == self.configuration.nodes().all() {
+        if self.is_manager() || nodes == self.configuration.nodes().all() {
             help.to_owned()
         } else {
             format!("this affects {}; {help}", self.configuration.nodes().describe(nodes))
@@ -208,9 +243,19 @@ impl<'s> From<Location<'s>> for Origin<'s> {
     }
 }
 
-/// The top-level directory of a path, and the rest.
-fn split_top(path: &str) -> (&str, &str) {
-    path.split_once('/').unwrap_or(("", path))
+/// The top-level directory of a path. Empty for a file at the root.
+fn top_directory(path: &str) -> &str {
+    path.split_once('/').map_or("", |(top, _)| top)
+}
+
+/// A path without its top-level directory.
+fn below_top(path: &str) -> &str {
+    path.split_once('/').map_or(path, |(_, rest)| rest)
+}
+
+/// Converts an absolute path on a node to one in the working copy, if it is inside.
+fn in_working_copy(path: &str) -> Option<&str> {
+    path.strip_prefix(WORKING_COPY)?.strip_prefix('/')
 }
 
 fn file_name(path: &str) -> &str {
@@ -218,12 +263,12 @@ fn file_name(path: &str) -> &str {
 }
 
 fn is_global(path: &str) -> bool {
-    split_top(path).0 == ecconfigd_momentum::GLOBAL
+    top_directory(path) == ecconfigd_momentum::GLOBAL
 }
 
 /// Whether the file is in a directory that only some nodes search.
 fn is_node_specific(path: &str) -> bool {
-    !is_global(path) && !matches!(split_top(path).0, "" | "default")
+    !is_global(path) && !matches!(top_directory(path), "" | "default")
 }
 
 /// Truncates text from a file.

@@ -7,6 +7,7 @@ use ecconfigd_evaluate::options::{OptionScope, similar};
 use ecconfigd_evaluate::{Gap, GapCause, MergedStanza, NodeSet};
 use ecconfigd_momentum::config::{Code, Severity};
 
+use super::survey::Presence::{self, Optional, Required};
 use super::survey::Survey;
 use super::{Change, MAX_REPORTED, Origin, Problem, shown};
 use crate::FileDiagnostic;
@@ -43,18 +44,18 @@ pub(super) struct NameUse<'s> {
 
 impl NameKind {
     /// What an option's value names, and whether that must be defined.
-    pub(super) fn of_option(name: &str, scope: Option<OptionScope>) -> Option<(Self, bool)> {
+    pub(super) fn of_option(name: &str, scope: Option<OptionScope>) -> Option<(Self, Presence)> {
         use OptionScope::{AuthDs, Authenticate, DsCore, Enumgroups, Hook, Querygroups, Scheme};
         let scope = scope?;
-        let is = |names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let is = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
         Some(match scope {
-            _ if is(&["binding_group"]) && scope.is_core() => (Self::Group, true),
-            _ if is(&["duravip_follow"]) => (Self::Binding, true),
-            _ if is(&["pathway"]) => (Self::Pathway, true),
-            _ if is(&["alias_schemes"]) => (Self::AliasScheme, true),
-            _ if is(&["gateway"]) && scope.is_core() => (Self::Gateway, false),
+            _ if is(&["binding_group"]) && scope.is_core() => (Self::Group, Required),
+            _ if is(&["duravip_follow"]) => (Self::Binding, Required),
+            _ if is(&["pathway"]) => (Self::Pathway, Required),
+            _ if is(&["alias_schemes"]) => (Self::AliasScheme, Required),
+            _ if is(&["gateway"]) && scope.is_core() => (Self::Gateway, Optional),
             _ if is(&["delivery_pool", "event_loop", "maintainer_pool", "pool_name"]) => {
-                (Self::Pool, scope.is_core())
+                (Self::Pool, if scope.is_core() { Required } else { Optional })
             }
             // A module may create its own pool.
             _ if is(&[
@@ -65,23 +66,23 @@ impl NameKind {
                 "accum_pool",
             ]) =>
             {
-                (Self::Pool, false)
+                (Self::Pool, Optional)
             }
-            DsCore | Hook if is(&["pool"]) => (Self::Pool, true),
+            DsCore | Hook if is(&["pool"]) => (Self::Pool, Required),
             AuthDs | Authenticate | Enumgroups | Querygroups | Scheme if is(&["cache"]) => {
-                (Self::Datasource, true)
+                (Self::Datasource, Required)
             }
             _ if is(&["ds_cache", "cache_name", "datasource_name", "smpp_ram_cache"])
                 || is(&["mm7_submit_tracking_cache", "smpp_submit_tracking_cache"]) =>
             {
-                (Self::Datasource, true)
+                (Self::Datasource, Required)
             }
             _ => return None,
         })
     }
 
     fn of_stanza(stanza: MergedStanza<'_>) -> Option<Self> {
-        let is_in = |name| stanza.parent().is_some_and(|it| it.is(name));
+        let is_in = |name| stanza.parent().is_some_and(|parent| parent.is(name));
         Some(match stanza.scope() {
             Some(OptionScope::Binding) => Self::Binding,
             Some(OptionScope::BindingGroup) => Self::Group,
@@ -153,15 +154,20 @@ impl NameKind {
     }
 }
 
-/// The nodes that define each name, and its spelling.
-type Definitions<'s> = BTreeMap<(NameKind, Cow<'s, str>), (&'s str, NodeSet)>;
+struct Definition<'s> {
+    spelling: &'s str,
+    nodes: NodeSet,
+}
+
+/// By kind and [`NameKind::key`].
+type Definitions<'s> = BTreeMap<(NameKind, Cow<'s, str>), Definition<'s>>;
 
 fn definitions<'s>(survey: &Survey<'s>) -> Definitions<'s> {
     let mut defined = Definitions::new();
     for stanza in survey.configuration.stanzas() {
         if let (Some(kind), Some(name)) = (NameKind::of_stanza(stanza), stanza.argument()) {
-            defined.entry((kind, kind.key(name))).or_insert((name, NodeSet::default())).1 |=
-                stanza.nodes();
+            let empty = Definition { spelling: name, nodes: NodeSet::default() };
+            defined.entry((kind, kind.key(name))).or_insert(empty).nodes |= stanza.nodes();
         }
     }
     defined
@@ -172,17 +178,21 @@ fn undefined<'s>(survey: &Survey<'s>) -> Vec<Problem<'s, NameUse<'s>>> {
         return Vec::new();
     }
     let defined = definitions(survey);
-    let problem = |name: &NameUse<'s>| {
-        let key = (name.kind, name.kind.key(name.name));
-        let nodes = &name.nodes - defined.get(&key).map_or(NodeSet::EMPTY, |it| &it.1);
-        (!nodes.is_empty() && !name.kind.is_built_in(&key.1)).then(|| Problem {
-            origin: name.origin,
-            subject: format!("{key:?}"),
-            nodes,
-            detail: name.clone(),
-        })
-    };
-    survey.names.iter().filter_map(problem).collect()
+    let mut problems = Vec::new();
+    for used in &survey.names {
+        let name = used.kind.key(used.name);
+        if used.kind.is_built_in(&name) {
+            continue;
+        }
+        let key = (used.kind, name);
+        let defining = defined.get(&key).map_or(NodeSet::EMPTY, |definition| &definition.nodes);
+        let nodes = &used.nodes - defining;
+        if !nodes.is_empty() {
+            let subject = format!("{key:?}");
+            problems.push(Problem { origin: used.origin, subject, nodes, detail: used.clone() });
+        }
+    }
+    problems
 }
 
 pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
@@ -191,65 +201,103 @@ pub(super) fn check(change: &Change<'_>) -> Vec<FileDiagnostic> {
         return Vec::new();
     }
     let before = change.before();
-    let after = &change.after;
-    let old = definitions(before);
-    let new = definitions(after);
-    let old_gaps: HashSet<_> = before.configuration.gaps().map(|it| (it.cause, it.path)).collect();
-    let report = |problem: &Problem<'_, NameUse<'_>>| {
+    let comparison = Comparison {
+        change,
+        old: definitions(before),
+        new: definitions(&change.after),
+        old_gaps: before.configuration.gaps().map(|gap| (gap.cause, gap.path)).collect(),
+    };
+
+    // Ordinary host names must not use up the budget.
+    problems.sort_by_key(|problem| {
+        let NameUse { kind, name, is_required, .. } = problem.detail;
+        !is_required && !comparison.old.contains_key(&(kind, kind.key(name)))
+    });
+    problems
+        .iter()
+        .take(MAX_EXAMINED)
+        .filter_map(|problem| comparison.diagnose(problem))
+        .take(MAX_REPORTED)
+        .collect()
+}
+
+/// What is defined before and after a change.
+struct Comparison<'a, 's> {
+    change: &'a Change<'s>,
+    old: Definitions<'s>,
+    new: Definitions<'s>,
+    old_gaps: HashSet<(GapCause, &'s str)>,
+}
+
+impl<'s> Comparison<'_, 's> {
+    fn defined_now(&self, wanted: NameKind) -> impl Iterator<Item = &Definition<'s>> {
+        self.new
+            .iter()
+            .filter(move |((kind, _), _)| *kind == wanted)
+            .map(|(_, definition)| definition)
+    }
+
+    /// Whether none of the unreadable includes is likely to define a name of this kind.
+    fn is_certainly_undefined(&self, kind: NameKind, gaps: &[Gap<'_>]) -> bool {
+        // The installer defines only what the product itself needs.
+        let is_sites_own = matches!(kind, NameKind::Binding | NameKind::Group | NameKind::Pathway)
+            || self.defined_now(kind).next().is_some();
+        gaps.iter().all(|gap| is_sites_own && gap.path.starts_with(INSTALLER))
+    }
+
+    fn diagnose(&self, problem: &Problem<'s, NameUse<'s>>) -> Option<FileDiagnostic> {
+        let after = &self.change.after;
         let NameUse { kind, name, is_required, .. } = problem.detail;
         let key = kind.key(name);
         let gaps = gaps_for(after, kind, &problem.nodes);
         // These have their own diagnostics, and hide definitions that are most likely still there.
-        let is_broken = |it: &Gap<'_>| matches!(it.cause, GapCause::SyntaxErrors | GapCause::Limit);
+        let is_broken =
+            |gap: &Gap<'_>| matches!(gap.cause, GapCause::SyntaxErrors | GapCause::Limit);
         if gaps.iter().any(is_broken) {
             return None;
         }
-        let was_defined = old.get(&(kind, key.clone()));
+
+        let old = self.old.get(&(kind, key.clone()));
         let is_removed =
-            was_defined.is_some_and(|it| it.1.intersects(&change.as_before(&problem.nodes)));
-        let is_moved = gaps
-            .iter()
-            .any(|it| it.cause != GapCause::Missing && !old_gaps.contains(&(it.cause, it.path)));
-        let of_kind = || new.iter().filter(|(key, _)| key.0 == kind).map(|(_, it)| it);
-        let others = of_kind().filter(|it| it.1.intersects(&problem.nodes)).map(|it| it.0);
-        let suggestion = similar(name, others);
-        let is_typo = suggestion.is_some_and(|other| !is_sibling(name, other));
-        let is_required = is_required && !kind.is_vendors(&key);
-        // The installer defines only what the product itself needs.
-        let is_sites_own = matches!(kind, NameKind::Binding | NameKind::Group | NameKind::Pathway)
-            || of_kind().next().is_some();
-        let is_certain = gaps.iter().all(|it| is_sites_own && it.path.starts_with(INSTALLER));
-        let severity = match is_required {
-            _ if is_removed && !is_moved || is_typo && !is_removed => Severity::Warning,
-            true if is_certain => Severity::Warning,
-            true => Severity::Note,
-            false => return None,
+            old.is_some_and(|old| old.nodes.intersects(&self.change.as_before(&problem.nodes)));
+        // The stanza may now be in a file that cannot be read, such as a new secret.
+        let may_have_moved = gaps.iter().any(|gap| {
+            gap.cause != GapCause::Missing && !self.old_gaps.contains(&(gap.cause, gap.path))
+        });
+        let is_lost = is_removed && !may_have_moved;
+        let others = self.defined_now(kind).filter(|other| other.nodes.intersects(&problem.nodes));
+        let suggestion = similar(name, others.map(|other| other.spelling));
+        let is_typo = !is_removed && suggestion.is_some_and(|other| !is_sibling(name, other));
+
+        let severity = if is_lost || is_typo {
+            Severity::Warning
+        } else if !is_required || kind.is_vendors(&key) {
+            return None;
+        } else if self.is_certainly_undefined(kind, &gaps) {
+            Severity::Warning
+        } else {
+            Severity::Note
         };
-        let state = if is_removed && !is_moved { "is no longer defined" } else { "is not defined" };
+
+        let state = if is_lost { "is no longer defined" } else { "is not defined" };
         let message = format!("{} {:?} {state}", kind.label(), shown(name));
         let mut help = match suggestion {
             Some(other) => format!("did you mean {:?}?", shown(other)),
             None if is_removed => "restore the stanza, or change this reference".to_owned(),
             None => "fix the name, or define the stanza".to_owned(),
         };
-        if let Some(gap) = gaps.iter().min_by_key(|it| it.path.starts_with(INSTALLER)) {
+        if let Some(gap) = gaps.iter().min_by_key(|gap| gap.path.starts_with(INSTALLER)) {
             help = format!("{gap} and might define it; otherwise, {help}");
         }
         let help = after.help(&problem.nodes, &help);
         Some(problem.origin.report(severity, Code::UndefinedReference, &message, &help))
-    };
-    // Ordinary host names must not use up the budget.
-    problems.sort_by_key(|it| {
-        let NameUse { kind, name, is_required, .. } = it.detail;
-        !is_required && !old.contains_key(&(kind, kind.key(name)))
-    });
-    problems.iter().take(MAX_EXAMINED).filter_map(report).take(MAX_REPORTED).collect()
+    }
 }
 
 /// The gaps that could define a name of this kind on these nodes.
 fn gaps_for<'s>(survey: &Survey<'s>, kind: NameKind, nodes: &NodeSet) -> Vec<Gap<'s>> {
     let can_define = |gap: &Gap<'_>| {
-        let is_container = kind.container().is_some_and(|it| gap.stanza.scope() == Some(it));
+        let is_container = kind.container().is_some_and(|scope| gap.stanza.scope() == Some(scope));
         gap.cause != GapCause::Cycle
             && gap.nodes.intersects(nodes)
             && (gap.stanza.parent().is_none() || is_container)

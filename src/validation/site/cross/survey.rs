@@ -8,10 +8,12 @@ use ecconfigd_evaluate::options::OptionScope;
 use ecconfigd_evaluate::{
     Configuration, FileLookup, MAIN_FILE, MANAGER_MAIN_FILE, MergedOption, NodeId, NodeSet, Setting,
 };
+use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::include_path::WORKING_COPY;
 
+use self::Presence::{Optional, Required};
 use super::names::{NameKind, NameUse};
-use super::{Origin, file_name, is_node_specific, keys, split_top};
+use super::{Origin, below_top, file_name, in_working_copy, is_node_specific, keys, top_directory};
 use crate::Site;
 use crate::foreign::Mentioned;
 
@@ -19,6 +21,10 @@ use crate::foreign::Mentioned;
 const MAX_WORK: usize = 300_000;
 /// The number of paths that can be compared for the cost of one lookup.
 const PATHS_PER_LOOKUP: usize = 32;
+/// A longer pattern counts as several comparisons for each path.
+const BYTES_PER_COMPARISON: usize = 64;
+/// The number of matching paths that are recorded for the cost of one lookup.
+const MATCHES_PER_LOOKUP: usize = 4;
 /// Maximum length of a path or name that is checked, in bytes.
 const MAX_LENGTH: usize = 1024;
 /// Maximum number of directories, and of a node's files, that are compared to tell nodes from groups of nodes.
@@ -31,20 +37,20 @@ const MAX_NAMESAKES: usize = 500;
 const QUERY: &str = ":datasource:";
 
 /// The options whose file the mail server reads.
-const FILE_OPTIONS: [(&str, &str); 13] = [
-    ("bmiconfig_path", "file"),
-    ("resolv_conf", "file"),
-    ("schedule_file", "file"),
-    ("seedlist_file", "file"),
-    ("system_mdn_classification_override", "file"),
-    ("system_smtp_classification_override", "file"),
-    ("tls_ca", "CA file"),
-    ("tls_certificate", "certificate"),
-    ("tls_client_ca", "CA file"),
-    ("tls_dhparams_file", "file"),
-    ("tls_key", "key"),
-    ("user_mdn_classification_override", "file"),
-    ("user_smtp_classification_override", "file"),
+const FILE_OPTIONS: [(&str, FileRole); 13] = [
+    ("bmiconfig_path", FileRole::Other),
+    ("resolv_conf", FileRole::Other),
+    ("schedule_file", FileRole::Other),
+    ("seedlist_file", FileRole::Other),
+    ("system_mdn_classification_override", FileRole::Other),
+    ("system_smtp_classification_override", FileRole::Other),
+    ("tls_ca", FileRole::Authorities),
+    ("tls_certificate", FileRole::Certificate),
+    ("tls_client_ca", FileRole::Authorities),
+    ("tls_dhparams_file", FileRole::Other),
+    ("tls_key", FileRole::Key),
+    ("user_mdn_classification_override", FileRole::Other),
+    ("user_smtp_classification_override", FileRole::Other),
 ];
 
 /// The first part of the names of Lua's own modules, the product's, and widely installed libraries.
@@ -60,7 +66,7 @@ const POLICY_MODULES: [&str; 2] = ["dp_config", "custom_policy"];
 pub(super) struct Survey<'s> {
     pub site: &'s Site,
     pub configuration: &'s Configuration,
-    pub is_manager: bool,
+    pub product: Product,
     /// The nodes that may run the program.
     pub nodes: NodeSet,
     /// All files, in alphabetical order.
@@ -84,12 +90,86 @@ pub(super) struct Survey<'s> {
     work: usize,
 }
 
+/// Whether the target of a reference has to exist.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Presence {
+    Required,
+    Optional,
+}
+
+/// What a file is used as.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileRole {
+    Certificate,
+    Key,
+    Authorities,
+    Script,
+    LuaModule,
+    Other,
+}
+
+impl FileRole {
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::Certificate => "certificate",
+            Self::Key => "key",
+            Self::Authorities => "CA file",
+            Self::Script => "script",
+            Self::LuaModule => "Lua module",
+            Self::Other => "file",
+        }
+    }
+}
+
+/// What the value of an option refers to.
+#[derive(Clone, Copy)]
+enum Target {
+    Name(NameKind, Presence),
+    File(FileRole),
+    /// The name of a module, or the absolute path of a script.
+    Lua,
+    /// A store of passwords, as `SCHEME://` or `SCHEME://PATH`.
+    AuthUri,
+    Unknown,
+}
+
+impl Target {
+    fn of(option: MergedOption<'_>) -> Self {
+        let stanza = option.stanza();
+        let is_named = |name: &str| option.name().eq_ignore_ascii_case(name);
+        if let Some((kind, presence)) = NameKind::of_option(option.name(), stanza.scope()) {
+            return Self::Name(kind, presence);
+        }
+        if let Some(&(_, role)) = FILE_OPTIONS.iter().find(|(name, _)| is_named(name)) {
+            return Self::File(role);
+        }
+
+        let is_in_script_stanza =
+            matches!(stanza.scope(), Some(OptionScope::Script | OptionScope::Hook))
+                || stanza
+                    .parent()
+                    .is_some_and(|parent| parent.is("sieve") || parent.is("scriptlet"));
+        let is_script = is_in_script_stanza && (is_named("source") || is_named("script"));
+        if !is_script {
+            Self::Unknown
+        } else if stanza.ancestors().any(|outer| outer.is("scriptlet")) {
+            Self::Lua
+        } else {
+            Self::File(FileRole::Script)
+        }
+    }
+}
+
+/// Whether a value may contain a path or a query. Lists and dictionaries always may.
+fn may_refer(setting: Setting<'_>) -> bool {
+    setting.value().text().is_none_or(|text| text.contains(WORKING_COPY) || text.starts_with(QUERY))
+}
+
 /// A reference to a file.
 #[derive(Clone)]
 pub(super) struct FileUse<'s> {
     pub origin: Origin<'s>,
-    /// What the file is, such as `certificate`.
-    pub role: &'static str,
+    pub role: FileRole,
     /// The path or the module's name, which identifies the reference in any revision.
     pub written: String,
     /// The path that is looked up.
@@ -100,7 +180,7 @@ pub(super) struct FileUse<'s> {
 }
 
 impl<'s> FileUse<'s> {
-    pub(super) fn new(origin: Origin<'s>, role: &'static str, path: &str, nodes: &NodeSet) -> Self {
+    pub(super) fn new(origin: Origin<'s>, role: FileRole, path: &str, nodes: &NodeSet) -> Self {
         // The manuals do not say what a relative path is relative to.
         let is_required = path.starts_with('/');
         let written = path.to_owned();
@@ -114,25 +194,28 @@ impl<'s> FileUse<'s> {
 }
 
 impl<'s> Survey<'s> {
-    pub(super) fn new(site: &'s Site, is_manager: bool) -> Self {
-        let mut survey = Self::empty(site, is_manager);
+    pub(super) fn new(site: &'s Site, product: Product) -> Self {
+        let mut survey = Self::empty(site, product);
         let configuration = survey.configuration;
-        configuration.options().for_each(|option| survey.option(option));
-        configuration.root().children().for_each(|module| keys::survey(&mut survey, module));
+        for option in configuration.options() {
+            survey.follow_option(option);
+        }
+        for module in configuration.root().children() {
+            keys::survey(&mut survey, module);
+        }
         while let Some((script, nodes)) = survey.pending.pop_first() {
-            survey.script(script, &nodes);
+            survey.follow_script(script, &nodes);
         }
         survey
     }
 
     /// A survey that has not followed any reference yet.
-    pub(super) fn empty(site: &'s Site, is_manager: bool) -> Self {
-        let configuration =
-            if is_manager { site.manager_configuration() } else { site.configuration() };
+    pub(super) fn empty(site: &'s Site, product: Product) -> Self {
+        let configuration = site.configuration_of(product);
         let mut survey = Self {
             site,
             configuration,
-            is_manager,
+            product,
             nodes: NodeSet::default(),
             paths: configuration.files().map(|(path, _)| path).collect(),
             used: BTreeMap::new(),
@@ -145,15 +228,25 @@ impl<'s> Survey<'s> {
             pending: BTreeMap::new(),
             by_name: OnceCell::new(),
             searchers: OnceCell::new(),
-            changes_module_path: site.files.values().any(|it| it.script.changes_module_path),
+            changes_module_path: site.files.values().any(|file| file.script.changes_module_path),
             work: 0,
         };
         let may_run = |&node: &NodeId| {
             let has = |name| survey.has(&format!("{}/{name}", configuration.nodes()[node].name));
-            is_manager || !has(MANAGER_MAIN_FILE) || has(MAIN_FILE)
+            // A directory with only the manager's main file belongs to a machine without a mail server.
+            survey.is_manager() || !has(MANAGER_MAIN_FILE) || has(MAIN_FILE)
         };
         survey.nodes = configuration.nodes().all().iter().filter(may_run).collect();
         survey
+    }
+
+    pub(super) fn is_manager(&self) -> bool {
+        self.product == Product::Manager
+    }
+
+    /// Whether an option or a script names the file, or a directory or pattern that includes it.
+    pub(super) fn refers_to(&self, path: &str) -> bool {
+        self.used.contains_key(path) || self.covered.contains(path)
     }
 
     /// Whether every reference was followed.
@@ -181,7 +274,9 @@ impl<'s> Survey<'s> {
     pub(super) fn named(&self, name: &str) -> &[&'s str] {
         let by_name = self.by_name.get_or_init(|| {
             let mut by_name = HashMap::<_, Vec<_>>::new();
-            self.paths.iter().for_each(|&it| by_name.entry(file_name(it)).or_default().push(it));
+            for &path in &self.paths {
+                by_name.entry(file_name(path)).or_default().push(path);
+            }
             by_name
         });
         by_name.get(name).map_or(&[], Vec::as_slice)
@@ -191,17 +286,18 @@ impl<'s> Survey<'s> {
     /// the directory that has the file, as with a directory for a group of nodes. That is ruled out if both
     /// directories have a file of the same name, because one would hide the other.
     pub(super) fn lacking(&self, nodes: &NodeSet, path: &str) -> NodeSet {
-        let holders = self
+        let holders: Vec<_> = self
             .named(file_name(path))
             .iter()
             .take(MAX_NAMESAKES)
-            .filter(|it| is_node_specific(it));
-        let holders = holders.map(|it| split_top(it)).filter(|(_, rest)| *rest == path);
-        let holders: Vec<_> = holders.map(|(top, _)| top).take(MAX_HOLDERS).collect();
+            .filter(|file| is_node_specific(file) && below_top(file) == path)
+            .map(|file| top_directory(file))
+            .take(MAX_HOLDERS)
+            .collect();
         let lacks = |&node: &NodeId| {
             let node = &self.configuration.nodes()[node];
             let is_shared = |own: &&str| {
-                holders.iter().any(|top| self.has(&format!("{top}/{}", split_top(own).1)))
+                holders.iter().any(|top| self.has(&format!("{top}/{}", below_top(own))))
             };
             !node.is_assumed
                 || holders.is_empty()
@@ -210,73 +306,80 @@ impl<'s> Survey<'s> {
         (nodes & &self.nodes).iter().filter(lacks).collect()
     }
 
-    fn option(&mut self, option: MergedOption<'s>) {
-        let name = option.name();
-        let scope = option.stanza().scope();
-        let is = |other: &str| name.eq_ignore_ascii_case(other);
-        let role = FILE_OPTIONS.iter().find(|(other, _)| is(other)).map(|&(_, role)| role);
-        let is_script = matches!(scope, Some(OptionScope::Script | OptionScope::Hook))
-            || option.stanza().parent().is_some_and(|it| it.is("sieve") || it.is("scriptlet"));
-        let is_script = is_script && (is("source") || is("script"));
-        let kind = NameKind::of_option(name, scope);
-        let may_refer = |setting: Setting<'_>| {
-            setting
-                .value()
-                .text()
-                .is_none_or(|it| it.contains(WORKING_COPY) || it.starts_with(QUERY))
-        };
-        let is_known = role.is_some() || is_script || kind.is_some();
-        if !is_known && !option.settings().any(may_refer) || is("local_changes_file") {
+    fn follow_option(&mut self, option: MergedOption<'s>) {
+        let target = Target::of(option);
+        if matches!(target, Target::Unknown) && !option.settings().any(may_refer) {
             return;
         }
-        let is_lua = option.stanza().ancestors().any(|it| it.is("scriptlet"));
-        let is_auth = name.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("auth"));
+        if option.name().eq_ignore_ascii_case("local_changes_file") {
+            return;
+        }
+
+        let is_auth = option
+            .name()
+            .get(.."auth".len())
+            .is_some_and(|start| start.eq_ignore_ascii_case("auth"));
         for (setting, nodes) in option.winners() {
+            let items = setting.value().items().map(|item| (None, item));
             let entries = setting.value().entries().map(|(key, value)| (Some(key), value));
-            for (key, value) in setting.value().items().map(|it| (None, it)).chain(entries) {
-                let Some(text) = value.text().filter(|it| !it.is_empty()) else { continue };
-                let origin = value.location().into();
+            for (key, value) in items.chain(entries) {
+                let Some(text) = value.text().filter(|text| !text.is_empty()) else { continue };
                 let is_uri = is_auth && key.is_some_and(|key| key.eq_ignore_ascii_case("uri"));
-                if self.query(text, origin, &nodes) {
-                    continue;
-                }
-                match (kind, role, text.split_once("://").filter(|_| is_uri)) {
-                    (Some((kind, is_required)), ..) => {
-                        self.name(kind, text, origin, &nodes, is_required);
-                    }
-                    (_, Some(role), _) => self.file(FileUse::new(origin, role, text, &nodes)),
-                    (.., Some((scheme, ""))) => {
-                        self.name(NameKind::AuthScheme, scheme, origin, &nodes, true);
-                    }
-                    (.., Some(("file" | "digest" | "groups", path))) => {
-                        self.file(FileUse::new(origin, "file", path, &nodes));
-                    }
-                    _ if is_script && is_lua && !text.starts_with('/') => {
-                        self.module(FileUse::new(origin, "script", text, &nodes), true);
-                    }
-                    _ if is_script => self.file(FileUse::new(origin, "script", text, &nodes)),
-                    _ => self.path_in(text, origin, &nodes),
-                }
+                let target = if is_uri { Target::AuthUri } else { target };
+                self.follow_value(target, text, value.location().into(), &nodes);
             }
         }
     }
 
-    fn script(&mut self, file: &'s str, nodes: &NodeSet) {
+    fn follow_value(&mut self, target: Target, text: &'s str, origin: Origin<'s>, nodes: &NodeSet) {
+        if self.record_query(text, origin, nodes) {
+            return;
+        }
+        let file_use = |role, path| FileUse::new(origin, role, path, nodes);
+        match target {
+            Target::Name(kind, presence) => self.record_name(kind, text, origin, nodes, presence),
+            Target::File(role) => self.follow_file(file_use(role, text)),
+            Target::Lua if text.starts_with('/') => {
+                self.follow_file(file_use(FileRole::Script, text))
+            }
+            Target::Lua => self.follow_module(file_use(FileRole::Script, text), Required),
+            Target::AuthUri => match text.split_once("://") {
+                Some((scheme, "")) => {
+                    self.record_name(NameKind::AuthScheme, scheme, origin, nodes, Required)
+                }
+                Some(("file" | "digest" | "groups", path)) => {
+                    self.follow_file(file_use(FileRole::Other, path))
+                }
+                _ => self.follow_path_in(text, origin, nodes),
+            },
+            Target::Unknown => self.follow_path_in(text, origin, nodes),
+        }
+    }
+
+    fn follow_script(&mut self, file: &'s str, nodes: &NodeSet) {
         let Some(analysis) = self.site.files.get(file) else { return };
         for mention in &analysis.script.mentions {
             let origin = Origin { file, span: mention.span };
             let name = &*mention.name;
             let file_use = |role| FileUse::new(origin, role, name, nodes);
             match mention.kind {
-                Mentioned::Binding => self.name(NameKind::Binding, name, origin, nodes, true),
-                Mentioned::BindingGroup => self.name(NameKind::Group, name, origin, nodes, true),
-                Mentioned::Datasource => self.name(NameKind::Datasource, name, origin, nodes, true),
-                Mentioned::Pool => self.name(NameKind::Pool, name, origin, nodes, true),
-                Mentioned::Module => self.module(file_use("Lua module"), true),
-                Mentioned::OptionalModule => self.module(file_use("Lua module"), false),
-                Mentioned::Script if self.query(name, origin, nodes) => {}
-                Mentioned::Script => self.file(file_use("script")),
-                Mentioned::Path => self.path_in(name, origin, nodes),
+                Mentioned::Binding => {
+                    self.record_name(NameKind::Binding, name, origin, nodes, Required)
+                }
+                Mentioned::BindingGroup => {
+                    self.record_name(NameKind::Group, name, origin, nodes, Required)
+                }
+                Mentioned::Datasource => {
+                    self.record_name(NameKind::Datasource, name, origin, nodes, Required)
+                }
+                Mentioned::Pool => self.record_name(NameKind::Pool, name, origin, nodes, Required),
+                Mentioned::Module => self.follow_module(file_use(FileRole::LuaModule), Required),
+                Mentioned::OptionalModule => {
+                    self.follow_module(file_use(FileRole::LuaModule), Optional)
+                }
+                Mentioned::Script if self.record_query(name, origin, nodes) => {}
+                Mentioned::Script => self.follow_file(file_use(FileRole::Script)),
+                Mentioned::Path => self.follow_path_in(name, origin, nodes),
             }
             if !self.is_complete() {
                 return;
@@ -284,13 +387,13 @@ impl<'s> Survey<'s> {
         }
     }
 
-    fn name(
+    fn record_name(
         &mut self,
         kind: NameKind,
         name: &'s str,
         origin: Origin<'s>,
         nodes: &NodeSet,
-        is_required: bool,
+        presence: Presence,
     ) {
         if name.len() <= MAX_LENGTH && !name.contains(['%', '$']) && self.spend(1) {
             self.names.push(NameUse {
@@ -298,37 +401,42 @@ impl<'s> Survey<'s> {
                 name,
                 origin,
                 nodes: nodes & &self.nodes,
-                is_required,
+                is_required: presence == Required,
             });
         }
     }
 
     /// Records the data source of a query that stands in for a file, and returns whether the text is one.
-    fn query(&mut self, text: &'s str, origin: Origin<'s>, nodes: &NodeSet) -> bool {
-        let Some((name, _)) = text.strip_prefix(QUERY).and_then(|it| it.split_once(':')) else {
+    fn record_query(&mut self, text: &'s str, origin: Origin<'s>, nodes: &NodeSet) -> bool {
+        let Some((name, _)) = text.strip_prefix(QUERY).and_then(|query| query.split_once(':'))
+        else {
             return false;
         };
-        self.name(NameKind::Datasource, name, origin, nodes, true);
+        self.record_name(NameKind::Datasource, name, origin, nodes, Required);
         true
     }
 
     /// Records a text that may contain a path in the working copy, as in `sqlite:PATH` or `PATH;OPTIONS`.
-    fn path_in(&mut self, text: &str, origin: Origin<'s>, nodes: &NodeSet) {
+    fn follow_path_in(&mut self, text: &str, origin: Origin<'s>, nodes: &NodeSet) {
         let Some(start) = text.find(WORKING_COPY) else { return };
         let path = text[start..].split([';', '?', ' ', '%']).next().unwrap_or_default();
+        // With a placeholder, the text is a template and names no single file.
         if !text[start + path.len()..].starts_with(['?', '%']) {
-            self.file(FileUse::new(origin, "file", path, nodes).optional());
+            self.follow_file(FileUse::new(origin, FileRole::Other, path, nodes).optional());
         }
     }
 
-    /// Resolves the name of a Lua module. If it is not `needed`, its absence is never a problem.
-    fn module(&mut self, module: FileUse<'s>, needed: bool) {
+    /// Resolves the name of a Lua module. The absence of an optional one is never a problem.
+    fn follow_module(&mut self, module: FileUse<'s>, presence: Presence) {
         let first = module.written.split(['.', '/']).next().unwrap_or_default();
-        let is_installed = INSTALLED_MODULES.split(' ').any(|it| it == first);
+        let is_installed = INSTALLED_MODULES.split(' ').any(|installed| installed == first);
         if first == "msys" {
             if module.written.ends_with("default_policy") {
                 for name in POLICY_MODULES {
-                    self.module(FileUse { written: name.to_owned(), ..module.clone() }, false);
+                    self.follow_module(
+                        FileUse { written: name.to_owned(), ..module.clone() },
+                        Optional,
+                    );
                 }
             }
             return;
@@ -344,21 +452,24 @@ impl<'s> Survey<'s> {
             let files = self.named(file_name(&path)).to_vec();
             let suffix = format!("/{path}");
             self.spend(files.len());
-            let matching: Vec<_> = files.into_iter().filter(|it| it.ends_with(&suffix)).collect();
-            matching.iter().for_each(|file| self.mark(file, &nodes));
+            let matching: Vec<_> =
+                files.into_iter().filter(|file| file.ends_with(&suffix)).collect();
+            for file in &matching {
+                self.mark(file, &nodes);
+            }
             if !matching.is_empty() {
                 nodes = NodeSet::default();
             }
         }
         let is_required = !is_installed && !self.changes_module_path;
-        if needed {
+        if presence == Required {
             self.conclude(FileUse { path, is_required, ..module }, nodes);
         }
     }
 
-    pub(super) fn file(&mut self, file: FileUse<'s>) {
+    pub(super) fn follow_file(&mut self, file: FileUse<'s>) {
         let mut nodes = self.find(&file.path, &file.nodes);
-        if file.role == "script" {
+        if file.role == FileRole::Script {
             nodes = self.find(&format!("{}.lua", file.path), &nodes);
         }
         self.conclude(file, nodes);
@@ -420,12 +531,13 @@ impl<'s> Survey<'s> {
     /// Marks the files that match a pattern for paths in the working copy.
     pub(super) fn find_all(&mut self, pattern: &str) {
         let mut files = self.below(pattern.split('*').next().unwrap_or_default()).to_vec();
-        if !self.spend(1 + files.len() * pattern.len().div_ceil(64) / PATHS_PER_LOOKUP) {
+        let comparisons = files.len() * pattern.len().div_ceil(BYTES_PER_COMPARISON);
+        if !self.spend(1 + comparisons / PATHS_PER_LOOKUP) {
             return;
         }
         files.retain(|file| matches_stars(pattern, file));
         self.covered.extend(&files);
-        self.spend(files.len() / 4);
+        self.spend(files.len() / MATCHES_PER_LOOKUP);
     }
 
     /// The file that all these nodes find at a relative path, if no other has its name. This is the usual case, and
@@ -437,16 +549,18 @@ impl<'s> Survey<'s> {
             let nodes = self.configuration.nodes();
             let mut searchers = HashMap::<_, NodeSet>::new();
             for node in nodes.all().iter() {
-                let inside = nodes[node].search_path.iter();
-                let inside =
-                    inside.filter_map(|it| it.strip_prefix(WORKING_COPY)?.strip_prefix('/'));
-                inside.for_each(|directory| searchers.entry(directory).or_default().insert(node));
+                for directory in
+                    nodes[node].search_path.iter().filter_map(|path| in_working_copy(path))
+                {
+                    searchers.entry(directory).or_default().insert(node);
+                }
             }
             searchers
         });
         nodes.is_subset(searchers.get(directory)?).then_some(file)
     }
 
+    /// Records that the nodes use a file. It is queued only for new nodes, or scripts that load each other would loop.
     fn mark(&mut self, file: &'s str, nodes: &NodeSet) {
         let users = self.used.entry(file).or_default();
         let further = nodes - users;

@@ -64,7 +64,8 @@ fn removing_a_main_file_is_an_error() {
     let own = TestFiles::new(&[(MAIN, "# shared"), ("mta1/ecelerity.conf", "# own")]);
     expect(&own, &[("mta1/ecelerity.conf", "")], &[]);
     expect(&own, &[(MAIN, "")], &["warning missing-main-file*any node without a directory"]);
-    let known = own.with_nodes(["mta1", "mta2"].map(|it| NodeProfile::new(it, None, None)).into());
+    let known =
+        own.with_nodes(["mta1", "mta2"].map(|name| NodeProfile::new(name, None, None)).into());
     expect(&known, &[(MAIN, "")], &["error missing-main-file*on mta2"]);
     let global = TestFiles::new(&[("global/ecelerity.conf", "# hides all")]);
     expect(&global, &[("global/ecelerity.conf", "")], &[]);
@@ -145,7 +146,8 @@ fn unread_files_are_notes_and_hidden_files_are_warnings() {
     expect(&site, &[("default/bindings.conf", "Binding a {")], &[]);
 
     let site = site.with(&[("mta1/site.conf", "# own"), ("notes.txt", "text")]).site();
-    let unused: Vec<_> = site.unused_files().iter().map(|it| (it.path, it.hidden_by)).collect();
+    let unused: Vec<_> =
+        site.unused_files().iter().map(|file| (file.path, file.hidden_by)).collect();
     assert_eq!(unused, [("mta1/site.conf", Some(SITE)), ("notes.txt", None)]);
 }
 

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, HashSet};
 
 use ecconfigd_evaluate::GapCause;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::config::{Code, Severity};
 
 use super::survey::Survey;
-use super::{Change, MAX_REPORTED, Origin, file_name, is_global, is_node_specific, split_top};
+use super::{Change, MAX_REPORTED, Origin, below_top, file_name, is_global, is_node_specific};
 use crate::{FileDiagnostic, Format, Site};
 
 /// Maximum number of notes about unread files.
@@ -30,35 +31,65 @@ impl Site {
     /// files of the product's other programs are left out. A file may still be used by something that cannot be
     /// followed, such as a secret, an include outside the repository, or a path that a script computes.
     pub fn unused_files(&self) -> Vec<UnusedFile<'_>> {
-        unused([&Survey::new(self, false), &Survey::new(self, true)])
+        unused(&Survey::new(self, Product::MailServer), &Survey::new(self, Product::Manager))
     }
 }
 
-fn unused<'s>(surveys: [&Survey<'s>; 2]) -> Vec<UnusedFile<'s>> {
-    let [server, manager] = surveys;
+fn unused<'s>(server: &Survey<'s>, manager: &Survey<'s>) -> Vec<UnusedFile<'s>> {
+    let mut paths = Vec::new();
+    // Both configurations list the same files in the same order.
     let files = server.configuration.files().zip(manager.configuration.files());
-    let unread = files.filter(|(one, other)| one.1.is_empty() && other.1.is_empty());
-    let is_used = |path: &str| {
-        surveys.iter().any(|it| it.used.contains_key(path) || it.covered.contains(path))
-            || is_for_other_program(path)
-    };
-    let paths: Vec<_> = unread.map(|((path, _), _)| path).filter(|it| !is_used(it)).collect();
+    for ((path, server_readers), (_, manager_readers)) in files {
+        let is_used = !server_readers.is_empty()
+            || !manager_readers.is_empty()
+            || server.refers_to(path)
+            || manager.refers_to(path)
+            || is_for_other_program(path);
+        if !is_used {
+            paths.push(path);
+        }
+    }
     if paths.is_empty() {
         return Vec::new();
     }
-    let hidden = surveys.iter().rev().flat_map(|it| it.configuration.hidden_files());
-    let hidden: BTreeMap<_, _> = hidden.map(|it| (it.path, it.by)).collect();
+
+    // The mail server comes last, so that its entry wins.
+    let hidden =
+        manager.configuration.hidden_files().into_iter().chain(server.configuration.hidden_files());
+    let hidden: BTreeMap<_, _> = hidden.map(|file| (file.path, file.by)).collect();
     let hider = |path: &'s str| {
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-        let script = || {
-            Format::of(path).filter(|&format| format == Format::Lua)?;
-            let first = format!("{GLOBAL}/{}", split_top(path).1);
-            let (&first, _) = server.used.get_key_value(first.as_str())?;
-            Some(first)
-        };
-        hidden.get(path).or_else(|| hidden.get(directory)).copied().or_else(script)
+        let by = hidden.get(path).or_else(|| hidden.get(directory)).copied();
+        by.or_else(|| script_in_global(server, path))
     };
     paths.into_iter().map(|path| UnusedFile { path, hidden_by: hider(path) }).collect()
+}
+
+/// The Lua script of the same name in `global`, if the mail server loads that.
+fn script_in_global<'s>(server: &Survey<'s>, path: &str) -> Option<&'s str> {
+    if Format::of(path) != Some(Format::Lua) {
+        return None;
+    }
+    let in_global = format!("{GLOBAL}/{}", below_top(path));
+    server.used.get_key_value(in_global.as_str()).map(|(&script, _)| script)
+}
+
+fn has_main_file(survey: &Survey<'_>) -> bool {
+    let configuration = survey.configuration;
+    configuration.nodes().all().iter().any(|node| configuration.main_file(node).is_some())
+}
+
+/// Whether no reference to a file can be in a part of the repository that the survey could not read.
+fn sees_everything(survey: &Survey<'_>) -> bool {
+    use GapCause::{Limit, NotAnalyzed, Secret, SyntaxErrors};
+    let configuration = survey.configuration;
+    let is_secret_script =
+        |path: &&str| Format::of(path) == Some(Format::Lua) && configuration.is_secret(path);
+    survey.is_complete()
+        && !configuration
+            .gaps()
+            .any(|gap| matches!(gap.cause, Secret | SyntaxErrors | NotAnalyzed | Limit))
+        && !survey.used.keys().any(is_secret_script)
 }
 
 fn is_for_other_program(path: &str) -> bool {
@@ -95,64 +126,57 @@ impl UnusedFile<'_> {
 }
 
 pub(super) fn check<'s>(server: &Change<'s>, manager: &Change<'s>) -> Vec<FileDiagnostic> {
-    let after = [&server.after, &manager.after];
-    let has_main_file = |survey: &Survey<'_>| {
-        let configuration = survey.configuration;
-        configuration.nodes().all().iter().any(|node| configuration.main_file(node).is_some())
-    };
     // Without a main file nothing is read, and so nothing is hidden.
-    if !after.into_iter().any(has_main_file) {
+    if !has_main_file(&server.after) && !has_main_file(&manager.after) {
         return Vec::new();
     }
-    let mut new = unused(after);
-    let sees_everything = |survey: &&Survey<'_>| {
-        let is_opaque = |cause| {
-            matches!(
-                cause,
-                GapCause::Secret | GapCause::SyntaxErrors | GapCause::NotAnalyzed | GapCause::Limit
-            )
-        };
-        let is_secret_script =
-            |it: &&str| Format::of(it) == Some(Format::Lua) && survey.configuration.is_secret(it);
-        survey.is_complete()
-            && !survey.configuration.gaps().any(|gap| is_opaque(gap.cause))
-            && !survey.used.keys().any(is_secret_script)
-    };
-    let is_certain = has_main_file(&server.after) && after.iter().all(sees_everything);
-    let is_notable = |it: &UnusedFile<'_>| {
+
+    let mut new = unused(&server.after, &manager.after);
+    let is_certain = has_main_file(&server.after)
+        && sees_everything(&server.after)
+        && sees_everything(&manager.after);
+    let is_notable = |file: &UnusedFile<'_>| {
         is_certain
-            && it.is_notable()
-            && (file_name(it.path) != CLUSTER_FILE || server.old_site.is_read(it.path))
+            && file.is_notable()
+            && (file_name(file.path) != CLUSTER_FILE || server.old_site.is_read(file.path))
     };
-    new.retain(|it| it.unexpectedly_hidden_by().is_some() || is_notable(it));
+    new.retain(|file| file.unexpectedly_hidden_by().is_some() || is_notable(file));
     if new.is_empty() {
         return Vec::new();
     }
-    let old = unused([server.before(), manager.before()]);
-    let state = |it: &UnusedFile<'s>| (it.path, it.unexpectedly_hidden_by().is_some());
+
+    let old = unused(server.before(), manager.before());
+    let state = |file: &UnusedFile<'s>| (file.path, file.unexpectedly_hidden_by().is_some());
     let old: HashSet<_> = old.iter().map(state).collect();
-    new.retain(|it| !old.contains(&state(it)));
-    let hidden = new.iter().filter_map(|file| {
-        let by = file.unexpectedly_hidden_by()?;
-        let message = format!("file is never read, because {by} is found first");
-        let help = if is_global(by) {
-            "`global` is searched before the node's directory and `default`; rename or remove one of the two"
-        } else {
-            "the directory of the including file is searched first; include this file from an ecelerity.conf in its own directory, or remove it"
-        };
-        Some(Origin::whole(file.path).warn(Code::HiddenFile, &message, help))
-    });
-    let unread = new.iter().filter(|it| it.hidden_by.is_none()).map(|file| {
-        let (message, help) = match Format::of(file.path) {
-            Some(Format::Configuration) => {
-                ("no node reads this file", "if it is meant for the mail server, include it")
-            }
-            _ => (
-                "no node loads this script",
-                "if it is meant for the mail server, name it in a `source` option",
-            ),
-        };
-        Origin::whole(file.path).report(Severity::Note, Code::UnreadFile, message, help)
-    });
-    hidden.take(MAX_REPORTED).chain(unread.take(MAX_NOTES)).collect()
+    new.retain(|file| !old.contains(&state(file)));
+
+    let hidden = new.iter().filter_map(hidden_warning).take(MAX_REPORTED);
+    let unread = new.iter().filter(|file| file.hidden_by.is_none()).map(unread_note);
+    hidden.chain(unread.take(MAX_NOTES)).collect()
+}
+
+fn hidden_warning(file: &UnusedFile<'_>) -> Option<FileDiagnostic> {
+    let by = file.unexpectedly_hidden_by()?;
+    let message = format!("file is never read, because {by} is found first");
+    let help = if is_global(by) {
+        "`global` is searched before the node's directory and `default`; rename or remove one of \
+         the two"
+    } else {
+        "the directory of the including file is searched first; include this file from an \
+         ecelerity.conf in its own directory, or remove it"
+    };
+    Some(Origin::whole(file.path).warn(Code::HiddenFile, &message, help))
+}
+
+fn unread_note(file: &UnusedFile<'_>) -> FileDiagnostic {
+    let (message, help) = match Format::of(file.path) {
+        Some(Format::Configuration) => {
+            ("no node reads this file", "if it is meant for the mail server, include it")
+        }
+        _ => (
+            "no node loads this script",
+            "if it is meant for the mail server, name it in a `source` option",
+        ),
+    };
+    Origin::whole(file.path).report(Severity::Note, Code::UnreadFile, message, help)
 }

@@ -203,7 +203,8 @@ fn restart_depends_on_the_value_that_takes_effect_on_each_node() {
     let needed = |before: &[(&str, &str)], changes: &[(&str, &str)]| {
         let before = TestFiles::new(before);
         let needed = restarts(&before.site(), &before.clone().with(changes).site());
-        Vec::from_iter(needed.iter().map(|it| format!("{} {}", it.option, it.file))).join(", ")
+        Vec::from_iter(needed.iter().map(|restart| format!("{} {}", restart.option, restart.file)))
+            .join(", ")
     };
     let edit = |before, after| needed(&[(ROOT, before)], &[(ROOT, after)]);
     assert_eq!(edit("SpoolBase = /a SpoolBase = /b", "SpoolBase = /c SpoolBase = /b"), "");
@@ -286,7 +287,7 @@ fn subcluster_for_another_mail_server_gets_no_notes() {
     ]);
     assert_eq!(site.diagnostics(), [""; 0]);
     let with_main_file = site.with(&[(ROOT, "Max_Retries = 5")]).diagnostics();
-    assert!(with_main_file.iter().any(|it| it.starts_with("note foreign-file")));
+    assert!(with_main_file.iter().any(|line| line.starts_with("note foreign-file")));
 }
 
 #[test]
