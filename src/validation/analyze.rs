@@ -45,7 +45,11 @@ impl FileAnalysis {
             return Vec::from_iter(self.foreign_note());
         }
         let inner = self.outline.problems.into_iter().map(|problem| problem.diagnostic);
-        let outer = self.outline.top_level.into_iter().filter_map(|it| Some(it.problem?.0));
+        let outer = self
+            .outline
+            .top_level
+            .into_iter()
+            .filter_map(|statement| Some(statement.problem?.diagnostic));
         self.diagnostics.into_iter().chain(inner).chain(outer).collect()
     }
 
@@ -69,14 +73,10 @@ impl FileAnalysis {
 
     /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
-        let texts = |found: &Diagnostic| {
-            let related = found.related.iter().map(|(_, text)| size_of_val(text) + text.len());
-            found.message.len()
-                + found.help.as_ref().map_or(0, String::len)
-                + related.sum::<usize>()
-        };
-        let diagnostics = self.diagnostics.iter();
-        let diagnostics = diagnostics.map(|d| size_of_val(d) + texts(d)).sum::<usize>();
+        let diagnostics: usize = self.diagnostics.iter().map(diagnostic_size).sum();
+        let peers = self.peers.iter().flatten();
+        let peers: usize =
+            peers.map(|peer| size_of_val(peer) + peer.name.len() + peer.address.host.len()).sum();
         size_of::<Self>()
             + diagnostics
             + self.outline.size()
@@ -84,13 +84,15 @@ impl FileAnalysis {
             + self.source.size()
             + self.script.size()
             + self.acknowledgments.size()
-            + self
-                .peers
-                .iter()
-                .flatten()
-                .map(|peer| size_of_val(peer) + peer.name.len() + peer.address.host.len())
-                .sum::<usize>()
+            + peers
     }
+}
+
+fn diagnostic_size(diagnostic: &Diagnostic) -> usize {
+    let related: usize =
+        diagnostic.related.iter().map(|(_, text)| size_of_val(text) + text.len()).sum();
+    let help = diagnostic.help.as_ref().map_or(0, String::len);
+    size_of_val(diagnostic) + diagnostic.message.len() + help + related
 }
 
 /// Runs all checks that need only the file's own contents.
@@ -101,9 +103,10 @@ pub fn analyze(format: Format, content: &[u8]) -> FileAnalysis {
     let (text, decode_errors) = decode(content);
     let mut analysis = match format {
         Format::Configuration | Format::MsgcServer => configuration(format, &text, decode_errors),
-        Format::Settings => {
-            Settings::parse(content).map_or_else(|it| it.errors, |it| it.rule_warnings()).into()
-        }
+        Format::Settings => match Settings::parse(content) {
+            Ok(settings) => settings.rule_warnings().into(),
+            Err(invalid) => invalid.errors.into(),
+        },
         Format::Mbus => FileAnalysis::from(decode_errors).with_peers(peers::read_mbus(&text)),
         // In these formats, invalid UTF-8 may be data or an old comment.
         Format::Lua => {
@@ -142,14 +145,14 @@ fn mask_quotations(analysis: &mut FileAnalysis, text: &str) {
         let start = found.span.start.saturating_sub(NEARBY);
         let end = found.span.end + NEARBY;
         let later = &ranges[ranges.partition_point(|range| range.end <= start)..];
-        let values = later.iter().take_while(|range| range.start < end).map(|it| &text[it.clone()]);
+        let values =
+            later.iter().take_while(|range| range.start < end).map(|range| &text[range.clone()]);
         let beginnings = values.map(|value| &value[..value.floor_char_boundary(QUOTED)]);
         for message in found.help.iter_mut().chain([&mut found.message]) {
-            let quotation = message.find(['"', '\'', '`']).map(|at| at + 1);
-            if let Some(at) =
-                quotation.filter(|&at| beginnings.clone().any(|it| message[at..].contains(it)))
-            {
-                message.replace_range(at - 1.., MASK);
+            let Some(quote) = message.find(['"', '\'', '`']) else { continue };
+            let quoted = &message[quote + 1..];
+            if beginnings.clone().any(|beginning| quoted.contains(beginning)) {
+                message.replace_range(quote.., MASK);
             }
         }
     }
@@ -177,25 +180,23 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
     if let Some(limit) = syntax.diagnostics.iter().find(|found| found.code == Code::TooLarge) {
         return vec![not_checked(&format!("the {}", limit.message))].into();
     }
+    // So far there are only encoding errors, which are tolerated in comments.
     for diagnostic in &mut diagnostics {
         if syntax.is_in_comment(diagnostic.span) {
             diagnostic.severity = Severity::Warning;
         }
     }
     diagnostics.extend_from_slice(&syntax.diagnostics);
-    let source = if diagnostics.iter().any(|found| found.severity == Severity::Error) {
-        Source::unreadable(GapCause::SyntaxErrors)
-    } else {
-        Source::new(text, &syntax.scope)
-    };
-    let source = Arc::new(source);
+
     if diagnostics.iter().any(|found| found.severity == Severity::Error) {
+        let source = Arc::new(Source::unreadable(GapCause::SyntaxErrors));
         let may_be_foreign =
             format == Format::Configuration && may_be_foreign(text, &syntax.tokens, &diagnostics);
         return FileAnalysis { source, may_be_foreign, ..diagnostics.into() };
     }
     diagnostics.extend_from_slice(&syntax.warnings);
 
+    let source = Arc::new(Source::new(text, &syntax.scope));
     let acknowledgments = Acknowledgments::new(&syntax.tokens, text);
     let outline = outline(&syntax.scope);
     // Reading the peers parses the file again.

@@ -7,8 +7,8 @@ use ecconfigd_evaluate::{GapCause, MAIN_FILE};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::{SETTINGS_FILE, ValidationAction, ValidationSettings};
 
-use super::site::{FileChecks, RestartNeeded, changed_routes, limits, restarts};
-use super::{FileDiagnostic, Report, Site};
+use super::site::{FileChecks, RestartNeeded, changed_routes, cross, limits, restarts, risks};
+use super::{FileDiagnostic, Report, Site, removed_peers};
 
 /// The risks that follow from what is not set. They cannot be determined for `global` without a subcluster.
 const RISKS_OF_ABSENCE: [Code; 3] =
@@ -21,34 +21,37 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
     let new = FileChecks::new(after);
     let affected = new.affected_since(&old);
     let mut diagnostics = validate_files(&old, &new, &affected, policy);
+    let as_new = |found| apply(policy, found, Age::New);
+
     let affects_other_files = !after.has_same_references(before, &affected);
     if affects_other_files {
-        let across_files = super::site::cross::introduced(before, after, policy);
-        diagnostics
-            .extend(across_files.into_iter().filter_map(|found| apply(policy, found, false)));
-        let mut risks = super::site::risks::introduced(before, after);
+        diagnostics.extend(cross::introduced(before, after, policy).into_iter().filter_map(as_new));
+        let mut risks = risks::introduced(before, after);
         if before.has_only_global() && after.has_only_global() {
             risks.retain(|risk| !RISKS_OF_ABSENCE.contains(&risk.diagnostic.code));
         }
-        diagnostics.extend(risks.into_iter().filter_map(|risk| apply(policy, risk, false)));
+        diagnostics.extend(risks.into_iter().filter_map(as_new));
     }
-    diagnostics
-        .extend(limits::omitted_nodes(before, after).and_then(|it| apply(policy, it, false)));
-    let skipped = limits::still_skipped(before, after, policy);
-    diagnostics.extend(skipped.and_then(|found| apply(policy, found, true)));
+
+    diagnostics.extend(limits::omitted_nodes(before, after).and_then(as_new));
+    if let Some(skipped) = limits::still_skipped(before, after, policy) {
+        diagnostics.extend(apply(policy, skipped, Age::Preexisting));
+    }
+    // Not passed to `apply`, or `ignore` and `errors = off` would defeat `refuse_risks`.
     diagnostics.extend(limits::hidden_risks(before, after, policy));
-    diagnostics.extend(
-        super::removed_peers::find(before, after).and_then(|found| apply(policy, found, false)),
-    );
+    diagnostics.extend(removed_peers::find(before, after).and_then(as_new));
+
     // A new subcluster needs no restart notes, because its nodes have yet to start their mail servers.
     if affects_other_files && !before.files.is_empty() {
-        let notes = restarts(before, after).into_iter().map(note);
-        let notes = notes.chain(routes_note(changed_routes(before, after)));
-        diagnostics.extend(notes.filter_map(|note| apply(policy, note, false)));
+        diagnostics
+            .extend(restarts(before, after).into_iter().map(restart_note).filter_map(as_new));
+        diagnostics.extend(routes_note(changed_routes(before, after)).and_then(as_new));
     }
+
     if before.files.contains_key(SETTINGS_FILE) && !after.files.contains_key(SETTINGS_FILE) {
         let message = format!(
-            "removing {SETTINGS_FILE} disables all of its rules, including freezes, approvals and writers"
+            "removing {SETTINGS_FILE} disables all of its rules, including freezes, approvals \
+             and writers"
         );
         let diagnostic = Diagnostic::warning(Span::default(), Code::InvalidSetting, message);
         diagnostics.push(FileDiagnostic { file: SETTINGS_FILE.to_owned(), diagnostic });
@@ -70,40 +73,68 @@ pub(crate) fn validate_files(
     let notes_foreign_files = after.has_only_global()
         || after.files.keys().any(|path| path.rsplit('/').next() == Some(MAIN_FILE));
     for (path, analysis) in paths.iter().filter_map(|&path| after.files.get_key_value(path)) {
-        let old_file = before.files.get(path);
-        let is_changed = !old_file.is_some_and(|old| Arc::ptr_eq(old, analysis));
-        if is_foreign(after, path) {
-            let is_new = !is_foreign(before, path);
-            let note = analysis.foreign_note().filter(|_| is_new && notes_foreign_files);
-            let note = note.map(|diagnostic| FileDiagnostic { file: path.clone(), diagnostic });
-            diagnostics.extend(note.and_then(|note| apply(policy, note, false)));
-            continue;
-        }
-        let old_file = old_file.filter(|_| !are_errors_new(before, after, path));
-        let old_findings = old.findings(path, policy);
-        // A problem is the same if only its line has changed.
-        let mut known = HashMap::<_, usize>::new();
-        for old in old_file.iter().flat_map(|old| &old.diagnostics).chain(&old_findings) {
-            *known.entry((old.code, old.message.clone())).or_default() += 1;
-        }
-        let findings = new.findings(path, policy);
-        let mut found: Vec<_> = analysis.diagnostics.iter().cloned().chain(findings).collect();
-        found.sort_by_key(|diagnostic| diagnostic.span);
-        for diagnostic in found {
-            let mut is_preexisting = false;
-            if let Some(left @ 1..) = known.get_mut(&(diagnostic.code, diagnostic.message.clone()))
-            {
-                *left -= 1;
-                if !is_changed || diagnostic.severity != Severity::Error {
-                    continue;
-                }
-                is_preexisting = true;
-            }
-            let found = FileDiagnostic { file: path.clone(), diagnostic };
-            diagnostics.extend(apply(policy, found, is_preexisting));
+        if !is_foreign(after, path) {
+            diagnostics.extend(validate_file(old, new, path, policy));
+        } else if notes_foreign_files
+            && !is_foreign(before, path)
+            && let Some(diagnostic) = analysis.foreign_note()
+        {
+            let note = FileDiagnostic { file: path.clone(), diagnostic };
+            diagnostics.extend(apply(policy, note, Age::New));
         }
     }
     diagnostics
+}
+
+/// The new problems of a file that `new` has and, if it was edited, its remaining errors.
+fn validate_file(
+    old: &FileChecks<'_>,
+    new: &FileChecks<'_>,
+    path: &str,
+    policy: &ValidationSettings,
+) -> Vec<FileDiagnostic> {
+    let analysis = &new.site.files[path];
+    let old_analysis = old.site.files.get(path);
+    let is_changed = !old_analysis.is_some_and(|previous| Arc::ptr_eq(previous, analysis));
+
+    let old_diagnostics = match old_analysis {
+        Some(previous) if !are_errors_new(old.site, new.site, path) => {
+            previous.diagnostics.as_slice()
+        }
+        _ => &[],
+    };
+    // A problem is the same if only its line has changed. Counting makes a further copy of it new.
+    let mut known = HashMap::<_, usize>::new();
+    for diagnostic in old_diagnostics.iter().chain(&old.findings(path, policy)) {
+        *known.entry((diagnostic.code, diagnostic.message.clone())).or_default() += 1;
+    }
+
+    let mut current = analysis.diagnostics.clone();
+    current.extend(new.findings(path, policy));
+    current.sort_by_key(|diagnostic| diagnostic.span);
+
+    let mut reported = Vec::new();
+    for diagnostic in current {
+        let age = match known.get_mut(&(diagnostic.code, diagnostic.message.clone())) {
+            Some(count) if *count > 0 => {
+                *count -= 1;
+                Age::Preexisting
+            }
+            _ => Age::New,
+        };
+        if age == Age::New || (is_changed && diagnostic.severity == Severity::Error) {
+            let found = FileDiagnostic { file: path.to_owned(), diagnostic };
+            reported.extend(apply(policy, found, age));
+        }
+    }
+    reported
+}
+
+/// Whether the change has introduced a problem.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Age {
+    New,
+    Preexisting,
 }
 
 /// The vendor's files, which may be included from outside the repository or read by one of the vendor's tools.
@@ -142,7 +173,7 @@ fn are_errors_new(before: &Site, after: &Site, path: &str) -> bool {
 fn apply(
     policy: &ValidationSettings,
     mut found: FileDiagnostic,
-    is_preexisting: bool,
+    age: Age,
 ) -> Option<FileDiagnostic> {
     if found.file == SETTINGS_FILE {
         return Some(found);
@@ -154,15 +185,15 @@ fn apply(
         Severity::Error => policy.errors,
         Severity::Warning => policy.warnings,
         // These notes stand in for an error and a warning, so they are turned off with them.
-        Severity::Note => match (found.diagnostic.code, policy.errors, policy.warnings) {
-            (Code::ForeignFile, ValidationAction::Off, _)
-            | (Code::UnreadFile, _, ValidationAction::Off) => ValidationAction::Off,
+        Severity::Note => match found.diagnostic.code {
+            Code::ForeignFile if policy.errors == ValidationAction::Off => ValidationAction::Off,
+            Code::UnreadFile if policy.warnings == ValidationAction::Off => ValidationAction::Off,
             _ => ValidationAction::Warn,
         },
     };
     *severity = match action {
         ValidationAction::Off => return None,
-        ValidationAction::Reject if !is_preexisting => Severity::Error,
+        ValidationAction::Reject if age == Age::New => Severity::Error,
         ValidationAction::Reject => Severity::Warning,
         ValidationAction::Warn => (*severity).min(Severity::Warning),
     };
@@ -174,7 +205,7 @@ pub fn validate_all(site: &Site, policy: &ValidationSettings) -> Report {
     validate_change(&Site::default(), site, policy)
 }
 
-fn note(needed: RestartNeeded) -> FileDiagnostic {
+fn restart_note(needed: RestartNeeded) -> FileDiagnostic {
     let RestartNeeded { file, line, option, span } = needed;
     let message = format!("{option} ({file}:{line}) requires a mail server restart");
     let note = Diagnostic::warning(span.unwrap_or_default(), Code::NeedsRestart, message);
@@ -187,10 +218,11 @@ fn routes_note(changed: Vec<RestartNeeded>) -> Option<FileDiagnostic> {
     let RestartNeeded { file, line, option, span } = changed.into_iter().next()?;
     let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
     let message = format!(
-        "{option} ({file}:{line}{others}) takes effect only when the mail server's cached routes expire, so the bake \
-         time does not prove it"
+        "{option} ({file}:{line}{others}) takes effect only when the mail server's cached routes \
+         expire, so the bake time does not prove it"
     );
-    let help = "to test it during the first wave, run `ec_console /tmp/2025 refresh domain DOMAIN` on its nodes";
+    let help = "to test it during the first wave, run `ec_console /tmp/2025 refresh domain \
+                DOMAIN` on its nodes";
     let note =
         Diagnostic::warning(span.unwrap_or_default(), Code::DelayedEffect, message).with_help(help);
     Some(FileDiagnostic { file, diagnostic: Diagnostic { severity: Severity::Note, ..note } })
@@ -263,7 +295,7 @@ mod tests {
                 let note = Diagnostic::warning(Span::default(), code, "");
                 let diagnostic = Diagnostic { severity: Severity::Note, ..note };
                 let found = FileDiagnostic { file: "a".into(), diagnostic };
-                apply(settings.validation.of("west"), found, false).is_some()
+                apply(settings.validation.of("west"), found, Age::New).is_some()
             })
         };
         assert_eq!(shown(""), [true, true, true]);
@@ -280,29 +312,31 @@ mod tests {
         };
         let error = Severity::Error;
         let warning = Severity::Warning;
-        let severity_with = |policy: &str, file: &str, severity, is_preexisting: bool| {
+        let severity_with = |policy: &str, file: &str, severity, age: Age| {
             let settings =
                 Settings::parse(format!("validation {{ {policy} }}").as_bytes()).unwrap();
-            let found =
-                apply(settings.validation.of("west"), found(file, severity), is_preexisting);
+            let found = apply(settings.validation.of("west"), found(file, severity), age);
             found.map(|found| found.diagnostic.severity)
         };
-        assert_eq!(severity_with("", "a", error, false), Some(error));
-        assert_eq!(severity_with("", "a", error, true), Some(warning));
-        assert_eq!(severity_with("errors = warn", "a", error, false), Some(warning));
-        assert_eq!(severity_with("errors = off", "a", error, true), None);
-        assert_eq!(severity_with("warnings = refuse", "a", warning, false), Some(error));
-        assert_eq!(severity_with("warnings = refuse", "a", warning, true), Some(warning));
+        assert_eq!(severity_with("", "a", error, Age::New), Some(error));
+        assert_eq!(severity_with("", "a", error, Age::Preexisting), Some(warning));
+        assert_eq!(severity_with("errors = warn", "a", error, Age::New), Some(warning));
+        assert_eq!(severity_with("errors = off", "a", error, Age::Preexisting), None);
+        assert_eq!(severity_with("warnings = refuse", "a", warning, Age::New), Some(error));
         assert_eq!(
-            severity_with("warnings = refuse", "a", Severity::Note, false),
+            severity_with("warnings = refuse", "a", warning, Age::Preexisting),
+            Some(warning)
+        );
+        assert_eq!(
+            severity_with("warnings = refuse", "a", Severity::Note, Age::New),
             Some(Severity::Note)
         );
         let ignore = "ignore = ( \"west/scripts/*\" \"old\" )";
-        assert_eq!(severity_with(ignore, "west/scripts/a/b.conf", error, false), None);
-        assert_eq!(severity_with(ignore, "old/a.conf", error, false), None);
-        assert_eq!(severity_with(ignore, "west/a.conf", error, false), Some(error));
+        assert_eq!(severity_with(ignore, "west/scripts/a/b.conf", error, Age::New), None);
+        assert_eq!(severity_with(ignore, "old/a.conf", error, Age::New), None);
+        assert_eq!(severity_with(ignore, "west/a.conf", error, Age::New), Some(error));
         let off = "errors = off ignore = ( \"global\" )";
-        assert_eq!(severity_with(off, SETTINGS_FILE, error, false), Some(error));
-        assert_eq!(severity_with(off, SETTINGS_FILE, error, true), Some(error));
+        assert_eq!(severity_with(off, SETTINGS_FILE, error, Age::New), Some(error));
+        assert_eq!(severity_with(off, SETTINGS_FILE, error, Age::Preexisting), Some(error));
     }
 }

@@ -54,9 +54,10 @@ pub fn drifted_options(
     node: &NodeProfile,
     find: &mut dyn FnMut(&str) -> Option<IncludeTarget>,
 ) -> Result<Vec<DriftedOption>, RunningTooLarge> {
-    let Some(running) = running_configuration(running)?.filter(|_| !node.searches_outside()) else {
+    let Some(running) = running_configuration(running)? else { return Ok(Vec::new()) };
+    if node.searches_outside() {
         return Ok(Vec::new());
-    };
+    }
     let Some(paths) = list(find) else { return Ok(Vec::new()) };
     let files = NodeFiles { node, paths, find: RefCell::new(find) };
     let Ok(site) = Site::read_configuration(&files) else { return Ok(Vec::new()) };
@@ -78,31 +79,14 @@ pub fn running_differences(
         let winner = set.and_then(|set| set.winner(committed.nodes().all().first()?));
         let saved = running.option(option.key());
         let saved: Vec<_> = saved.into_iter().flat_map(MergedOption::settings).collect();
-        let is_default = |setting: &Setting<'_>| {
-            let name = setting.name();
-            let value = setting.normalized();
-            specs(name).iter().any(|spec| may_equal(&value, &normalize(name, spec.default)))
-        };
-        let is_same = match (winner, saved.last()) {
-            (None, _) => {
-                let stanza = option.stanza().ancestors().find_map(|it| committed.stanza(it.key()));
-                stanza.is_some_and(|it| !it.incomplete().is_empty()) || saved.iter().all(is_default)
-            }
-            (Some(winner), None) => is_default(&winner),
-            // If the mail server lists several values, their order is unknown.
-            (Some(winner), Some(_)) => {
-                let equals = |saved: Setting<'_>, set: Setting<'_>| {
-                    may_equal(&saved.normalized(), &set.normalized())
-                };
-                let is_committed = |&it: &Setting<'_>| {
-                    equals(it, winner) || winner.option().settings().any(|set| equals(it, set))
-                };
-                saved.iter().any(|&it| equals(it, winner)) && saved.iter().all(is_committed)
-            }
+        let is_same = match winner {
+            None => may_be_in_unreadable_file(option, committed) || saved.iter().all(is_default),
+            Some(winner) if saved.is_empty() => is_default(&winner),
+            Some(winner) => matches_committed(&saved, winner),
         };
         if !is_same {
             let name = option.name().to_ascii_lowercase();
-            let text = |it: Setting<'_>| it.value().to_string();
+            let text = |setting: Setting<'_>| setting.value().to_string();
             let running = saved.into_iter().map(text).collect();
             let option = DriftedOption {
                 name: format!("{stanzas}{name}"),
@@ -113,6 +97,28 @@ pub fn running_differences(
         }
     }
     drifted.into_values().collect()
+}
+
+fn is_default(setting: &Setting<'_>) -> bool {
+    let name = setting.name();
+    let value = setting.normalized();
+    specs(name).iter().any(|spec| may_equal(&value, &normalize(name, spec.default)))
+}
+
+fn may_be_in_unreadable_file(option: MergedOption<'_>, committed: &Configuration) -> bool {
+    let nearest = option.stanza().ancestors().find_map(|stanza| committed.stanza(stanza.key()));
+    nearest.is_some_and(|stanza| !stanza.incomplete().is_empty())
+}
+
+/// If the mail server lists several values, their order is unknown. So one must be the winner, and all be committed.
+fn matches_committed(running: &[Setting<'_>], winner: Setting<'_>) -> bool {
+    let equals = |saved: &Setting<'_>, committed: Setting<'_>| {
+        may_equal(&saved.normalized(), &committed.normalized())
+    };
+    let is_committed = |saved: &Setting<'_>| {
+        equals(saved, winner) || winner.option().settings().any(|other| equals(saved, other))
+    };
+    running.iter().any(|saved| equals(saved, winner)) && running.iter().all(is_committed)
 }
 
 /// Whether the mail server sets this option by itself if no file does.
@@ -140,6 +146,7 @@ pub fn running_configuration(content: &[u8]) -> Result<Option<Configuration>, Ru
     let paths = vec![format!("{GLOBAL}/{MAIN_FILE}")];
     let load = &mut |_: &str| Some(Arc::clone(&source));
     let running = Configurations::read(paths, &[], true, &|_| false, load).mail_server;
+    // A gap without an include means that the text itself was not read.
     let is_read = running.gaps().all(|gap| gap.include.is_some());
     if is_read { Ok(Some(running)) } else { Err(RunningTooLarge) }
 }
@@ -150,7 +157,7 @@ fn stanza_path(stanza: MergedStanza<'_>) -> Option<String> {
     let outer = stanza_path(parent)?;
     let length = outer.len() + stanza.name().len() + stanza.argument().map_or(0, str::len);
     (length <= MAX_STANZA_PATH).then(|| {
-        let argument = stanza.normalized_argument().map(|it| format!(" \"{it}\""));
+        let argument = stanza.normalized_argument().map(|argument| format!(" \"{argument}\""));
         format!("{outer}{}{} > ", stanza.name().to_ascii_lowercase(), argument.unwrap_or_default())
     })
 }
@@ -167,7 +174,8 @@ fn list(find: &mut dyn FnMut(&str) -> Option<IncludeTarget>) -> Option<Vec<Strin
         if count > MAX_PATHS {
             return None;
         }
-        for path in names.iter().map(|name| format!("{directory}{name}")).filter(|it| *it != global)
+        for path in
+            names.iter().map(|name| format!("{directory}{name}")).filter(|path| *path != global)
         {
             if path.ends_with('/') { rest.push(path) } else { files.push(path) }
         }
@@ -214,18 +222,28 @@ fn may_equal(saved: &str, other: &str) -> bool {
     // A masked number is a word, and therefore quoted.
     let first = first.trim_end_matches('"');
     let last = last.trim_start_matches('"');
-    let rest = other.trim_matches('"').strip_prefix(first).and_then(|it| it.strip_suffix(last));
-    let mut parts = middle.split(MASK).map(|part| part.trim_matches('"'));
-    rest.filter(|rest| !rest.is_empty())
-        .and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
-        .is_some()
+    let Some(rest) = other.trim_matches('"').strip_prefix(first) else { return false };
+    let Some(mut rest) = rest.strip_suffix(last) else { return false };
+    if rest.is_empty() {
+        return false;
+    }
+    for part in middle.split(MASK) {
+        let Some((_, after)) = rest.split_once(part.trim_matches('"')) else { return false };
+        rest = after;
+    }
+    true
 }
 
 impl fmt::Display for DriftedOption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = |value| mask(&format!("{} = {value}", self.name)).into_owned();
-        self.committed.iter().try_for_each(|value| writeln!(f, "-{}", line(value)))?;
-        self.running.iter().try_for_each(|value| writeln!(f, "+{}", line(value)))
+        if let Some(value) = &self.committed {
+            writeln!(f, "-{}", line(value))?;
+        }
+        for value in &self.running {
+            writeln!(f, "+{}", line(value))?;
+        }
+        Ok(())
     }
 }
 
@@ -240,7 +258,7 @@ mod tests {
             }
             let below = files
                 .iter()
-                .filter_map(|(it, _)| it.strip_prefix(path)?.split_inclusive('/').next());
+                .filter_map(|(file, _)| file.strip_prefix(path)?.split_inclusive('/').next());
             Some(IncludeTarget::Directory(below.map(str::to_owned).collect()))
         };
         drifted_options(running.as_bytes(), node, find)

@@ -83,9 +83,6 @@ impl UnknownNode {
 
 /// Runs a query for one node, or else for the `known` nodes and those that the directories suggest. The caller fills
 /// in what needs the history: the revisions, the uncommitted files and [`origins_to_blame`].
-///
-/// # Errors
-/// See [`InspectionError`].
 pub fn inspect(
     files: &dyn Files,
     known: &[NodeProfile],
@@ -93,8 +90,12 @@ pub fn inspect(
     query: &SiteQuery,
 ) -> Result<Inspection, InspectionError> {
     let mut warnings = Vec::new();
-    let node = node.filter(|_| !matches!(query, SiteQuery::Unused));
-    let selected = node.map(|name| profile_of(name, known, &[files], &mut warnings)).transpose()?;
+    let selected = match node {
+        Some(name) if !matches!(query, SiteQuery::Unused) => {
+            Some(profile_of(name, known, &[files], &mut warnings)?)
+        }
+        _ => None,
+    };
     let nodes = selected.as_ref().map_or(known, std::slice::from_ref);
     let files = ForNodes { files, nodes, are_all: selected.is_some() };
     let result = match query {
@@ -105,14 +106,8 @@ pub fn inspect(
         }
         SiteQuery::Files => {
             let site = Site::read_configuration(&files)?;
-            let nodes = site.configuration().nodes();
-            match Vec::from_iter(nodes.all().iter())[..] {
-                [only] => InspectionResult::Files(files_of(site.configuration(), only)),
-                ref several => {
-                    let name = several.iter().map(|&it| &nodes[it].name).find(|it| !it.is_empty());
-                    return Err(InspectionError::NodeRequired(name.cloned().unwrap_or_default()));
-                }
-            }
+            let configuration = site.configuration();
+            InspectionResult::Files(files_of(configuration, only_node(configuration)?))
         }
         SiteQuery::Unused => {
             let site = Site::read(&files)?;
@@ -132,6 +127,17 @@ pub fn inspect(
     })
 }
 
+fn only_node(configuration: &Configuration) -> Result<NodeId, InspectionError> {
+    let nodes = configuration.nodes();
+    if nodes.all().len() == 1
+        && let Some(only) = nodes.all().first()
+    {
+        return Ok(only);
+    }
+    let example = nodes.all().iter().map(|node| &nodes[node].name).find(|name| !name.is_empty());
+    Err(InspectionError::NodeRequired(example.cloned().unwrap_or_default()))
+}
+
 /// The effective diff between two sets of files, for one node or else for the same nodes as [`inspect`]. `changed`
 /// lists the paths that differ.
 ///
@@ -147,18 +153,16 @@ pub fn inspect_change(
     let mut warnings = Vec::new();
     // The other nodes stay, so that their files are not reported as unused.
     let selected = node.map(|name| profile_of(name, known, &sides, &mut warnings)).transpose()?;
-    let node = selected.as_ref().map(|it| it.name.as_str());
+    let node = selected.as_ref().map(|profile| profile.name.as_str());
     nodes.extend(selected.clone());
     let read = |files| Site::read_configuration(&ForNodes { files, nodes: &nodes, are_all: false });
-    let mut diff = effective_diff(&read(sides[0])?, &read(sides[1])?, changed, node);
+    let [before, after] = sides;
+    let mut diff = effective_diff(&read(before)?, &read(after)?, changed, node);
     diff.notes.extend(warnings.into_iter().map(|text| DiffNote { code: "node".to_owned(), text }));
     Ok(diff)
 }
 
 /// The effective diff between two nodes, each with its own files. `different` lists the paths that differ for them.
-///
-/// # Errors
-/// If a file cannot be read.
 pub fn inspect_nodes(
     sides: [&dyn Files; 2],
     [first, second]: &[NodeProfile; 2],
@@ -168,8 +172,9 @@ pub fn inspect_nodes(
     let first = NodeProfile { name: second.name.clone(), ..first.clone() };
     let read =
         |files, node| Site::read_configuration(&ForNodes { files, nodes: &[node], are_all: true });
-    let before = read(sides[0], first)?;
-    let after = read(sides[1], second.clone())?;
+    let [first_files, second_files] = sides;
+    let before = read(first_files, first)?;
+    let after = read(second_files, second.clone())?;
     Ok(effective_diff(&before, &after, different, Some(&second.name)))
 }
 
@@ -177,9 +182,6 @@ pub fn inspect_nodes(
 ///
 /// Only includes can be followed. Unless an included file has changed too, any node may read another file, except in
 /// another node's directory.
-///
-/// # Errors
-/// If a file cannot be read.
 pub fn unaffected_nodes(
     sides: [&dyn Files; 2],
     changed: &BTreeSet<String>,
@@ -231,8 +233,9 @@ pub fn profile_of(
     warnings: &mut Vec<String>,
 ) -> Result<NodeProfile, InspectionError> {
     let lower = name.to_ascii_lowercase();
-    let exact = known.iter().find(|it| it.name.eq_ignore_ascii_case(name));
-    let similar = || known.iter().find(|it| is_same_node(&it.name.to_ascii_lowercase(), &lower));
+    let exact = known.iter().find(|profile| profile.name.eq_ignore_ascii_case(name));
+    let similar =
+        || known.iter().find(|profile| is_same_node(&profile.name.to_ascii_lowercase(), &lower));
     if let Some(profile) = exact.or_else(similar) {
         return Ok(profile.clone());
     }
@@ -279,12 +282,14 @@ impl Files for ForNodes<'_> {
     }
 }
 
-/// Lists the files that a node reads, and in between the includes that lead to no file.
-fn files_of(configuration: &Configuration, node: NodeId) -> FileList {
+/// The includes that lead to no file on a node, by the including file and last first.
+fn failed_includes(
+    configuration: &Configuration,
+    node: NodeId,
+) -> BTreeMap<Option<&str>, Vec<Gap<'_>>> {
     let is_without_file = |gap: &Gap<'_>| {
         !matches!(gap.cause, GapCause::Secret | GapCause::SyntaxErrors | GapCause::NotAnalyzed)
     };
-    // The failed includes of each file, last first.
     let mut failed: BTreeMap<Option<&str>, Vec<Gap<'_>>> = BTreeMap::new();
     for gap in configuration.gaps().filter(|gap| gap.nodes.contains(node)).filter(is_without_file) {
         failed.entry(gap.include.map(|include| include.file)).or_default().push(gap);
@@ -293,6 +298,11 @@ fn files_of(configuration: &Configuration, node: NodeId) -> FileList {
         gaps.sort_by_key(|gap| std::cmp::Reverse((gap.include, gap.path)));
         gaps.dedup_by_key(|gap| (gap.include, gap.path));
     }
+    failed
+}
+
+/// Lists the files that a node reads, and in between the includes that lead to no file.
+fn files_of(configuration: &Configuration, node: NodeId) -> FileList {
     let mut files = Vec::new();
     let mut omitted = 0;
     let mut add = |path: &str, depth, include: Option<_>, cause: Option<GapCause>| {
@@ -304,22 +314,29 @@ fn files_of(configuration: &Configuration, node: NodeId) -> FileList {
         let problem = cause.map(|cause| problem(cause).to_owned());
         files.push(ListedFile { path: path.to_owned(), depth, included_at, problem });
     };
-    let mut open = vec![failed.remove(&None).unwrap_or_default()];
-    for read in configuration.reads(node).map(Some).chain([None]) {
+
+    let mut failed = failed_includes(configuration, node);
+    // For each depth, the failed includes that have yet to be listed.
+    let mut pending = vec![failed.remove(&None).unwrap_or_default()];
+    for read in configuration.reads(node) {
         // Before a file come the failed includes of the files that have ended, and the earlier ones of its parent.
-        for depth in (read.map_or(0, |read| read.depth)..open.len()).rev() {
-            let next = read.filter(|read| read.depth == depth).and_then(|read| read.include);
-            let is_earlier = |gap: &mut Gap<'_>| next.is_none_or(|next| gap.include < Some(next));
-            while let Some(gap) = open[depth].pop_if(is_earlier) {
+        for depth in (read.depth..pending.len()).rev() {
+            let limit = if depth == read.depth { read.include } else { None };
+            let is_earlier = |gap: &mut Gap<'_>| limit.is_none() || gap.include < limit;
+            while let Some(gap) = pending[depth].pop_if(is_earlier) {
                 add(gap.path, depth, gap.include, Some(gap.cause));
             }
         }
-        if let Some(read) = read {
-            add(read.path, read.depth, read.include, read.unreadable);
-            open.resize_with(read.depth + 1, Vec::new);
-            open.push(failed.remove(&Some(read.path)).unwrap_or_default());
+        add(read.path, read.depth, read.include, read.unreadable);
+        pending.resize_with(read.depth + 1, Vec::new);
+        pending.push(failed.remove(&Some(read.path)).unwrap_or_default());
+    }
+    for (depth, gaps) in pending.iter().enumerate().rev() {
+        for gap in gaps.iter().rev() {
+            add(gap.path, depth, gap.include, Some(gap.cause));
         }
     }
+
     let NodeProfile { name, search_path, .. } = configuration.nodes()[node].clone();
     FileList { node: name, search_path, files, omitted }
 }

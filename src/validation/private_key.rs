@@ -19,15 +19,18 @@ pub fn new_private_key(
     new: &[u8],
     policy: &ValidationSettings,
 ) -> Option<FileDiagnostic> {
+    if policy.ignores(path) || !contains_private_key(new) {
+        return None;
+    }
     let severity = match policy.private_keys {
-        _ if policy.ignores(path) || !contains_private_key(new) => return None,
         ValidationAction::Reject => Severity::Error,
         ValidationAction::Warn if policy.warnings != ValidationAction::Off => Severity::Warning,
         ValidationAction::Warn | ValidationAction::Off => return None,
     };
     let old = old().unwrap_or_default();
-    let new = decode(new).0;
-    let known: HashSet<&[u8]> = private_key_ranges(&old).into_iter().map(|it| &old[it]).collect();
+    let (new, _) = decode(new);
+    let known: HashSet<&[u8]> =
+        private_key_ranges(&old).into_iter().map(|range| &old[range]).collect();
     let mut lines = private_key_ranges(new.as_bytes()).into_iter();
     let line = lines.find(|range| !known.contains(new[range.clone()].as_bytes()))?;
     let message = "private key in clear text, which every account can read";

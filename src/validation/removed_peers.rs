@@ -34,7 +34,8 @@ pub(crate) fn find(before: &Site, after: &Site) -> Option<FileDiagnostic> {
         names.push(format!("and {} more", removed.len() - MAX_NAMED));
     }
     let message = format!("removed from the list of peers: {}", names.join(", "));
-    let help = "a mail node that is not listed leaves the messaging bus, and a configuration server leaves its cluster";
+    let help = "a mail node that is not listed leaves the messaging bus, and a configuration \
+                server leaves its cluster";
     let diagnostic =
         Diagnostic::warning(Span::default(), Code::RemovedPeer, message).with_help(help);
     Some(FileDiagnostic { file: new_file.unwrap_or(old_file), diagnostic })

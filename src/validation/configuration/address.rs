@@ -8,12 +8,15 @@ use ecconfigd_momentum::config::{Code, Diagnostic, OptionAssignment, Word};
 use super::StatementScope;
 use super::value::{is_interpolated, words};
 
-/// A message and its help.
-type Problem = (&'static str, &'static str);
+struct Problem {
+    message: &'static str,
+    help: &'static str,
+}
 
 type Check = fn(&str) -> Result<(), Problem>;
 
-const INVALID_PORT: Problem = ("invalid port", "use a port number from 1 to 65535");
+const INVALID_PORT: Problem =
+    Problem { message: "invalid port", help: "use a port number from 1 to 65535" };
 
 /// Checks each address in an option's value.
 pub(super) fn option(
@@ -30,8 +33,7 @@ pub(super) fn option(
         "address" if context == StatementScope::Stanza(OptionScope::Snmp) => Some(listener),
         _ => None,
     };
-    let all = move |check| words(&option.value).filter_map(move |word| diagnose(word, check));
-    check.into_iter().flat_map(all)
+    words(&option.value).filter_map(move |word| diagnose(word, check?))
 }
 
 /// Checks a stanza argument that is an address.
@@ -48,7 +50,7 @@ fn diagnose(word: Word<'_>, check: Check) -> Option<Diagnostic> {
     if word.text.is_empty() || is_interpolated(word.text) {
         return None;
     }
-    let (message, help) = check(word.text).err()?;
+    let Problem { message, help } = check(word.text).err()?;
     Some(Diagnostic::warning(word.span, Code::InvalidAddress, message).with_help(help))
 }
 
@@ -62,8 +64,9 @@ fn network(text: &str) -> Result<(), Problem> {
         Some((address, prefix)) => (address, Some(prefix)),
         None => (text, None),
     };
-    let is_within =
-        |max: usize| prefix.is_none_or(|it| it.parse().is_ok_and(|it: usize| it <= max));
+    let is_within = |max: usize| {
+        prefix.is_none_or(|digits| digits.parse().is_ok_and(|length: usize| length <= max))
+    };
     let is_valid = match octets(address.trim_end_matches('.')) {
         // A network may omit the octets that its prefix does not cover. Otherwise a dot was probably lost.
         Some(count @ 1..=3) => match prefix {
@@ -75,14 +78,14 @@ fn network(text: &str) -> Result<(), Problem> {
         None => prefix.is_none() && is_host(&address.replace('*', "any")),
     };
     let help = "use a form such as 192.0.2.1, 192.0.2.0/24 or ::1";
-    require(is_valid, ("invalid IP address or network", help))
+    require(is_valid, Problem { message: "invalid IP address or network", help })
 }
 
 /// Checks the local address of outbound connections.
 fn source(text: &str) -> Result<(), Problem> {
     let is_valid = text == "*" || is_host(text) || is_ipv6(unbracketed(text).unwrap_or(text));
     let help = "use one IP address or host name without a port or prefix, such as 192.0.2.1";
-    require(is_valid, ("invalid source address", help))
+    require(is_valid, Problem { message: "invalid source address", help })
 }
 
 /// Checks `HOST` or `HOST:PORT`.
@@ -92,11 +95,11 @@ fn destination(text: &str) -> Result<(), Problem> {
         return Ok(());
     }
     let help = "use square brackets, such as \"[2001:db8::1]\"";
-    require(!is_ipv6(text), ("IPv6 address without brackets", help))?;
+    require(!is_ipv6(text), Problem { message: "IPv6 address without brackets", help })?;
     let (host, port) = split_port(text);
-    let is_literal = unbracketed(host).is_some_and(|it| is_ipv6(it) || is_host(it));
+    let is_literal = unbracketed(host).is_some_and(|address| is_ipv6(address) || is_host(address));
     let help = "use one IP address or host name, such as 192.0.2.1 or relay.example.com";
-    require(is_literal || is_host(host), ("invalid destination address", help))?;
+    require(is_literal || is_host(host), Problem { message: "invalid destination address", help })?;
     require(port.is_none_or(is_port), INVALID_PORT)
 }
 
@@ -125,7 +128,7 @@ fn listener(text: &str) -> Result<(), Problem> {
     }
     let (host, Some(port)) = split_port(text) else {
         let is_address = text.starts_with(|c: char| c.is_ascii_digit() || "*[".contains(c));
-        return require(!is_address, ("missing port", FORM));
+        return require(!is_address, Problem { message: "missing port", help: FORM });
     };
     let is_service = port.starts_with(|c: char| c.is_ascii_alphabetic());
     require(is_service || is_port(port), INVALID_PORT)?;
@@ -133,7 +136,7 @@ fn listener(text: &str) -> Result<(), Problem> {
         Some(inner) => inner == "*" || is_ipv6(inner),
         None => matches!(host, "" | "*") || is_host(host),
     };
-    require(is_valid, ("invalid listen address", FORM))
+    require(is_valid, Problem { message: "invalid listen address", help: FORM })
 }
 
 fn split_port(text: &str) -> (&str, Option<&str>) {
@@ -158,7 +161,8 @@ fn is_ipv6(text: &str) -> bool {
 
 /// The number of octets in a text that consists of nothing else.
 fn octets(text: &str) -> Option<usize> {
-    text.split('.').try_fold(0, |count, part| part.parse::<u8>().ok().map(|_| count + 1))
+    let are_all_octets = text.split('.').all(|part| part.parse::<u8>().is_ok());
+    are_all_octets.then(|| text.split('.').count())
 }
 
 /// Whether this is an IPv4 address or a host name. No top-level domain starts with a digit or has only one letter,

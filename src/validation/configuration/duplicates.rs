@@ -12,36 +12,43 @@ use super::hash_of;
 #[derive(Default)]
 pub(super) struct SeenOptions<'t> {
     /// Keyed by the stanza path and the option. One stanza can be split into several blocks.
-    first: HashMap<(u64, *const OptionSpec), (usize, &'t OptionAssignment<'t>)>,
-    stanzas: usize,
+    first: HashMap<(u64, *const OptionSpec), Occurrence<'t>>,
+    blocks: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Occurrence<'t> {
+    block: usize,
+    option: &'t OptionAssignment<'t>,
 }
 
 impl<'t> SeenOptions<'t> {
     /// Returns a unique ID for a new block.
-    pub(super) fn begin_stanza(&mut self) -> usize {
-        self.stanzas += 1;
-        self.stanzas
+    pub(super) fn begin_block(&mut self) -> usize {
+        self.blocks += 1;
+        self.blocks
     }
 
     /// Records an option and reports a duplicate. Lists and undocumented options may be repeated.
     pub(super) fn add(
         &mut self,
         path: u64,
-        stanza: usize,
+        block: usize,
         option: &'t OptionAssignment<'t>,
         known: &'static [OptionSpec],
     ) -> Option<Diagnostic> {
         let spec = known.iter().find(|spec| spec.is_core() && has_one_value(spec))?;
-        let (first_stanza, first) = match self.first.entry((path, std::ptr::from_ref(spec))) {
-            Entry::Vacant(entry) => {
-                entry.insert((stanza, option));
-                return None;
-            }
-            Entry::Occupied(first) => *first.get(),
-        };
+        let Occurrence { block: first_block, option: first } =
+            match self.first.entry((path, std::ptr::from_ref(spec))) {
+                Entry::Vacant(entry) => {
+                    entry.insert(Occurrence { block, option });
+                    return None;
+                }
+                Entry::Occupied(first) => *first.get(),
+            };
         let name = option.name.text;
         let span = option.name.span;
-        if first_stanza == stanza {
+        if first_block == block {
             let message = format!("{name} is set more than once, and only one value takes effect");
             let warning = Diagnostic::warning(span, Code::RepeatedOption, message)
                 .with_help("remove one of them");

@@ -22,7 +22,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use ecconfigd_momentum::config::{
     self, Diagnostic, OptionAssignment, Stanza, Statement, Value, Word,
 };
-pub(super) use name::wrong_scope;
+pub(super) use name::{ScopeSource, wrong_scope};
 pub(super) use origin::may_be_foreign;
 pub(super) use outline::{Outline, StatementProblem, TopLevel};
 
@@ -41,7 +41,7 @@ const MAX_COMPARED_NAMES: usize = 300;
 pub(super) fn outline<'t>(scope: &'t config::Scope<'t>) -> Outline {
     let mut reader =
         Reader { unknown_names: 0, outline: Outline::default(), settings: SeenOptions::default() };
-    reader.scope(scope, Parent { context: StatementScope::TopLevel, path: 0 });
+    reader.check_scope(scope, Parent { context: StatementScope::TopLevel, path: 0 });
     reader.outline
 }
 
@@ -60,74 +60,82 @@ struct Parent {
 }
 
 impl<'t> Reader<'t> {
-    fn scope(&mut self, scope: &'t config::Scope<'t>, parent: Parent) {
-        let number = self.settings.begin_stanza();
+    fn check_scope(&mut self, scope: &'t config::Scope<'t>, parent: Parent) {
+        let block = self.settings.begin_block();
         for statement in &scope.statements {
             match statement {
-                Statement::Option(option) => self.option(option, parent, number),
-                Statement::Stanza(stanza) => self.stanza(stanza, parent),
+                Statement::Option(option) => self.check_option(option, parent, block),
+                Statement::Stanza(stanza) => self.check_stanza(stanza, parent),
                 Statement::Include(_) => {}
             }
         }
     }
 
-    fn option(&mut self, option: &'t OptionAssignment<'t>, parent: Parent, stanza: usize) {
+    fn check_option(&mut self, option: &'t OptionAssignment<'t>, parent: Parent, block: usize) {
         let name = option.name;
         let known = specs(option.name.text);
-        self.name(name, Some(&option.value), known, parent.context);
+        self.check_name(name, Some(&option.value), known, parent.context);
         if parent.context.is_core() {
-            self.problem(name, address::option(option, known, parent.context));
-            self.problem(name, regex::option(option, known));
-            let repeated = self.settings.add(parent.path, stanza, option, known);
-            self.problem(name, repeated);
+            self.report(name, address::option(option, known, parent.context));
+            self.report(name, regex::option(option, known));
+            let repeated = self.settings.add(parent.path, block, option, known);
+            self.report(name, repeated);
         }
     }
 
-    fn stanza(&mut self, stanza: &'t Stanza<'t>, parent: Parent) {
+    fn check_stanza(&mut self, stanza: &'t Stanza<'t>, parent: Parent) {
         let name = stanza.name;
         let known = specs(stanza.name.text);
-        self.name(name, None, known, parent.context);
+        self.check_name(name, None, known, parent.context);
         let context = parent.context.of_stanza(OptionScope::named(name.text), known);
         if let (StatementScope::Stanza(scope), Some(argument)) = (context, stanza.argument) {
-            self.problem(name, address::argument(scope, argument));
-            self.problem(name, regex::argument(scope, argument));
+            self.report(name, address::argument(scope, argument));
+            self.report(name, regex::argument(scope, argument));
         }
         let argument =
             stanza.argument.map(|argument| normalized_argument(name.text, argument.text));
         let path = hash(&(parent.path, name.text.to_ascii_lowercase(), argument));
-        self.scope(&stanza.body, Parent { context, path });
+        self.check_scope(&stanza.body, Parent { context, path });
     }
 
     /// Checks that an option or stanza exists and is valid in its scope. At the top level of a file, the scope depends
     /// on where the file is included, so that check is deferred.
-    fn name(
+    fn check_name(
         &mut self,
         name: Word<'_>,
         value: Option<&Value<'_>>,
         known: &'static [OptionSpec],
         context: StatementScope,
     ) {
-        let is_full = self.outline.problems.len() + self.outline.top_level_problems >= MAX_PROBLEMS;
-        self.unknown_names += usize::from(known.is_empty() && context != StatementScope::Unknown);
-        let is_full = is_full || self.unknown_names > MAX_COMPARED_NAMES;
+        if known.is_empty() && context != StatementScope::Unknown {
+            // Each unknown name is compared with the known ones, which a hostile file could make slow.
+            self.unknown_names += 1;
+            let problems = self.outline.problems.len() + self.outline.top_level_problems;
+            if problems >= MAX_PROBLEMS || self.unknown_names > MAX_COMPARED_NAMES {
+                return;
+            }
+        }
         match context {
-            _ if is_full && known.is_empty() => {}
             StatementScope::Unknown => {}
             StatementScope::Stanza(scope) => {
-                self.problem(name, name::in_stanza(name, value, known, scope))
+                self.report(name, name::in_stanza(name, value, known, scope))
             }
             StatementScope::TopLevel => {
                 let problem = name::anywhere(name, value, known).map(Box::new);
                 self.outline.top_level_problems += usize::from(problem.is_some());
                 if problem.is_some() || known.iter().any(OptionSpec::is_core) {
-                    let (name, span) = (name.text.into(), name.span);
-                    self.outline.top_level.push(TopLevel { name, span, known, problem });
+                    self.outline.top_level.push(TopLevel {
+                        name: name.text.into(),
+                        span: name.span,
+                        known,
+                        problem,
+                    });
                 }
             }
         }
     }
 
-    fn problem(&mut self, name: Word<'_>, problems: impl IntoIterator<Item = Diagnostic>) {
+    fn report(&mut self, name: Word<'_>, problems: impl IntoIterator<Item = Diagnostic>) {
         for diagnostic in problems.into_iter().take(MAX_PROBLEMS - self.outline.problems.len()) {
             self.outline.problems.push(StatementProblem { name: name.text.into(), diagnostic });
         }

@@ -3,6 +3,7 @@
 use ecconfigd_evaluate::options::{OptionScope, OptionSpec, match_case, similar, similar_option};
 use ecconfigd_momentum::config::{Code, Diagnostic, Span, Value, Word};
 
+use super::outline::TopLevelProblem;
 use super::value;
 
 /// Options that every module accepts.
@@ -26,7 +27,7 @@ pub(super) fn in_stanza(
         // An option that a module adds to core scopes has a prefix. Words such as `port` belong in its own stanza.
         let is_misplaced = value.is_some() && !name.text.contains('_');
         if known.iter().any(OptionSpec::is_core) || !known.is_empty() && !is_misplaced {
-            return wrong_scope(name.text, name.span, known, &[scope], false);
+            return wrong_scope(name.text, name.span, known, &[scope], ScopeSource::Stanza);
         }
         let suggestion = here().or_else(|| similar_option(name.text, OptionSpec::is_core));
         return Some(fatal(name, value, suggestion));
@@ -41,25 +42,31 @@ pub(super) fn in_stanza(
     Some(unknown(name, value, Some(suggestion)))
 }
 
-/// Finds a problem that a statement has in every core scope that allows it. The flag is true if the problem also
-/// applies in module scopes.
+/// Finds a problem that a statement has in every core scope that allows it.
 pub(super) fn anywhere(
     name: Word<'_>,
     value: Option<&Value<'_>>,
     known: &'static [OptionSpec],
-) -> Option<(Diagnostic, bool)> {
+) -> Option<TopLevelProblem> {
     if known.is_empty() {
         let is_possible =
             |spec: &OptionSpec| spec.is_core() || spec.scopes.contains(&OptionScope::Global);
         let suggestion = similar_option(name.text, is_possible);
         // A stanza loads the module of that name, which may be the site's own.
-        let is_reported = value.is_some() || suggestion.is_some();
-        return is_reported.then(|| (fatal(name, value, suggestion), suggestion.is_some()));
+        if value.is_none() && suggestion.is_none() {
+            return None;
+        }
+        let diagnostic = fatal(name, value, suggestion);
+        return Some(TopLevelProblem { diagnostic, applies_in_modules: suggestion.is_some() });
     }
-    let core = known.iter().filter(|spec| spec.is_core());
-    let mut problems = core.clone().map(|spec| value::check(name, value, spec));
-    let first = problems.next()??;
-    problems.all(|problem| problem.is_some()).then_some((first, core.count() == known.len()))
+
+    let mut core = known.iter().filter(|spec| spec.is_core());
+    let diagnostic = value::check(name, value, core.next()?)?;
+    let is_valid_elsewhere = core.any(|spec| value::check(name, value, spec).is_none());
+    if is_valid_elsewhere {
+        return None;
+    }
+    Some(TopLevelProblem { diagnostic, applies_in_modules: known.iter().all(OptionSpec::is_core) })
 }
 
 fn unknown(name: Word<'_>, value: Option<&Value<'_>>, suggestion: Option<&str>) -> Diagnostic {
@@ -67,7 +74,8 @@ fn unknown(name: Word<'_>, value: Option<&Value<'_>>, suggestion: Option<&str>) 
     let message = format!("unknown {kind} {:?}", name.text);
     let help = match suggestion {
         Some(suggestion) => format!("did you mean {}?", match_case(name.text, suggestion)),
-        None => "fix the name, or add it to `allow_unknown` in global/ecconfigd.conf if a module defines it"
+        None => "fix the name, or add it to `allow_unknown` in global/ecconfigd.conf if a module \
+                 defines it"
             .to_owned(),
     };
     Diagnostic::warning(name.span, Code::UnknownOption, message).with_help(help)
@@ -80,6 +88,15 @@ fn fatal(name: Word<'_>, value: Option<&Value<'_>>, suggestion: Option<&str>) ->
     warning
 }
 
+/// What gives a statement its scope.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ScopeSource {
+    /// The stanza around it in the same file.
+    Stanza,
+    /// The place where its file is included.
+    Include,
+}
+
 /// Reports a known option or stanza that is valid in none of `scopes`. Only core options are checked, because a module
 /// can accept its options anywhere.
 pub(crate) fn wrong_scope(
@@ -87,7 +104,7 @@ pub(crate) fn wrong_scope(
     span: Span,
     known: &[OptionSpec],
     scopes: &[OptionScope],
-    is_included: bool,
+    source: ScopeSource,
 ) -> Option<Diagnostic> {
     let core: Vec<&OptionSpec> = known.iter().filter(|spec| spec.is_core()).collect();
     let is_valid = |spec: &OptionSpec| scopes.iter().any(|scope| spec.scopes.contains(scope));
@@ -95,7 +112,7 @@ pub(crate) fn wrong_scope(
         return None;
     }
     let mut location = describe_scopes(scopes.iter().copied());
-    if is_included && scopes != [OptionScope::Global] {
+    if source == ScopeSource::Include && scopes != [OptionScope::Global] {
         location.push_str(", where this file is included");
     }
     let valid_scopes =
@@ -108,10 +125,12 @@ pub(crate) fn wrong_scope(
 fn describe_scopes(valid_scopes: impl Iterator<Item = OptionScope>) -> String {
     let (global, stanzas): (Vec<_>, Vec<_>) =
         valid_scopes.partition(|scope| *scope == OptionScope::Global);
-    match (global.is_empty(), stanzas.is_empty()) {
-        (false, true) => "at the top level".to_owned(),
-        (false, false) => format!("at the top level or in {}", listed(stanzas.into_iter())),
-        (true, _) => format!("in {}", listed(stanzas.into_iter())),
+    if global.is_empty() {
+        format!("in {}", listed(stanzas.into_iter()))
+    } else if stanzas.is_empty() {
+        "at the top level".to_owned()
+    } else {
+        format!("at the top level or in {}", listed(stanzas.into_iter()))
     }
 }
 

@@ -9,18 +9,22 @@ pub(crate) fn may_be_foreign(text: &str, tokens: &[Token], errors: &[Diagnostic]
     if errors.iter().all(|error| error.code == Code::UnclosedBracket) {
         return false;
     }
-    let tokens: Vec<Token> = tokens.iter().filter(|it| it.kind != Kind::Blank).copied().collect();
+    let tokens: Vec<Token> =
+        tokens.iter().filter(|token| token.kind != Kind::Blank).copied().collect();
     let lines = || tokens.chunk_by(|_, next| !next.starts_line && next.kind != Kind::End);
-    // Other programs share a few names with the mail server, so a `[section]` of an INI file outweighs them.
-    let is_section = |line: &[Token]| {
-        matches!(line, [first, .., last] if (first.kind, last.kind) == (Kind::Mark('['), Kind::Mark(']')))
-            && !line.iter().any(|token| token.kind == Kind::Mark('='))
-    };
     let statements = lines().filter(|line| !matches!(line[0].kind, Kind::Mark(_) | Kind::End));
     let characteristic = lines().filter(|line| is_characteristic(text, line)).count();
+    // Other programs share a few names with the mail server, so a `[section]` of an INI file outweighs them.
     lines().any(is_section)
         || characteristic == 0
         || characteristic * MAX_RARITY < statements.count()
+}
+
+fn is_section(line: &[Token]) -> bool {
+    let [first, .., last] = line else { return false };
+    first.kind == Kind::Mark('[')
+        && last.kind == Kind::Mark(']')
+        && !line.iter().any(|token| token.kind == Kind::Mark('='))
 }
 
 /// At least one in this many lines of the mail server's files is characteristic. Fewer are a coincidence.
@@ -31,9 +35,9 @@ fn is_characteristic(text: &str, line: &[Token]) -> bool {
     let [first, rest @ ..] = line else { return false };
     let name = first.text(text).trim_end_matches(':').to_ascii_lowercase();
     let known = specs(&name);
-    let is_stanza = known
-        .iter()
-        .any(|it| it.value_type == ValueType::Stanza && it.scopes.contains(&OptionScope::Global));
+    let is_stanza = known.iter().any(|spec| {
+        spec.value_type == ValueType::Stanza && spec.scopes.contains(&OptionScope::Global)
+    });
     match rest {
         _ if name == "readonly_include" => true,
         // Other programs write `Include` or `include:`.

@@ -26,8 +26,15 @@ pub(crate) struct TopLevel {
     pub name: Box<str>,
     pub span: Span,
     pub known: &'static [OptionSpec],
-    /// A problem that the statement has in every core scope, and whether it also applies in module scopes.
-    pub problem: Option<Box<(Diagnostic, bool)>>,
+    pub problem: Option<Box<TopLevelProblem>>,
+}
+
+/// A problem that a statement has in every core scope.
+#[derive(Clone, Debug)]
+pub(crate) struct TopLevelProblem {
+    pub diagnostic: Diagnostic,
+    /// Whether it is also a problem if the file is included in a module's stanza.
+    pub applies_in_modules: bool,
 }
 
 /// Whether this is both a stanza and an option that refers to such a stanza.

@@ -21,7 +21,7 @@ pub(super) fn option(
             "bounce_domains" | "relay_domains" => word.text.strip_prefix('/')?.strip_suffix('/')?,
             _ => return None,
         };
-        Some(invalid(word, check(pattern).err()?))
+        check(word, pattern)
     })
 }
 
@@ -31,30 +31,25 @@ pub(super) fn argument(scope: OptionScope, argument: Word<'_>) -> Option<Diagnos
         return None;
     }
     let text = argument.text;
-    let problem = match text.strip_prefix('/').map(|rest| rest.rsplit_once('/')) {
-        Some(Some((pattern, _))) => check(pattern).err()?,
-        None if !text.contains(['^', '\\', '|', '(', '/']) && !text.starts_with("*.") => {
-            return None;
-        }
-        None | Some(None) => (
-            "it is not enclosed in slashes, so it matches no name",
-            r#"use a form such as "/\.example\.com$/""#,
-        ),
-    };
-    Some(invalid(argument, problem))
+    if let Some(rest) = text.strip_prefix('/')
+        && let Some((pattern, _)) = rest.rsplit_once('/')
+    {
+        return check(argument, pattern);
+    }
+    let looks_like_pattern = text.contains(['^', '\\', '|', '(', '/']) || text.starts_with("*.");
+    let message = "it is not enclosed in slashes, so it matches no name";
+    let help = r#"use a form such as "/\.example\.com$/""#;
+    looks_like_pattern.then(|| invalid(argument, message, help))
 }
 
-/// A message and its help.
-type Problem = (&'static str, &'static str);
-
-fn invalid(word: Word<'_>, (message, help): Problem) -> Diagnostic {
+fn invalid(word: Word<'_>, message: &str, help: &str) -> Diagnostic {
     let message = format!("invalid regular expression: {message}");
     Diagnostic::warning(word.span, Code::InvalidRegex, message).with_help(help)
 }
 
-fn check(pattern: &str) -> Result<(), Problem> {
+fn check(word: Word<'_>, pattern: &str) -> Option<Diagnostic> {
     match DomainPattern::check(pattern) {
-        Err(PatternError::Invalid(message, help)) => Err((message, help)),
-        Ok(()) | Err(PatternError::Unsupported(_)) => Ok(()),
+        Err(PatternError::Invalid(message, help)) => Some(invalid(word, message, help)),
+        Ok(()) | Err(PatternError::Unsupported(_)) => None,
     }
 }

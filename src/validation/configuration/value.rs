@@ -39,10 +39,10 @@ pub(super) fn check(
         ValueType::Integer if !spec.is_core() => {
             let is_number = is_integer(&word.text.replacen('.', "", 1));
             let is_switch = matches!(spec.default, "0" | "1") && is_one_of(word, &BOOLEANS);
-            (is_number || is_switch, "must be a number", number(word.text, spec))
+            (is_number || is_switch, "must be a number", number_help(word.text, spec))
         }
         ValueType::Integer => {
-            (is_integer(word.text), "must be an integer", number(word.text, spec))
+            (is_integer(word.text), "must be an integer", number_help(word.text, spec))
         }
         ValueType::Octal => {
             let help = "use four octal digits, such as 0640".to_owned();
@@ -53,7 +53,7 @@ pub(super) fn check(
             (is_rate(word.text), "must be a rate", help)
         }
         ValueType::Word(words) => {
-            (is_word(word, words), "has an invalid value", one_of(word.text, words))
+            (is_word(word, words), "has an invalid value", one_of_help(word.text, words))
         }
         // An option may refer to a stanza by its name.
         ValueType::Stanza if spec.is_core() => {
@@ -62,16 +62,16 @@ pub(super) fn check(
         }
         _ => return None,
     };
-    let warning = || {
-        let message = format!("{} {message}", name.text);
-        Diagnostic::warning(word.span, Code::InvalidValue, message).with_help(help)
-    };
-    (!is_valid).then(warning)
+    if is_valid {
+        return None;
+    }
+    let message = format!("{} {message}", name.text);
+    Some(Diagnostic::warning(word.span, Code::InvalidValue, message).with_help(help))
 }
 
 /// Checks the value of `enabled`, which every module has.
 pub(super) fn enabled(name: Word<'_>, value: Option<&Value<'_>>) -> Option<Diagnostic> {
-    check(name, value, specs("enabled").iter().find(|it| it.value_type == ValueType::Boolean)?)
+    check(name, value, specs("enabled").iter().find(|spec| spec.value_type == ValueType::Boolean)?)
 }
 
 /// Whether the mail server may replace parts of the text, so that its format is unknown.
@@ -97,14 +97,14 @@ fn is_one_of(word: &Word<'_>, words: &[&str]) -> bool {
 
 fn is_integer(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let hexadecimal = digits.strip_prefix("0x").filter(|digits| !digits.is_empty());
-    hexadecimal.map_or_else(
-        || !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()),
-        |digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
-    )
+    let (digits, radix) = match digits.strip_prefix("0x") {
+        Some(hexadecimal) => (hexadecimal, 16),
+        None => (digits, 10),
+    };
+    !digits.is_empty() && digits.chars().all(|digit| digit.is_digit(radix))
 }
 
-fn number(text: &str, spec: &OptionSpec) -> String {
+fn number_help(text: &str, spec: &OptionSpec) -> String {
     let without_unit = text.trim_end_matches(|c: char| c.is_ascii_alphabetic() || c == ' ');
     match spec.default {
         _ if is_integer(without_unit) => {
@@ -123,7 +123,7 @@ fn is_rate(text: &str) -> bool {
     let (count, seconds) = text.split_once('/').unwrap_or((text, "1"));
     let count = count.trim();
     let seconds = seconds.trim();
-    is_integer(count) && seconds.parse::<u64>().is_ok_and(|it| it > 0 || count == "0")
+    is_integer(count) && seconds.parse::<u64>().is_ok_and(|seconds| seconds > 0 || count == "0")
 }
 
 /// Whether the word is one of `words` or a synonym. A manual that lists only two values may have omitted a third, so
@@ -140,7 +140,7 @@ fn is_word(word: &Word<'_>, words: &[&'static str]) -> bool {
         || words.len() < COMPLETE && similar(word.text, words.iter().copied()).is_none()
 }
 
-fn one_of(text: &str, words: &[&'static str]) -> String {
+fn one_of_help(text: &str, words: &[&'static str]) -> String {
     match similar(text, words.iter().copied()) {
         Some(suggestion) => format!("did you mean {suggestion:?}?"),
         None => format!("expected one of {}", words.join(", ")),

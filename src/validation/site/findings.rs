@@ -10,7 +10,7 @@ use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use ecconfigd_settings::ValidationSettings;
 
 use super::Site;
-use crate::configuration::{MAX_PROBLEMS, TopLevel, wrong_scope};
+use crate::configuration::{MAX_PROBLEMS, ScopeSource, TopLevel, wrong_scope};
 use crate::foreign::Flaw;
 
 /// The files that belong at the top level, even if no node reads them.
@@ -37,6 +37,7 @@ impl<'s> FileChecks<'s> {
         let mut old_files = before.site.files.iter().peekable();
         let mut affected = Vec::new();
         for (path, analysis) in &self.site.files {
+            // Both maps are sorted, so one pass finds the old version of each file.
             while old_files.next_if(|(old_path, _)| *old_path < path).is_some() {}
             let old = old_files.next_if(|(old_path, _)| *old_path == path);
             let is_unchanged = old.is_some_and(|(_, old)| Arc::ptr_eq(old, analysis));
@@ -118,16 +119,28 @@ fn other_certificate(site: &Site, path: &str) -> Vec<Diagnostic> {
 /// Checks a top-level statement of a file that is included in the given scopes. It is only reported if it is invalid
 /// in all of them. [`StatementScope::TopLevel`] marks a file that nothing includes, which could be meant for any scope.
 fn top_level(statement: &TopLevel, scope_set: &BTreeSet<StatementScope>) -> Option<Diagnostic> {
-    let scope = |context: &StatementScope| match context {
-        StatementScope::Stanza(scope) => Some(*scope),
-        StatementScope::TopLevel | StatementScope::Unknown => None,
-    };
-    let scopes: Option<Vec<_>> = scope_set.iter().map(scope).collect();
-    let is_known = !scope_set.is_empty() && scopes.is_some();
-    match &statement.problem {
-        _ if scope_set.iter().any(|context| !context.is_core()) => None,
-        Some(problem) if is_known || problem.1 => Some(problem.0.clone()),
-        _ if !is_known => None,
-        _ => wrong_scope(&statement.name, statement.span, statement.known, &scopes?, true),
+    if scope_set.iter().any(|scope| !scope.is_core()) {
+        return None;
     }
+    let stanza_scopes: Option<Vec<_>> = scope_set
+        .iter()
+        .map(|scope| match scope {
+            StatementScope::Stanza(scope) => Some(*scope),
+            StatementScope::TopLevel | StatementScope::Unknown => None,
+        })
+        .collect();
+    let known_scopes = stanza_scopes.filter(|scopes| !scopes.is_empty());
+
+    if let Some(problem) = &statement.problem
+        && (known_scopes.is_some() || problem.applies_in_modules)
+    {
+        return Some(problem.diagnostic.clone());
+    }
+    wrong_scope(
+        &statement.name,
+        statement.span,
+        statement.known,
+        &known_scopes?,
+        ScopeSource::Include,
+    )
 }

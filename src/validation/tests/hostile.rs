@@ -33,8 +33,9 @@ fn examine(files: impl IntoIterator<Item = (String, String)>) -> Vec<String> {
 
 #[test]
 fn include_bomb_is_reported() {
-    let file =
-        |it| (format!("default/{it}.conf"), format!("include \"{}.conf\"\n", it + 1).repeat(9));
+    let file = |index| {
+        (format!("default/{index}.conf"), format!("include \"{}.conf\"\n", index + 1).repeat(9))
+    };
     let ends = [(MAIN, "include \"0.conf\""), ("default/25.conf", "Max_Retries = 2")];
     let lines =
         examine((0..25).map(file).chain(ends.map(|(path, text)| (path.into(), text.into()))));
@@ -43,7 +44,7 @@ fn include_bomb_is_reported() {
 
 #[test]
 fn directory_whose_files_all_include_it_is_reported() {
-    let file = |it| (format!("default/d/{it}.conf"), "include \"../d\"".to_owned());
+    let file = |index| (format!("default/d/{index}.conf"), "include \"../d\"".to_owned());
     let lines = examine((0..40).map(file).chain([(MAIN.into(), "include \"d\"".into())]));
     assert!(lines.iter().any(|line| line.starts_with("warning")), "{lines:?}");
 }
@@ -85,16 +86,19 @@ fn pathological_patterns_are_bounded() {
     let nested = format!("{}a{}", "(".repeat(5_000), ")".repeat(5_000));
     let patterns =
         ["^(a+)+$", "^(a|aa)*b", "((a{999}){999}){999}", "(.*){99}x", "(a*)*\\1b", &nested];
-    let stanza = |it| format!("Domain \"/{it}/\" {{ Max_Retries = 2 Blackhole = true }}\n");
+    let stanza =
+        |pattern| format!("Domain \"/{pattern}/\" {{ Max_Retries = 2 Blackhole = true }}\n");
     examine([(MAIN.into(), patterns.map(stanza).concat())]);
 }
 
 #[test]
 fn many_listeners_and_conflicts_are_bounded() {
-    let listener =
-        |it| format!("ESMTP_Listener {{ Listen \"10.0.{}.{}:25\" {{ }} }}\n", it / 250, it % 250);
-    let file =
-        |it| (format!("default/d/{it}.conf"), format!("Max_Retries = {it}\n{}", listener(it)));
+    let listener = |index| {
+        format!("ESMTP_Listener {{ Listen \"10.0.{}.{}:25\" {{ }} }}\n", index / 250, index % 250)
+    };
+    let file = |index| {
+        (format!("default/d/{index}.conf"), format!("Max_Retries = {index}\n{}", listener(index)))
+    };
     examine([(MAIN.into(), "include \"d\"".into())].into_iter().chain((0..1_000).map(file)));
 }
 
@@ -107,10 +111,10 @@ fn limits_cannot_switch_off_refused_risks() {
         let files = Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text)));
         before.clone().with(&files)
     };
-    let link = |it| (format!("default/{it}.conf"), format!("include \"{}.conf\"", it + 1));
+    let link = |index| (format!("default/{index}.conf"), format!("include \"{}.conf\"", index + 1));
     let deep = with((0..40).map(link).collect()).with(&[("default/40.conf", relay)]);
     let large = with(vec![("default/0.conf".into(), " ".repeat(5 << 20) + relay)]);
-    let wide = with((0..2_000).map(|it| (format!("mta{it}/0.conf"), "#".into())).collect());
+    let wide = with((0..2_000).map(|index| (format!("mta{index}/0.conf"), "#".into())).collect());
     let wide = wide.with(&[("default/0.conf", ""), ("z/0.conf", relay)]);
     let dense = with(vec![("default/0.conf".into(), "a{}".repeat(340_000) + relay)]);
     for after in [deep, large, wide, dense] {
@@ -118,14 +122,16 @@ fn limits_cannot_switch_off_refused_risks() {
         let after = after.site();
         let worst = |before, policy| {
             let found = validate_change(before, &after, policy).diagnostics.into_iter();
-            let found = found.map(|it| it.diagnostic).filter(|it| it.code == Code::TooLarge);
-            found.map(|it| it.severity).max()
+            let found = found
+                .map(|found| found.diagnostic)
+                .filter(|diagnostic| diagnostic.code == Code::TooLarge);
+            found.map(|diagnostic| diagnostic.severity).max()
         };
         let strict = settings.validation.of("west");
         let lenient = Default::default();
         assert_eq!(worst(&before, strict), Some(Severity::Error));
         assert_eq!(worst(&after, strict), Some(Severity::Warning));
-        assert!(worst(&before, &lenient).is_some_and(|it| it < Severity::Error));
+        assert!(worst(&before, &lenient).is_some_and(|severity| severity < Severity::Error));
         assert_eq!(worst(&after, &lenient), None);
     }
 }
@@ -136,7 +142,7 @@ fn memory_for_all_files_is_bounded_and_those_that_nodes_read_come_first() {
     impl Files for Copies {
         fn paths(&self) -> Vec<String> {
             (0..1_000)
-                .map(|it| format!("default/{it}.conf"))
+                .map(|index| format!("default/{index}.conf"))
                 .chain([MAIN.into(), "global/mbus.conf".into()])
                 .collect()
         }

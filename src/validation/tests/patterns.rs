@@ -11,10 +11,11 @@ const SEGMENT: &str =
 const PATH: &str = r"[ab][ab1*?\]\[-]{0,2}(/[ab1*?\]\[-]{1,2}){0,2}";
 
 fn pattern() -> impl Strategy<Value = String> {
-    let segments = vec(prop_oneof![SEGMENT, "[ab*?]{1,2}"], 1..3).prop_map(|it| it.join("/"));
+    let segments =
+        vec(prop_oneof![SEGMENT, "[ab*?]{1,2}"], 1..3).prop_map(|segments| segments.join("/"));
     ("/?", segments, "/?")
         .prop_map(|(start, middle, end)| format!("{start}{middle}{end}"))
-        .prop_filter("an exception", |it| !it.starts_with('!'))
+        .prop_filter("an exception", |pattern| !pattern.starts_with('!'))
 }
 
 fn pathspec(patterns: &[String], path: &str) -> bool {
@@ -45,7 +46,7 @@ proptest! {
 
     #[test]
     fn exceptions_in_ignore_work_as_in_a_pathspec(
-        ignore in vec(r"!?([ab]{1,2}(/[ab])?|[ab?*]{0,2}(/[ab?])?\*)", 1..4).prop_filter("absolute", |all| all.iter().all(|it| !it.trim_start_matches('!').starts_with('/'))),
+        ignore in vec(r"!?([ab]{1,2}(/[ab])?|[ab?*]{0,2}(/[ab?])?\*)", 1..4).prop_filter("absolute", |all| all.iter().all(|pattern| !pattern.trim_start_matches('!').starts_with('/'))),
         path in "[ab]{1,2}(/[ab]{1,2}){0,2}",
     ) {
         let settings = ValidationSettings { ignore: ignore.clone().into(), ..Default::default() };

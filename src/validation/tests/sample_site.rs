@@ -95,8 +95,9 @@ fn warns(report: &Report) -> bool {
 
 /// Like [`warns`], but a misspelled or misplaced option in the mutation does not count.
 fn warns_of_meaning(report: &Report) -> bool {
-    let is_typo =
-        |it: &FileDiagnostic| matches!(it.diagnostic.code, Code::UnknownOption | Code::WrongScope);
+    let is_typo = |found: &FileDiagnostic| {
+        matches!(found.diagnostic.code, Code::UnknownOption | Code::WrongScope)
+    };
     warns(report) && !report.diagnostics.iter().any(is_typo)
 }
 
@@ -211,7 +212,9 @@ const LUA_SLIPS: Mutations = &[
 
 #[test]
 fn lua_slips_get_a_warning() {
-    check(LUA_SLIPS, |it| it.diagnostics.iter().any(|it| it.diagnostic.code == Code::InvalidLua));
+    check(LUA_SLIPS, |report| {
+        report.diagnostics.iter().any(|found| found.diagnostic.code == Code::InvalidLua)
+    });
 }
 
 #[rustfmt::skip]

@@ -40,7 +40,7 @@ fn unknown_names_in_core_scopes_are_reported_without_a_close_match() {
     ] {
         let found = TestFiles::new(&[("default/ecelerity.conf", text)]).diagnostics();
         let is_fatal =
-            |it: &String| it.contains("unknown-option") && it.contains("refuses to start");
+            |line: &String| line.contains("unknown-option") && line.contains("refuses to start");
         assert!(found.iter().any(is_fatal), "{text}: {found:?}");
     }
 }
@@ -64,7 +64,7 @@ fn documented_forms_and_values_are_accepted() {
 fn with_code(text: &str, prefix: &str) -> usize {
     let found =
         crate::analyze(crate::Format::Configuration, text.as_bytes()).into_own_diagnostics();
-    found.iter().filter(|it| it.code.name().starts_with(prefix)).count()
+    found.iter().filter(|diagnostic| diagnostic.code.name().starts_with(prefix)).count()
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn only_regular_expressions_that_pcre_rejects_are_reported() {
 #[test]
 fn file_of_another_program_is_rejected_only_when_it_is_included() {
     const MAIN: &str = "default/ecelerity.conf";
-    let rejects = |found: Vec<String>| found.iter().any(|it| it.starts_with("error"));
+    let rejects = |found: Vec<String>| found.iter().any(|line| line.starts_with("error"));
     let empty = TestFiles::new(&[(MAIN, "# empty")]);
     for text in [
         "upstream pool {\n  server 192.0.2.1:80;\n}\ninclude mime.types;\n",
@@ -168,7 +168,7 @@ fn file_of_another_program_is_rejected_only_when_it_is_included() {
     ] {
         let unread = empty.clone().with(&[("default/other.conf", text)]);
         let found = unread.diagnostics_since(&empty);
-        assert!(found.iter().all(|it| it.starts_with("note")), "{found:?}");
+        assert!(found.iter().all(|line| line.starts_with("note")), "{found:?}");
         assert!(!rejects(TestFiles::new(&[("global/other.conf", text)]).diagnostics()));
         let included = unread.clone().with(&[(MAIN, "include \"other.conf\"")]);
         assert!(rejects(included.diagnostics_since(&unread)), "{text}");
