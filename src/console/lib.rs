@@ -36,8 +36,9 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 
 use self::html::{Page, Preformatted, Sidebar, see_other};
 use self::login::Visitor;
+use self::pages::FormEntry;
 use self::parameters::{Parameters, url};
-use self::state::ConsoleState;
+use self::state::{Activity, ConsoleState};
 use self::visit::Visit;
 
 /// The URL prefix of every page except the overview.
@@ -94,7 +95,9 @@ pub async fn handle(
         "login" => return login::handle(console, client, request).await,
         _ => {}
     }
-    let visitor = match Visitor::of(console, client, &request, name != "events").await {
+
+    let activity = if name == "events" { Activity::Automatic } else { Activity::User };
+    let visitor = match Visitor::of(console, client, &request, activity).await {
         // A 401 would make the browser prompt for a password. A 403 makes it stop reconnecting.
         Err(Error::Unauthorized) if name == "events" => {
             return Err(Error::Forbidden("the session has expired".into()));
@@ -108,11 +111,12 @@ pub async fn handle(
             return Ok(Page::of_error(&Error::Forbidden(SESSION_EXPIRED.into())).respond(None));
         }
         Err(Error::Unauthorized) if is_from_browser(&request) => {
-            let wanted = request.uri().path_and_query().filter(|_| request.method().is_safe());
-            return Ok(see_other(&url(
-                "login",
-                &[("next", &wanted.map_or("/", |it| it.as_str()))],
-            )));
+            // After the login, the browser fetches this with GET, so a form cannot be repeated.
+            let next = match request.uri().path_and_query() {
+                Some(wanted) if request.method().is_safe() => wanted.as_str(),
+                _ => "/",
+            };
+            return Ok(see_other(&url("login", &[("next", &next)])));
         }
         visitor => visitor?,
     };
@@ -134,7 +138,7 @@ async fn handle_visitor(
 ) -> Result<Response<Body>, Error> {
     visitor.caller.authorize(&console.app, Action::UseConsole).await?;
     if request.method() == Method::POST {
-        return change(console, name, visitor, request).await;
+        return handle_form(console, name, visitor, request).await;
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return Err(Error::BadMethod("GET, HEAD"));
@@ -143,17 +147,18 @@ async fn handle_visitor(
     if name == "events" {
         return (console.events)(app, &visitor.caller, request.headers());
     }
-    let (_, section, action, page, needs) = pages::find(name).ok_or(Error::NoRoute)?;
-    visitor.caller.authorize(app, action).await?;
-    let mut visit = Visit { section, ..Visit::new(console, visitor, &request) };
+
+    let page = pages::find(name).ok_or(Error::NoRoute)?;
+    visitor.caller.authorize(app, page.action).await?;
+    let mut visit = Visit { section: page.section, ..Visit::new(console, visitor, &request) };
     let _share = app.quotas.requests.take_for(&visit.visitor.caller, request_bytes(&request))?;
     drop(request);
-    visit.fetch_from_members(needs).await;
+    visit.fetch_from_members(page.needs).await;
     let caller = visit.visitor.caller.clone();
-    app.pools.views.run_for(&caller, move || Ok(visit.respond(&page(&visit)?))).await?
+    app.pools.views.run_for(&caller, move || Ok(visit.respond(&(page.render)(&visit)?))).await?
 }
 
-async fn change(
+async fn handle_form(
     console: &Console,
     name: &str,
     visitor: Visitor,
@@ -163,10 +168,11 @@ async fn change(
     let _share = app.quotas.bodies.take_for(&visitor.caller, 2 * MAX_FORM)?;
     let form = Parameters::of_form(&mut request, MAX_FORM).await?;
     // The account may have changed while the form was being received.
-    let visitor = Visitor::of(console, visitor.caller.client, &request, true).await?;
+    let visitor = Visitor::of(console, visitor.caller.client, &request, Activity::User).await?;
+    // An error page repeats the editor's text, so that the visitor does not lose it.
     let typed = form.get("content").to_owned();
     let visit = Visit { parameters: form, ..Visit::new(console, visitor.clone(), &request) };
-    match act(console, name, visit).await {
+    match submit_form(console, name, visit).await {
         Err(error) if !typed.is_empty() && !error.is_unexpected() => {
             let mut page = Page::of_error(&error);
             page.section("Your text", Preformatted { text: typed.into() });
@@ -176,14 +182,18 @@ async fn change(
     }
 }
 
-async fn act(console: &Console, name: &str, mut visit: Visit) -> Result<Response<Body>, Error> {
+async fn submit_form(
+    console: &Console,
+    name: &str,
+    mut visit: Visit,
+) -> Result<Response<Body>, Error> {
     let visitor = &visit.visitor;
     visitor.check_token(visit.parameters.get("token"))?;
     if name == "logout" {
         return Ok(visitor.log_out(console));
     }
-    let (_, action, submit) = pages::find_form(name).ok_or(Error::NoRoute)?;
-    visit.section = pages::find(name).and_then(|page| page.1);
+    let &FormEntry { action, submit, .. } = pages::find_form(name).ok_or(Error::NoRoute)?;
+    visit.section = pages::find(name).and_then(|page| page.section);
     // A commit names the revision that it is based on, and its preview needs no quorum.
     if !matches!(action, Action::Commit) {
         visit.visitor.caller.catch_up(&console.app).await?;
@@ -200,6 +210,6 @@ async fn act(console: &Console, name: &str, mut visit: Visit) -> Result<Response
 /// Whether the request comes from a browser that sent no password.
 fn is_from_browser(request: &Request<RequestBody>) -> bool {
     let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
-    accepted.is_some_and(|it| it.contains("text/html"))
+    accepted.is_some_and(|types| types.contains("text/html"))
         && !request.headers().contains_key(AUTHORIZATION)
 }

@@ -16,6 +16,7 @@ use subtle::ConstantTimeEq;
 
 use crate::html::{ButtonStyle, HtmlForm, Page, see_other};
 use crate::parameters::{Parameters, url};
+use crate::state::Activity;
 use crate::{Console, is_page};
 
 /// The prefix makes browsers accept the cookie from this host only (RFC 6265bis, section 4.1.3.2).
@@ -44,7 +45,7 @@ impl Visitor {
         Console { app, state, .. }: &Console,
         client: IpAddr,
         request: &Request<RequestBody>,
-        is_use: bool,
+        activity: Activity,
     ) -> Result<Self, Error> {
         let headers = request.headers();
         let cookie =
@@ -59,9 +60,11 @@ impl Visitor {
                 cookie: None,
             });
         };
+
+        let activity = if headers.contains_key(REFRESH) { Activity::Automatic } else { activity };
         let session =
-            state.session(&cookie, is_use && !headers.contains_key(REFRESH), Instant::now());
-        let session = session.ok_or(Error::Unauthorized)?;
+            state.session(&cookie, activity, Instant::now()).ok_or(Error::Unauthorized)?;
+        // Without the stamp, a session would outlive a change of the password.
         let stored =
             app.accounts.get(&session.account).filter(|stored| stored.stamp() == session.stamp);
         let account = stored.ok_or(Error::Unauthorized)?.authenticated(&session.account);
@@ -100,7 +103,9 @@ impl Visitor {
     }
 
     pub(crate) fn log_out(&self, console: &Console) -> Response<Body> {
-        self.cookie.iter().for_each(|cookie| console.state.end(cookie));
+        if let Some(cookie) = &self.cookie {
+            console.state.end(cookie);
+        }
         with_cookie(see_other(&url("login", &[])), "; Max-Age=0")
     }
 }
@@ -142,9 +147,10 @@ async fn begin_session(
 
 /// The page to show after login. Only console pages are allowed, to prevent open redirects.
 fn next_page(wanted: &str) -> String {
-    let wanted =
-        wanted.parse::<Uri>().ok().filter(|it| it.authority().is_none() && is_page(it.path()));
-    wanted.map_or("/".to_owned(), |it| it.to_string())
+    match wanted.parse::<Uri>() {
+        Ok(uri) if uri.authority().is_none() && is_page(uri.path()) => uri.to_string(),
+        _ => "/".to_owned(),
+    }
 }
 
 fn page(form: &Parameters, failure: Option<(StatusCode, String)>) -> Response<Body> {

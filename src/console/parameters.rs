@@ -44,11 +44,20 @@ impl Parameters {
         self.0.get(name).map_or("", String::as_str)
     }
 
+    /// The trimmed value of a parameter, unless that is empty.
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        Some(self.get(name).trim()).filter(|text| !text.is_empty())
+    }
+
     /// # Errors
     /// [`Error::BadRequest`] if the value is not a number.
     pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, Error> {
-        let text = Some(self.get(name)).filter(|text| !text.is_empty());
-        let number = text.map(|text| text.parse::<u32>().map(u64::from)).transpose();
+        let text = self.get(name);
+        if text.is_empty() {
+            return Ok(None);
+        }
+        // Limited to 32 bits, so that the callers' arithmetic cannot overflow.
+        let number = text.parse::<u32>().map(|number| Some(number.into()));
         number.map_err(|_| Error::BadRequest(format!("{name} must be a number")))
     }
 

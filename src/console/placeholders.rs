@@ -1,6 +1,8 @@
 //! Lets the editor change a file without showing its keys and passwords: each is replaced by a numbered placeholder,
 //! which is restored on submission.
 
+use std::ops::Range;
+
 use ecconfigd_control::Error;
 use ecconfigd_momentum::masking::{CHANGED, MASK, masked_ranges};
 
@@ -37,10 +39,9 @@ pub(crate) fn restore(original: &str, edited: &str, max_size: usize) -> Result<S
     let mut restored = Vec::new();
     let mut size = 0;
     for part in parts {
-        let value = part.split_once('>').and_then(|(number, rest)| {
-            Some((values.get(number.parse::<usize>().ok()?.checked_sub(1)?)?.clone(), rest))
-        });
-        let (value, rest) = value.ok_or_else(|| rejected("a placeholder has been changed"))?;
+        let (value, rest) = split_placeholder(part, &values)
+            .ok_or_else(|| rejected("a placeholder has been changed"))?;
+        // Many copies of one short placeholder could otherwise expand to a huge text.
         size += value.len();
         if size > max_size {
             return Err(rejected("there are too many placeholders"));
@@ -48,20 +49,34 @@ pub(crate) fn restore(original: &str, edited: &str, max_size: usize) -> Result<S
         restored.push(text.len()..text.len() + value.len());
         text.extend([&original[value], rest]);
     }
+
+    // Otherwise, an editor could read a password by moving its placeholder to another option.
     let masked = masked_ranges(text.as_bytes());
-    if restored.iter().all(|range| {
-        let next = masked.get(masked.partition_point(|it| it.end < range.end));
-        next.is_some_and(|it| it.start <= range.start)
-    }) {
-        Ok(text)
-    } else {
-        Err(rejected("a placeholder has been moved to where its value would be visible"))
+    if !restored.iter().all(|value| is_covered(value, &masked)) {
+        return Err(rejected("a placeholder has been moved to where its value would be visible"));
     }
+    Ok(text)
+}
+
+/// Parses the text after a [`PREFIX`] into the value that its number selects, and the text after the placeholder.
+fn split_placeholder<'t>(
+    text: &'t str,
+    values: &[Range<usize>],
+) -> Option<(Range<usize>, &'t str)> {
+    let (number, rest) = text.split_once('>')?;
+    let index = number.parse::<usize>().ok()?.checked_sub(1)?;
+    Some((values.get(index)?.clone(), rest))
+}
+
+/// Whether one of the sorted `ranges` contains all of `value`.
+fn is_covered(value: &Range<usize>, ranges: &[Range<usize>]) -> bool {
+    let index = ranges.partition_point(|range| range.end < value.end);
+    ranges.get(index).is_some_and(|range| range.start <= value.start)
 }
 
 /// Whether the line has the mask as a value or as a line of a key, rather than as decoration in a comment.
 fn has_masked_value(line: &str) -> bool {
-    let is_value = |range: std::ops::Range<usize>| [MASK, CHANGED].contains(&&line[range]);
+    let is_value = |range: Range<usize>| [MASK, CHANGED].contains(&&line[range]);
     [MASK, CHANGED].contains(&line.trim())
         || masked_ranges(line.as_bytes()).into_iter().any(is_value)
 }

@@ -25,6 +25,14 @@ pub(crate) struct ConsoleState {
     used_forms: Mutex<VecDeque<String>>,
 }
 
+/// What has caused a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Activity {
+    User,
+    /// A script. This does not extend the session, or an open page would defeat [`IDLE_TIMEOUT`].
+    Automatic,
+}
+
 #[derive(Clone)]
 pub(crate) struct ConsoleSession {
     pub(crate) account: String,
@@ -80,17 +88,18 @@ impl ConsoleState {
         cookie
     }
 
-    /// Looks up a session. Automatic refreshes pass `is_use = false`, so that they do not keep it alive.
+    /// Looks up a session that has not expired.
     pub(crate) fn session(
         &self,
         cookie: &str,
-        is_use: bool,
+        activity: Activity,
         now: Instant,
     ) -> Option<ConsoleSession> {
         let mut sessions = self.sessions.lock();
-        let session =
-            sessions.get_mut(&self.tag("session", cookie)).filter(|it| it.is_valid(now))?;
-        if is_use {
+        let session = sessions
+            .get_mut(&self.tag("session", cookie))
+            .filter(|session| session.is_valid(now))?;
+        if activity == Activity::User {
             session.used = now;
         }
         Some(session.clone())
@@ -122,13 +131,13 @@ mod tests {
     fn session_expires_after_30_idle_minutes_or_12_hours() {
         let state = ConsoleState::new();
         let now = Instant::now();
-        let minutes = |is_use| {
+        let minutes = |activity| {
             let cookie = state.begin("admin", "", now);
             (1..).find(|minute| {
-                state.session(&cookie, is_use, now + Duration::from_secs(minute * 60)).is_none()
+                state.session(&cookie, activity, now + Duration::from_secs(minute * 60)).is_none()
             })
         };
-        assert_eq!([minutes(false), minutes(true)], [Some(30), Some(720)]);
+        assert_eq!([minutes(Activity::Automatic), minutes(Activity::User)], [Some(30), Some(720)]);
     }
 
     #[test]
@@ -137,7 +146,7 @@ mod tests {
         let now = Instant::now();
         let cookie = state.begin("admin", "", now);
         (0..100).for_each(|_| drop(state.begin("reader", "", now)));
-        assert!(state.session(&cookie, true, now).is_some());
+        assert!(state.session(&cookie, Activity::User, now).is_some());
         assert_eq!(state.sessions.lock().len(), MAX_SESSIONS + 1);
     }
 }

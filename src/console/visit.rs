@@ -56,8 +56,10 @@ pub(crate) struct BrowsedLocation<'a> {
 impl Visit {
     pub(crate) fn new<B>(console: &Console, visitor: Visitor, request: &Request<B>) -> Self {
         let host = request.headers().get(HOST).and_then(|host| host.to_str().ok());
-        let host =
-            host.or(request.uri().authority().map(|it| it.as_str())).unwrap_or("HOST").to_owned();
+        let host = host
+            .or(request.uri().authority().map(|authority| authority.as_str()))
+            .unwrap_or("HOST")
+            .to_owned();
         let parameters = Parameters::of_query(request.uri());
         Self {
             app: console.app.clone(),
@@ -74,13 +76,14 @@ impl Visit {
 
     pub(crate) async fn fetch_from_members(&mut self, needs: &[Need]) {
         let App { log, nodes, .. } = &*self.app;
-        let wants = |need| needs.contains(&need);
-        let reports = wants(Need::Nodes).then(|| nodes.recent());
-        let members = wants(Need::Members).then(|| log.members().statuses());
-        let (reports, members) =
-            tokio::join!(async { Some(reports?.await) }, async { Some(members?.await) });
+        let reports =
+            async { if needs.contains(&Need::Nodes) { Some(nodes.recent().await) } else { None } };
+        let members = async {
+            if needs.contains(&Need::Members) { log.members().statuses().await } else { Vec::new() }
+        };
+        let (reports, members) = tokio::join!(reports, members);
         self.reports = reports;
-        self.members = members.unwrap_or_default();
+        self.members = members;
     }
 
     /// Renders a page with the navigation. Blocks.
@@ -92,8 +95,11 @@ impl Visit {
     fn sidebar(&self) -> Sidebar<'_> {
         let snapshots = self.app.store.snapshots();
         let global = rollouts::state_of(&self.app, GLOBAL);
-        let states = snapshots.iter().filter_map(|(_, it)| it.overrides().rollout.as_deref());
-        let stops = states.filter(|it| it.started().is_none()).filter_map(|it| it.stop(&global));
+        let states =
+            snapshots.iter().filter_map(|(_, snapshot)| snapshot.overrides().rollout.as_deref());
+        let stops = states
+            .filter(|state| state.started().is_none())
+            .filter_map(|state| state.stop(&global));
         // A stop that applies to several subclusters counts once.
         let stops = BTreeSet::from_iter(stops.map(|stop| (&stop.subcluster, stop.time)));
         let state = self.app.log.state();
@@ -158,15 +164,18 @@ impl Visit {
         let last = count.div_ceil(size).max(1);
         let page = self.parameters.get("page").parse().unwrap_or(1).clamp(1, last);
         let range = (page - 1) * size..count.min(page * size);
+
+        let mut links = Vec::new();
+        if last > 1 {
+            links.push(format!("{} to {} of {count}", range.start + 1, range.end).into());
+        }
         let targets = [("First", 1), ("Previous", page - 1), ("Next", page + 1), ("Last", last)];
-        let targets = targets
-            .into_iter()
-            .filter(|(_, target)| *target != page && (1..=last).contains(target));
-        let links = targets
-            .map(|(label, target)| Phrase::link(label, self.parameters.with("page", target)));
-        let position =
-            (last > 1).then(|| format!("{} to {} of {count}", range.start + 1, range.end).into());
-        (range, Paragraph::links(position.into_iter().chain(links)))
+        for (label, target) in targets {
+            if target != page && (1..=last).contains(&target) {
+                links.push(Phrase::link(label, self.parameters.with("page", target)));
+            }
+        }
+        (range, Paragraph::links(links))
     }
 }
 

@@ -41,6 +41,10 @@ impl Card {
         append(&mut self.blocks, &block);
         self
     }
+
+    pub(crate) fn with_all(self, blocks: impl IntoIterator<Item = impl Template>) -> Self {
+        blocks.into_iter().fold(self, Self::with)
+    }
 }
 
 /// Cards side by side, as many as fit.

@@ -18,6 +18,13 @@ pub(crate) struct ChartPoint {
     pub(crate) others: Option<f64>,
 }
 
+/// The legend's text for each line.
+#[derive(Default)]
+pub(crate) struct ChartLabels {
+    pub(crate) updated: String,
+    pub(crate) others: String,
+}
+
 /// Only the inner `svg` is stretched, so that the text has the same size on every screen. The other nodes' line is
 /// dashed, so that the two differ without color.
 #[derive(Template)]
@@ -27,7 +34,7 @@ pub(crate) struct ChartPoint {
 {%- for (y, label) in self.ticks() %}<line class="rule" x2="100%" y1="{{ y }}%" y2="{{ y }}%"/><text x="-6" y="{{ y }}%" dy="4" text-anchor="end">{{ label }}</text>{% endfor %}
 {%- for (x, label) in self.markers() %}<line class="marker" x1="{{ x }}%" x2="{{ x }}%" y1="-7" y2="100%"/><text x="{{ x }}%" y="-11" dx="3" text-anchor="end">{{ label }}</text>{% endfor -%}
 {% for clock in self.clocks() %}<text y="100%" dy="16"{% if loop.last %} x="100%" text-anchor="end"{% endif %} data-time="{{ clock.seconds }}" data-format="{{ clock.format }}">{{ clock.in_utc() }}</text>{% endfor %}
-<svg viewBox="0 0 1000 1000" preserveAspectRatio="none"><path class="others" d="{{ self.path(false) }}"/><path class="updated" d="{{ self.path(true) }}"/></svg></svg></div>
+<svg viewBox="0 0 1000 1000" preserveAspectRatio="none"><path class="others" d="{{ self.others_path() }}"/><path class="updated" d="{{ self.updated_path() }}"/></svg></svg></div>
 <ul class="legend">{% for (class, label) in legend %}<li><svg class="sample" aria-hidden="true"><path class="{{ class }}" d="M1 5h22"/></svg>{{ label }}</li>{% endfor %}</ul>"#
 )]
 pub(crate) struct ComparisonChart<'a> {
@@ -38,18 +45,17 @@ pub(crate) struct ComparisonChart<'a> {
 }
 
 impl<'a> ComparisonChart<'a> {
-    /// `points` are sorted by time. `labels` name the updated nodes and the others. `description` replaces the picture
-    /// for those who cannot see it.
+    /// `points` are sorted by time. `description` replaces the picture for those who cannot see it.
     pub(crate) fn new(
         points: Vec<ChartPoint>,
         wave_starts: &'a [u64],
-        [updated, others]: [String; 2],
+        labels: ChartLabels,
         description: String,
     ) -> Self {
         Self {
             points,
             wave_starts,
-            legend: [("updated", updated), ("others", others)],
+            legend: [("updated", labels.updated), ("others", labels.others)],
             description,
         }
     }
@@ -82,15 +88,17 @@ impl<'a> ComparisonChart<'a> {
     /// The position, in percent, and the label of each wave. Of labels that would overlap, the first remains.
     fn markers(&self) -> Vec<(String, String)> {
         let mut free_from = 0.0;
-        let marker = |(number, time): (usize, &u64)| {
-            let x = 100.0 * self.x(*time);
-            let label = (x >= free_from).then(|| {
+        let mut markers = Vec::new();
+        for (index, &time) in self.wave_starts.iter().enumerate() {
+            let x = 100.0 * self.x(time);
+            let mut label = String::new();
+            if x >= free_from {
                 free_from = x + LABEL_DISTANCE;
-                if number == 1 { "wave 1".to_owned() } else { number.to_string() }
-            });
-            (format!("{x:.1}"), label.unwrap_or_default())
-        };
-        (1..).zip(self.wave_starts).map(marker).collect()
+                label = if index == 0 { "wave 1".to_owned() } else { (index + 1).to_string() };
+            }
+            markers.push((format!("{x:.1}"), label));
+        }
+        markers
     }
 
     /// The labels at both ends of the time axis.
@@ -107,12 +115,20 @@ impl<'a> ComparisonChart<'a> {
         ]
     }
 
-    fn path(&self, is_updated: bool) -> String {
+    fn updated_path(&self) -> String {
+        self.path(|point| point.updated)
+    }
+
+    fn others_path(&self) -> String {
+        self.path(|point| point.others)
+    }
+
+    fn path(&self, value_of: fn(&ChartPoint) -> Option<f64>) -> String {
         let top = self.top();
         let mut path = String::new();
         let mut is_drawing = false;
         for point in &self.points {
-            let value = if is_updated { point.updated } else { point.others };
+            let value = value_of(point);
             if let Some(value) = value {
                 let x = SCALE * self.x(point.time);
                 let y = SCALE * (1.0 - value / top);
@@ -144,8 +160,8 @@ mod tests {
     fn line_is_scaled_to_a_round_maximum_and_has_gaps_without_mail() {
         let chart = chart(&[Some(0.0), Some(15.0), None, None, Some(5.0)], &[]);
         assert_eq!(chart.ticks().map(|(_, label)| label), ["20 %", "10 %", "0 %"]);
-        assert_eq!(chart.path(true), "M0 1000h0L250 250M1000 750h0");
-        assert_eq!(chart.path(false), "");
+        assert_eq!(chart.updated_path(), "M0 1000h0L250 250M1000 750h0");
+        assert_eq!(chart.others_path(), "");
     }
 
     #[test]

@@ -73,18 +73,21 @@ impl<'a> SourceFile<'a> {
     pub(crate) fn new(path: &str, original: &'a str) -> Self {
         let text = mask(original);
         let format = Format::of(path).filter(|_| original.len() <= MAX_PARSED);
-        let diagnostics = format.map(|it| analyze(it, original.as_bytes()).into_own_diagnostics());
-        let starts = line_starts(original);
-        let with_line = |found: Diagnostic| {
-            Some((
-                starts.partition_point(|start| *start <= found.span.start).checked_sub(1)?,
-                found,
-            ))
-        };
+        let mut diagnostics = Vec::new();
+        if let Some(format) = format {
+            // The spans refer to the original, whose offsets differ from those of the masked text.
+            let starts = line_starts(original);
+            for found in analyze(format, original.as_bytes()).into_own_diagnostics() {
+                let line = starts.partition_point(|start| *start <= found.span.start);
+                if line > 0 {
+                    diagnostics.push((line - 1, found));
+                }
+            }
+        }
         Self {
             starts: line_starts(&text),
             tokens: if has_colors(format) { tokens(&text) } else { Vec::new() },
-            diagnostics: diagnostics.into_iter().flatten().filter_map(with_line).collect(),
+            diagnostics,
             text,
         }
     }
@@ -115,6 +118,7 @@ impl<'a> SourceFile<'a> {
         while at < text.len() {
             let token = self.tokens.get(self.tokens.partition_point(|(end, _)| *end <= start + at));
             let (end, class) = token.map_or((text.len(), ""), |(end, class)| (end - start, class));
+            // A span ends with its token, or earlier where the mark starts or ends.
             let end = [end, marked.start, marked.end]
                 .into_iter()
                 .filter(|end| *end > at)
@@ -122,15 +126,17 @@ impl<'a> SourceFile<'a> {
             spans.push((marked.contains(&at), Phrase::marked(class, &text[at..end])));
             at = end;
         }
-        let own = self.diagnostics.iter().filter(|(line, _)| *line == index).map(|(_, it)| it);
-        let rest = (text.len() < full_line.len()).then(|| {
-            (Tone::Neutral, format!("{} more bytes omitted", full_line.len() - text.len()))
-        });
-        SourceLine {
-            number: index + 1,
-            spans,
-            notes: own.take(MAX_NOTES).map(note).chain(rest).collect(),
+        let own = self
+            .diagnostics
+            .iter()
+            .filter(|(line, _)| *line == index)
+            .map(|(_, diagnostic)| diagnostic);
+        let mut notes: Vec<_> = own.take(MAX_NOTES).map(note).collect();
+        let omitted = full_line.len() - text.len();
+        if omitted > 0 {
+            notes.push((Tone::Neutral, format!("{omitted} more bytes omitted")));
         }
+        SourceLine { number: index + 1, spans, notes }
     }
 }
 
@@ -139,8 +145,13 @@ fn has_colors(format: Option<Format>) -> bool {
 }
 
 fn line_starts(text: &str) -> Vec<usize> {
-    let lines = text.split_inclusive('\n');
-    lines.scan(0, |at, line| Some(std::mem::replace(at, *at + line.len()))).collect()
+    let mut starts = Vec::new();
+    let mut offset = 0;
+    for line in text.split_inclusive('\n') {
+        starts.push(offset);
+        offset += line.len();
+    }
+    starts
 }
 
 fn tokens(text: &str) -> Vec<(usize, &'static str)> {

@@ -38,16 +38,22 @@ struct Row {
 #[template(
     ext = "html",
     source = r#"<div class="code">
-{% for (is_changed, old, new) in rows %}{% if old.is_none() && new.is_none() %}<div class="gap">…</div>{% else -%}
+{% for row in rows %}{% if row.old.is_none() && row.new.is_none() %}<div class="gap">…</div>{% else -%}
 <div class="pair">
-{%- if let Some(line) = old %}{% if *is_changed %}<del class="line">{{ line|safe }}</del>
+{%- if let Some(line) = row.old %}{% if row.is_changed %}<del class="line">{{ line|safe }}</del>
 {%- else %}<div class="line twin" aria-hidden="true">{{ line|safe }}</div>{% endif %}{% endif %}
-{%- if let Some(line) = new %}{% if *is_changed %}<ins class="line">{{ line|safe }}</ins>
+{%- if let Some(line) = row.new %}{% if row.is_changed %}<ins class="line">{{ line|safe }}</ins>
 {%- else %}<div class="line">{{ line|safe }}</div>{% endif %}{% endif %}</div>{% endif %}
 {% endfor %}</div>"#
 )]
 struct DiffTable {
-    rows: Vec<(bool, Option<SourceLine>, Option<SourceLine>)>,
+    rows: Vec<RenderedRow>,
+}
+
+struct RenderedRow {
+    is_changed: bool,
+    old: Option<SourceLine>,
+    new: Option<SourceLine>,
 }
 
 impl DiffView {
@@ -138,7 +144,7 @@ impl<'a> DiffRows<'a> {
                     row.old.map(|index| old.line(index, removed).numbered(lines[index].old_number));
                 let after =
                     row.new.map(|index| new.line(index, added).numbered(lines[index].new_number));
-                rows.push((row.old != row.new, before, after));
+                rows.push(RenderedRow { is_changed: row.old != row.new, old: before, new: after });
             }
         }
         DiffTable { rows }

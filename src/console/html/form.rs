@@ -31,7 +31,6 @@ impl Display for ButtonStyle {
     }
 }
 
-/// Browsers drop a newline right after `<textarea>`, so the template adds one to preserve a file's leading newline.
 #[derive(Template)]
 #[template(
     ext = "html",
@@ -39,11 +38,8 @@ impl Display for ButtonStyle {
 {%- for field in fields %}{% if field.kind == "hidden" %}<input type="hidden" name="{{ field.name }}" value="{{ field.value }}">
 {%- else if let Some(block) = field.block %}{{ block|safe }}
 {%- else if field.kind == "username" %}<input hidden autocomplete="username" value="{{ field.value }}">
-{%- else if field.kind == "checkbox" %}<label class="check"><input type="checkbox" name="{{ field.name }}"{% if !field.value.is_empty() %} checked{% endif %}>{{ field.label }}</label>
 {%- else %}<label{% if field.is_full_width %} class="full"{% else if field.is_growing %} class="growing"{% endif %}>{{ field.label }}
-{% if field.kind == "area" %}<textarea name="{{ field.name }}" rows="20" spellcheck="false">
-{{ field.value }}</textarea>
-{% else if field.kind == "select" %}<select name="{{ field.name }}">
+{% if field.kind == "select" %}<select name="{{ field.name }}">
 {%- for (value, label) in field.choices %}<option value="{{ value }}"{% if field.is_chosen(value) %} selected{% endif %}>{{ label }}</option>{% endfor %}</select>
 {% else %}<input type="{{ field.kind }}" name="{{ field.name }}" value="{{ field.value }}"
 {%- if !field.choices.is_empty() %} list="{{ field.name }}-choices"{% endif %}
@@ -68,14 +64,14 @@ pub(crate) struct HtmlForm {
     source = r#"{% if !buttons.is_empty() %}<div class="actions">{% for button in buttons %}{{ button|safe }}{% endfor %}</div>{% endif %}"#
 )]
 pub(crate) struct ButtonRow {
-    pub(crate) buttons: Vec<super::Phrase>,
+    pub(crate) buttons: Vec<Phrase>,
 }
 
 impl ButtonRow {
     /// A confirmation form, and a link to `back` that cancels it.
     pub(crate) fn confirm(form: HtmlForm, back: String) -> Self {
-        let cancel = super::Phrase::button(ButtonStyle::Plain, "Cancel", back);
-        Self { buttons: vec![super::Phrase::of(form), cancel] }
+        let cancel = Phrase::button(ButtonStyle::Plain, "Cancel", back);
+        Self { buttons: vec![Phrase::of(form), cancel] }
     }
 }
 
@@ -109,8 +105,7 @@ impl HtmlForm {
         Self { method: "post", ..Self::get(page) }.hidden("token", token)
     }
 
-    /// Adds a field. `kind` is the `type` of an `input` element, or `area` for a `textarea`. A checkbox is checked
-    /// unless `value` is empty.
+    /// Adds a field. `kind` is the `type` of an `input` element.
     pub(crate) fn field(
         mut self,
         kind: &'static str,
@@ -150,8 +145,10 @@ impl HtmlForm {
         value: &str,
         choices: impl IntoIterator<Item = (impl Display, impl Display)>,
     ) -> Self {
-        let choices = choices.into_iter().map(|(it, label)| (it.to_string(), label.to_string()));
-        self.field("select", name, label, value).with_last(|it| it.choices = choices.collect())
+        let choices =
+            choices.into_iter().map(|(choice, label)| (choice.to_string(), label.to_string()));
+        self.field("select", name, label, value)
+            .with_last(|field| field.choices = choices.collect())
     }
 
     /// Suggests values for the last field.

@@ -17,7 +17,7 @@ mod time;
 mod timeline;
 
 pub(crate) use self::card::{Card, CardGrid, EmptyState, Notice};
-pub(crate) use self::chart::{ChartPoint, ComparisonChart};
+pub(crate) use self::chart::{ChartLabels, ChartPoint, ComparisonChart};
 pub(crate) use self::code::{SourceFile, SourceLines};
 pub(crate) use self::date_fields::DateFields;
 pub(crate) use self::diff::{DiffRows, DiffView};

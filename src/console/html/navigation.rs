@@ -53,11 +53,18 @@ impl NavigationSection {
     }
 
     pub(super) fn label(self) -> &'static str {
-        self.parts().0
+        let (label, _, _) = self.parts();
+        label
     }
 
     pub(super) fn path(self) -> &'static str {
-        self.parts().1
+        let (_, path, _) = self.parts();
+        path
+    }
+
+    fn icon(self) -> &'static str {
+        let (_, _, icon) = self.parts();
+        icon
     }
 }
 
@@ -69,7 +76,7 @@ impl NavigationSection {
     source = r#"<details class="menu"><summary aria-controls="navigation">Menu</summary></details>
 <nav id="navigation" aria-label="Console">
 {%- for section in self.sections() %}{% if let NavigationSection::Servers = section %}<p>Administration</p>{% endif -%}
-<a class="to-{{ section.parts().2 }}" href="{{ section.path() }}"{% if self.is_current(section) %} aria-current="true"{% endif %}>{{ section.label() }}
+<a class="to-{{ section.icon() }}" href="{{ section.path() }}"{% if self.is_current(section) %} aria-current="true"{% endif %}>{{ section.label() }}
 {%- if let Some((class, count, meaning)) = self.count(section) %} <span class="{{ class }}" title="{{ count }} {{ meaning }}">{{ count }}</span>{% endif %}</a>
 {% endfor %}</nav>"#
 )]
@@ -100,11 +107,11 @@ impl<'a> Sidebar<'a> {
     }
 
     fn count(&self, section: &NavigationSection) -> Option<(&'static str, usize, &'static str)> {
-        let count = match section {
+        let (class, count, meaning) = match section {
             NavigationSection::Rollouts => ("count bad", self.stopped_rollouts, "stopped"),
             NavigationSection::Changes => ("count", self.proposals, "awaiting approval"),
             _ => return None,
         };
-        (count.1 > 0).then_some(count)
+        (count > 0).then_some((class, count, meaning))
     }
 }

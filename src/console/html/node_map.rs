@@ -56,11 +56,14 @@ impl<'a> NodeMap<'a> {
     /// The tone, start and width of each part of the bar.
     fn segments(&self) -> Vec<(Tone, usize, usize)> {
         let all: usize = self.groups.iter().map(|group| group.count).sum();
-        let segments = self.groups.iter().scan(0, |end, group| {
+        let mut segments = Vec::new();
+        let mut start = 0;
+        for group in &self.groups {
             let width = (100 * group.count / all).max(MIN_SHARE);
-            Some((group.tone, std::mem::replace(end, *end + width), width))
-        });
-        segments.collect()
+            segments.push((group.tone, start, width));
+            start += width;
+        }
+        segments
     }
 
     fn width(&self) -> usize {

@@ -27,7 +27,12 @@ impl HtmlTable {
         rows: impl IntoIterator<Item = [Phrase; N]>,
     ) -> Self {
         fn used<T>(cells: impl IntoIterator<Item = T>, is_used: &[bool]) -> Vec<T> {
-            cells.into_iter().zip(is_used).filter(|(_, it)| **it).map(|(cell, _)| cell).collect()
+            cells
+                .into_iter()
+                .zip(is_used)
+                .filter(|(_, is_kept)| **is_kept)
+                .map(|(cell, _)| cell)
+                .collect()
         }
         let rows = Vec::from_iter(rows);
         let is_used: [bool; N] =

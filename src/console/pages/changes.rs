@@ -6,7 +6,7 @@ use ecconfigd_control::Error;
 use ecconfigd_control::subclusters::change_list::{self, ChangeQuery};
 use tokio::runtime::Handle;
 
-use super::phrases::ago;
+use super::phrases::{ago, rough_duration};
 use super::proposal::{discard_url, may_discard, url_of};
 use crate::html::{ButtonStyle, Card, HtmlTable, Notice, Page, Phrase, Tone};
 use crate::parameters::url;
@@ -89,9 +89,7 @@ pub(super) fn due(time: i64) -> Phrase {
     let text = match time.saturating_sub(unix_now()) {
         ..0 => return ago(time),
         0..60 => "in less than a minute".to_owned(),
-        seconds @ 60..7200 => format!("in {} min", seconds / 60),
-        seconds @ 7200..172_800 => format!("in {} h", seconds / 3600),
-        seconds => format!("in {} days", seconds / 86_400),
+        seconds => format!("in {}", rough_duration(seconds)),
     };
     Phrase::relative_time(&text, time)
 }

@@ -98,12 +98,13 @@ impl ConfirmationForm {
     /// offers the ways to roll out a change to `rollout_of`.
     pub(super) fn card(self, draft: &ConsoleDraft<'_>, rollout_of: Option<&str>) -> Card {
         let ConsoleDraft { visit, parent, .. } = *draft;
-        let typed = Some(visit.parameters.get("message")).filter(|typed| !typed.is_empty());
+        let typed = visit.parameters.get("message");
         // A link must not choose the message.
-        let typed =
-            typed.filter(|_| visit.visitor.check_token(visit.parameters.get("token")).is_ok());
+        let is_typed =
+            !typed.is_empty() && visit.visitor.check_token(visit.parameters.get("token")).is_ok();
+        let message = if is_typed { typed } else { &self.message };
         let form = self.form.hidden("newest", parent);
-        let form = form.field("text", "message", "Commit message", typed.unwrap_or(&self.message));
+        let form = form.field("text", "message", "Commit message", message);
         let mut form = form.growing();
         if let Some(subcluster) = rollout_of {
             form = choice::add(form, visit, subcluster, &draft.undone());

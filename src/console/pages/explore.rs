@@ -61,7 +61,8 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     app.authorize(caller.actor(), Action::ReadFiles(name))?;
     // A large configuration needs as much memory as a large file.
     let _permit = Handle::current().block_on(app.pools.large_reads.acquire_for(caller))?;
-    let nodes = known_nodes(visit.reports.iter().flat_map(|it| it.most_trusted_first()), name);
+    let nodes =
+        known_nodes(visit.reports.iter().flat_map(|reports| reports.most_trusted_first()), name);
     page.section("", form(visit, name, &names, &nodes)?);
     match evaluate(visit, name, &nodes)? {
         Ok(inspection) => {
@@ -85,11 +86,11 @@ fn form(
     let choices = subclusters.iter().map(|name| (name, name));
     let mut form = HtmlForm::get("explore").select("s", "Subcluster", name, choices);
     form = text(form, "node", "Node")
-        .suggesting(nodes.iter().map(|it| &it.name).take(MAX_SUGGESTIONS));
+        .suggesting(nodes.iter().map(|node| &node.name).take(MAX_SUGGESTIONS));
     form = text(form, "binding", "Binding").suggesting(bindings.iter().take(MAX_SUGGESTIONS));
     form = text(form, "domain", "Domain").suggesting(domains.iter().take(MAX_SUGGESTIONS));
-    form =
-        text(form, "option", "Option").suggesting(BTreeSet::from_iter(options.map(|it| it.name)));
+    form = text(form, "option", "Option")
+        .suggesting(BTreeSet::from_iter(options.map(|spec| spec.name)));
     Ok(form.button(ButtonStyle::Primary, "", "Show"))
 }
 
@@ -99,13 +100,18 @@ fn evaluate(
     name: &str,
     nodes: &[NodeProfile],
 ) -> Result<Result<Inspection, InspectionError>, Error> {
-    let given = |name| Some(visit.parameters.get(name).trim()).filter(|text| !text.is_empty());
-    let scopes = ["binding", "domain"].into_iter().filter_map(|it| Some([it, given(it)?]));
-    let query = match OptionQuery::parse(&Vec::from_iter(scopes.flatten().chain(given("option")))) {
+    let mut words = Vec::new();
+    for scope in ["binding", "domain"] {
+        if let Some(argument) = visit.parameters.text(scope) {
+            words.extend([scope, argument]);
+        }
+    }
+    words.extend(visit.parameters.text("option"));
+    let query = match OptionQuery::parse(&words) {
         Ok(query) => SiteQuery::Values(Box::new(query)),
         Err(error) => return Ok(Err(error.into())),
     };
-    let node = given("node").map(str::to_owned);
+    let node = visit.parameters.text("node").map(str::to_owned);
     let request = InspectionRequest { query, node, revision: None, global_revision: None };
     Ok(request.run(&visit.app.store, name, nodes)?)
 }
@@ -114,54 +120,58 @@ impl Exploration<'_> {
     fn add_to(&self, page: &mut Page) {
         let InspectionResult::Values(found) = &self.inspection.result else { return };
         let silent = self.visit.reports.iter().flat_map(|reports| &reports.silent);
-        let silent =
-            silent.map(|it| format!("Server {it} did not respond, so nodes may be missing."));
+        let silent = silent
+            .map(|server| format!("Server {server} did not respond, so nodes may be missing."));
         for warning in self.inspection.warnings.iter().cloned().chain(silent) {
             page.add(Notice::new(Tone::Warning, warning));
         }
         let size = if found.option.is_some() { CARDS } else { VALUES };
         let (shown, links) = self.visit.paged(found.values.len(), size);
-        match found.option {
-            Some(_) => found.values[shown].iter().for_each(|it| page.add(self.card(found, it))),
-            None => page.section(
-                format!("Options set for {}", scope(found)),
-                self.table(&found.values[shown]),
-            ),
+        let values = &found.values[shown];
+        if found.option.is_some() {
+            for value in values {
+                page.add(self.card(found, value));
+            }
+        } else {
+            page.section(format!("Options set for {}", scope(found)), self.table(values));
         }
         page.add(links);
-        found.notes.iter().take(MAX_NOTES).for_each(|it| page.add(note(it)));
-        let Inspection { revision, global_revision, .. } = self.inspection;
-        let [own, global] = [revision, global_revision].map(|it| it.unwrap_or_default());
+
+        for remark in found.notes.iter().take(MAX_NOTES) {
+            page.add(note(remark));
+        }
+        let own = self.inspection.revision.unwrap_or_default();
+        let global = self.inspection.global_revision.unwrap_or_default();
         page.add(Paragraph::muted(format!(
-            "Evaluated for {} r{own} and global r{global}. A node may still run an earlier release.",
+            "Evaluated for {} r{own} and global r{global}. A node may still run an earlier \
+             release.",
             self.subcluster
         )));
     }
 
     fn table(&self, values: &[EffectiveValue]) -> HtmlTable {
         let row = |value: &EffectiveValue| {
-            let [node, binding, domain] =
-                ["node", "binding", "domain"].map(|it| self.visit.parameters.get(it));
+            let parameters = &self.visit.parameters;
             let href = url(
                 "explore",
                 &[
                     ("s", &self.subcluster),
-                    ("node", &node),
-                    ("binding", &binding),
-                    ("domain", &domain),
+                    ("node", &parameters.get("node")),
+                    ("binding", &parameters.get("binding")),
+                    ("domain", &parameters.get("domain")),
                     ("option", &value.option),
                 ],
             );
             let origin = value.origin.as_ref();
             let notes =
-                value.notes.iter().take(MAX_NOTES).map(|it| Phrase::marked("detail", &it.text));
+                value.notes.iter().take(MAX_NOTES).map(|note| Phrase::marked("detail", &note.text));
             [
                 Phrase::link(&value.option, href),
                 Phrase::typed(value.value.as_deref().unwrap_or("not set"))
                     + Phrase::join("", notes),
                 node_names(&value.nodes).into(),
-                origin.map(|it| Phrase::from(&it.stanza)).unwrap_or_default(),
-                origin.map_or_else(|| Phrase::muted("default"), |it| self.source(it)),
+                origin.map(|origin| Phrase::from(&origin.stanza)).unwrap_or_default(),
+                origin.map_or_else(|| Phrase::muted("default"), |origin| self.source(origin)),
             ]
         };
         HtmlTable::new(["Option", "Value", "Only on", "Set in", "Source"], values.iter().map(row))
@@ -169,7 +179,8 @@ impl Exploration<'_> {
     }
 
     fn card(&self, found: &Evaluation, value: &EffectiveValue) -> Card {
-        let shown = value.value.as_ref().map_or(" is not set".to_owned(), |it| format!(" = {it}"));
+        let shown =
+            value.value.as_ref().map_or(" is not set".to_owned(), |text| format!(" = {text}"));
         let mut card = Card::new(format!("{}{shown}", value.option));
         if value.origin.is_none() && value.value.is_some() {
             card = card.action(Phrase::badge(Tone::Neutral, "Default"));
@@ -186,14 +197,24 @@ impl Exploration<'_> {
         card = card.with(FactList::new([
             ("Scope", scope(found).into()),
             ("Nodes", nodes.into()),
-            ("Source", origin.map(|it| self.source(it)).unwrap_or_default()),
-            ("Set in", origin.map(|it| Phrase::from(&it.stanza)).unwrap_or_default()),
-            ("Last changed", origin.and_then(|it| self.last_change(it)).unwrap_or_default()),
-            ("Limit", value.sharing.as_ref().map(|it| Phrase::from(&it.text)).unwrap_or_default()),
+            ("Source", origin.map(|origin| self.source(origin)).unwrap_or_default()),
+            ("Set in", origin.map(|origin| Phrase::from(&origin.stanza)).unwrap_or_default()),
+            (
+                "Last changed",
+                origin.and_then(|origin| self.last_change(origin)).unwrap_or_default(),
+            ),
+            (
+                "Limit",
+                value
+                    .sharing
+                    .as_ref()
+                    .map(|sharing| Phrase::from(&sharing.text))
+                    .unwrap_or_default(),
+            ),
             ("Search order", value.chain.join(" → ").into()),
         ]));
-        let earlier = value.overrides.iter().map(|it| (it, "earlier in the same stanza"));
-        let hidden = value.hides.iter().map(|it| (it, "later in the search order"));
+        let earlier = value.overrides.iter().map(|origin| (origin, "earlier in the same stanza"));
+        let hidden = value.hides.iter().map(|origin| (origin, "later in the search order"));
         let rows = earlier.chain(hidden).map(|(origin, reason)| {
             [
                 Phrase::typed(&origin.value),
@@ -203,7 +224,7 @@ impl Exploration<'_> {
             ]
         });
         card = card.with(HtmlTable::new(["Overrides", "Set in", "Source", "Reason"], rows));
-        value.notes.iter().take(MAX_NOTES).fold(card, |card, it| card.with(note(it)))
+        card.with_all(value.notes.iter().take(MAX_NOTES).map(note))
     }
 
     fn source(&self, origin: &ValueOrigin) -> Phrase {
@@ -240,7 +261,8 @@ fn note(note: &EvaluationNote) -> Paragraph {
 fn node_names(nodes: &[String]) -> String {
     let named = nodes.iter().take(MAX_NAMED_NODES);
     let named =
-        Vec::from_iter(named.map(|it| if it.is_empty() { "other nodes" } else { it })).join(", ");
+        Vec::from_iter(named.map(|name| if name.is_empty() { "other nodes" } else { name }))
+            .join(", ");
     match nodes.len().saturating_sub(MAX_NAMED_NODES) {
         0 => named,
         rest => format!("{named} and {}", counted(rest, "more node")),

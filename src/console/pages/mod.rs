@@ -26,75 +26,101 @@ use crate::visit::{Need, Visit};
 type PageFunction = fn(&Visit) -> Result<Page, Error>;
 type FormFunction = fn(&Visit) -> Result<Response<Body>, Error>;
 
-/// A page's name, its place in the navigation, the action that it needs authorization for, its content, and the data
-/// that it needs from the other members.
-type PageEntry = (&'static str, Option<In>, Action<'static>, PageFunction, &'static [Need]);
-/// A form's name, the action that it needs authorization for, and its handler.
-type FormEntry = (&'static str, Action<'static>, FormFunction);
+pub(crate) struct PageEntry {
+    name: &'static str,
+    pub(crate) section: Option<In>,
+    /// What the visitor must be authorized for.
+    pub(crate) action: Action<'static>,
+    pub(crate) render: PageFunction,
+    pub(crate) needs: &'static [Need],
+}
+
+pub(crate) struct FormEntry {
+    name: &'static str,
+    /// What the visitor must be authorized for.
+    pub(crate) action: Action<'static>,
+    pub(crate) submit: FormFunction,
+}
+
+const fn page(
+    name: &'static str,
+    section: Option<In>,
+    action: Action<'static>,
+    render: PageFunction,
+) -> PageEntry {
+    PageEntry { name, section, action, render, needs: &[] }
+}
+
+impl PageEntry {
+    const fn needing(self, needs: &'static [Need]) -> Self {
+        Self { needs, ..self }
+    }
+}
+
+const fn form(name: &'static str, action: Action<'static>, submit: FormFunction) -> FormEntry {
+    FormEntry { name, action, submit }
+}
 
 const PAGES: &[PageEntry] = &[
-    ("", Some(In::Overview), Action::UseConsole, overview::page, &[Need::Members, Need::Nodes]),
-    ("rollouts", Some(In::Rollouts), Action::UseConsole, rollouts::list, &[]),
-    ("rollout", Some(In::Rollouts), Action::UseConsole, rollouts::page, &[]),
-    ("promote", Some(In::Rollouts), Action::StopRollout, rollouts::confirm_promotion, &[]),
-    ("revision", Some(In::History), Action::UseConsole, history::revision::page, &[Need::Nodes]),
-    ("changes", Some(In::Changes), Action::UseConsole, changes::page, &[]),
-    ("proposals", Some(In::Changes), Action::UseConsole, changes::page, &[]),
-    ("explore", Some(In::Explore), Action::UseConsole, explore::page, &[Need::Nodes]),
-    ("proposal", Some(In::Changes), Action::UseConsole, proposal::page, &[]),
-    ("compare", Some(In::History), Action::UseConsole, history::changes::compare, &[]),
-    ("files", Some(In::Files), Action::UseConsole, files::page, &[]),
-    ("search", Some(In::Files), Action::UseConsole, files::search::page, &[]),
-    ("history", Some(In::History), Action::UseConsole, history::list::page, &[]),
-    ("blame", Some(In::Files), Action::UseConsole, files::blame, &[]),
-    ("edit", Some(In::Files), Action::Commit, files::edit::page, &[]),
-    ("rollback", Some(In::History), Action::Commit, history::revert::rollback_page, &[]),
-    ("revert", Some(In::History), Action::Commit, history::revert::page, &[]),
-    ("cherry-pick", Some(In::History), Action::Commit, history::cherry_pick::page, &[]),
-    ("create", Some(In::Files), Action::Commit, files::edit::create_page, &[]),
-    ("rename", Some(In::Files), Action::Commit, files::manage::rename_page, &[]),
-    ("delete", Some(In::Files), Action::Commit, files::manage::delete_page, &[]),
-    ("nodes", Some(In::Nodes), Action::UseConsole, nodes::list::page, &[Need::Nodes]),
-    ("node", Some(In::Nodes), Action::UseConsole, nodes::detail::page, &[Need::Nodes]),
-    (
-        "remove-node",
-        Some(In::Nodes),
-        Action::RemoveNode,
-        nodes::actions::confirm_removal,
-        &[Need::Nodes],
-    ),
-    ("account", None, Action::ReadOwnTokens, account::page, &[]),
-    ("revoke-token", None, Action::ChangeOwnTokens, tokens::confirm_revocation, &[]),
-    ("members", Some(In::Servers), Action::UseConsole, members::page, &[Need::Members]),
-    ("accounts", Some(In::Accounts), Action::ReadAccounts, accounts::page, &[]),
-    ("audit", Some(In::Audit), Action::ReadAudit, audit::page, &[]),
-    ("notifications", Some(In::Notifications), Action::UseConsole, notifications::page, &[]),
-    ("help", Some(In::Help), Action::UseConsole, help::page, &[]),
+    page("", Some(In::Overview), Action::UseConsole, overview::page)
+        .needing(&[Need::Members, Need::Nodes]),
+    page("rollouts", Some(In::Rollouts), Action::UseConsole, rollouts::list),
+    page("rollout", Some(In::Rollouts), Action::UseConsole, rollouts::page),
+    page("promote", Some(In::Rollouts), Action::StopRollout, rollouts::confirm_promotion),
+    page("revision", Some(In::History), Action::UseConsole, history::revision::page)
+        .needing(&[Need::Nodes]),
+    page("changes", Some(In::Changes), Action::UseConsole, changes::page),
+    page("proposals", Some(In::Changes), Action::UseConsole, changes::page),
+    page("explore", Some(In::Explore), Action::UseConsole, explore::page).needing(&[Need::Nodes]),
+    page("proposal", Some(In::Changes), Action::UseConsole, proposal::page),
+    page("compare", Some(In::History), Action::UseConsole, history::changes::compare),
+    page("files", Some(In::Files), Action::UseConsole, files::page),
+    page("search", Some(In::Files), Action::UseConsole, files::search::page),
+    page("history", Some(In::History), Action::UseConsole, history::list::page),
+    page("blame", Some(In::Files), Action::UseConsole, files::blame),
+    page("edit", Some(In::Files), Action::Commit, files::edit::page),
+    page("rollback", Some(In::History), Action::Commit, history::revert::rollback_page),
+    page("revert", Some(In::History), Action::Commit, history::revert::page),
+    page("cherry-pick", Some(In::History), Action::Commit, history::cherry_pick::page),
+    page("create", Some(In::Files), Action::Commit, files::edit::create_page),
+    page("rename", Some(In::Files), Action::Commit, files::manage::rename_page),
+    page("delete", Some(In::Files), Action::Commit, files::manage::delete_page),
+    page("nodes", Some(In::Nodes), Action::UseConsole, nodes::list::page).needing(&[Need::Nodes]),
+    page("node", Some(In::Nodes), Action::UseConsole, nodes::detail::page).needing(&[Need::Nodes]),
+    page("remove-node", Some(In::Nodes), Action::RemoveNode, nodes::actions::confirm_removal)
+        .needing(&[Need::Nodes]),
+    page("account", None, Action::ReadOwnTokens, account::page),
+    page("revoke-token", None, Action::ChangeOwnTokens, tokens::confirm_revocation),
+    page("members", Some(In::Servers), Action::UseConsole, members::page).needing(&[Need::Members]),
+    page("accounts", Some(In::Accounts), Action::ReadAccounts, accounts::page),
+    page("audit", Some(In::Audit), Action::ReadAudit, audit::page),
+    page("notifications", Some(In::Notifications), Action::UseConsole, notifications::page),
+    page("help", Some(In::Help), Action::UseConsole, help::page),
 ];
 
 const FORMS: &[FormEntry] = &[
     // `rollouts::execute` authorizes the hold for the node's subcluster.
-    ("node", Action::StopRollout, nodes::actions::change_hold),
-    ("remove-node", Action::RemoveNode, nodes::actions::remove),
-    ("account", Action::ChangeOwnTokens, account::create_token),
-    ("revoke-token", Action::ChangeOwnTokens, tokens::revoke),
-    ("edit", Action::Commit, files::edit::submit),
-    ("rollback", Action::Commit, history::revert::submit_rollback),
-    ("revert", Action::Commit, history::revert::submit),
-    ("cherry-pick", Action::Commit, history::cherry_pick::submit),
-    ("create", Action::Commit, files::edit::submit_creation),
-    ("rename", Action::Commit, files::manage::submit_rename),
-    ("delete", Action::Commit, files::manage::submit_deletion),
-    ("proposal", Action::ReviewProposal, proposal::submit),
-    ("rollout", Action::StopRollout, rollouts::submit),
+    form("node", Action::StopRollout, nodes::actions::change_hold),
+    form("remove-node", Action::RemoveNode, nodes::actions::remove),
+    form("account", Action::ChangeOwnTokens, account::create_token),
+    form("revoke-token", Action::ChangeOwnTokens, tokens::revoke),
+    form("edit", Action::Commit, files::edit::submit),
+    form("rollback", Action::Commit, history::revert::submit_rollback),
+    form("revert", Action::Commit, history::revert::submit),
+    form("cherry-pick", Action::Commit, history::cherry_pick::submit),
+    form("create", Action::Commit, files::edit::submit_creation),
+    form("rename", Action::Commit, files::manage::submit_rename),
+    form("delete", Action::Commit, files::manage::submit_deletion),
+    form("proposal", Action::ReviewProposal, proposal::submit),
+    form("rollout", Action::StopRollout, rollouts::submit),
 ];
 
-pub(crate) fn find(name: &str) -> Option<PageEntry> {
-    PAGES.iter().find(|page| page.0 == name).copied()
+pub(crate) fn find(name: &str) -> Option<&'static PageEntry> {
+    PAGES.iter().find(|page| page.name == name)
 }
 
-pub(crate) fn find_form(name: &str) -> Option<FormEntry> {
-    FORMS.iter().find(|form| form.0 == name).copied()
+pub(crate) fn find_form(name: &str) -> Option<&'static FormEntry> {
+    FORMS.iter().find(|form| form.name == name)
 }
 
 #[cfg(test)]
@@ -167,8 +193,8 @@ mod tests {
             let marks = actors.map(|actor| if is_allowed(actor) { "x" } else { "-" });
             format!("{}  {method} /{name}", marks.join(" "))
         };
-        let pages = PAGES.iter().map(|page| row("GET", page.0, page.2));
-        let forms = FORMS.iter().map(|form| row("POST", form.0, form.1));
+        let pages = PAGES.iter().map(|page| row("GET", page.name, page.action));
+        let forms = FORMS.iter().map(|form| row("POST", form.name, form.action));
         assert_eq!(Vec::from_iter(pages.chain(forms)), TABLE);
     }
 }

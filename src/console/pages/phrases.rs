@@ -9,6 +9,11 @@ use crate::html::{Notice, Page, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
 
+const MINUTE: i64 = 60;
+const HOUR: i64 = 60 * MINUTE;
+const DAY: i64 = 24 * HOUR;
+const MONTH: i64 = 30 * DAY;
+
 pub(super) fn revision_link(subcluster: &str, number: u64) -> Phrase {
     Phrase::link(
         format_args!("{subcluster} r{number}"),
@@ -58,19 +63,28 @@ pub(super) fn revision_of(visit: &Visit, half: InstalledCommit<'_>) -> Option<u6
 /// A link to the revision that a node has checked out.
 pub(super) fn runs(visit: &Visit, half: InstalledCommit<'_>) -> Phrase {
     let name = half.subcluster;
-    revision_of(visit, half).map_or_else(
-        || format!("no revision of {name}").into(),
-        |number| revision_link(name, number),
-    )
+    match revision_of(visit, half) {
+        Some(number) => revision_link(name, number),
+        None => format!("no revision of {name}").into(),
+    }
+}
+
+/// A duration of at least a minute. Hours and days start at two, because rounding down to one would be too coarse.
+pub(super) fn rough_duration(seconds: i64) -> String {
+    if seconds < 2 * HOUR {
+        format!("{} min", seconds / MINUTE)
+    } else if seconds < 2 * DAY {
+        format!("{} h", seconds / HOUR)
+    } else {
+        format!("{} days", seconds / DAY)
+    }
 }
 
 /// Formats a Unix timestamp relative to now.
 pub(super) fn ago(time: i64) -> Phrase {
     let text = match unix_now().saturating_sub(time) {
-        -60..60 => "just now".to_owned(),
-        seconds @ 60..7200 => format!("{} min ago", seconds / 60),
-        seconds @ 7200..172_800 => format!("{} h ago", seconds / 3600),
-        seconds @ 172_800..2_592_000 => format!("{} days ago", seconds / 86_400),
+        seconds if (-MINUTE..MINUTE).contains(&seconds) => "just now".to_owned(),
+        seconds @ MINUTE..MONTH => format!("{} ago", rough_duration(seconds)),
         _ => return Phrase::time(time),
     };
     Phrase::relative_time(&text, time)

@@ -31,7 +31,8 @@ pub(super) fn add_dry_run(page: &mut Page, subcluster: &str, response: &CommitRe
         }
         _ if response.needs_approval => Some((
             Tone::Active,
-            "This change needs approval. It becomes a proposal, and reaches no node until it is approved.",
+            "This change needs approval. It becomes a proposal, and reaches no node until it is \
+             approved.",
         )),
         _ => None,
     };
@@ -59,11 +60,15 @@ pub(super) fn commit_label(response: &CommitResponse, label: &str) -> String {
 
 /// Adds the risks and the other diagnostics, if there are any. `messages` is their text for terminals.
 pub(super) fn add_diagnostics(page: &mut Page, diagnostics: &[CommitDiagnostic], messages: &str) {
-    let is_risk = |it: &&CommitDiagnostic| Code::RISKS.iter().any(|code| code.name() == it.code);
+    let is_risk = |diagnostic: &&CommitDiagnostic| {
+        Code::RISKS.iter().any(|code| code.name() == diagnostic.code)
+    };
     let (risks, others): (Vec<_>, Vec<_>) = diagnostics.iter().partition(is_risk);
     for (noun, all) in [("risk", risks), ("diagnostic", others)] {
-        if let Some(tone) = all.iter().map(|it| severity(it).0).min() {
-            let rows = all.iter().map(|it| diagnostic_row(it));
+        if let Some(tone) =
+            all.iter().map(|diagnostic| Tone::of_severity(&diagnostic.severity)).min()
+        {
+            let rows = all.iter().map(|diagnostic| diagnostic_row(diagnostic));
             let table = HtmlTable::new(["Severity", "Problem", "Location"], rows);
             page.add(Card::new(counted(all.len(), noun)).toned(tone).with(table));
         }
@@ -71,7 +76,7 @@ pub(super) fn add_diagnostics(page: &mut Page, diagnostics: &[CommitDiagnostic],
     // Compares text: remarks about the validation itself exist only there. The rest quotes files, and is not shown.
     let remarks = messages.lines().filter(|line| {
         ["error: ", "warning: ", "note: ", "and "].iter().any(|start| line.starts_with(start))
-            && !diagnostics.iter().any(|it| line.contains(&it.message))
+            && !diagnostics.iter().any(|diagnostic| line.contains(&diagnostic.message))
     });
     let remarks = Vec::from_iter(remarks).join("\n");
     if !remarks.is_empty() {
@@ -79,21 +84,21 @@ pub(super) fn add_diagnostics(page: &mut Page, diagnostics: &[CommitDiagnostic],
     }
 }
 
-fn severity(diagnostic: &CommitDiagnostic) -> (Tone, &'static str) {
-    match diagnostic.severity.as_str() {
-        "error" => (Tone::Bad, "Error"),
-        "warning" => (Tone::Warning, "Warning"),
-        _ => (Tone::Neutral, "Note"),
-    }
+fn severity_badge(severity: &str) -> Phrase {
+    let word = match severity {
+        "error" => "Error",
+        "warning" => "Warning",
+        _ => "Note",
+    };
+    Phrase::badge(Tone::of_severity(severity), word)
 }
 
 fn diagnostic_row(diagnostic: &CommitDiagnostic) -> [Phrase; 3] {
     let CommitDiagnostic { file, line, code, message, help, subcluster, .. } = diagnostic;
-    let (tone, word) = severity(diagnostic);
     let help = help.as_ref().map(|help| format!("{help} ")).unwrap_or_default();
     let subcluster = subcluster.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
     [
-        Phrase::badge(tone, word),
+        severity_badge(&diagnostic.severity),
         Phrase::from(message) + Phrase::marked("detail", &format!("{help}[{code}]")),
         Phrase::typed(format_args!("{file}:{line}")) + subcluster,
     ]
@@ -112,11 +117,30 @@ pub(super) fn add_revisions(
     visit: &Visit,
     page: &mut Page,
     subcluster: &str,
-    [from, to]: [u64; 2],
+    from: u64,
+    to: u64,
 ) -> Result<(), Error> {
     let all = changes::compare_revisions(&visit.app.store, subcluster, [from, to])?;
-    add_effective(page, &all, Some((subcluster, to)));
+    add_effective(page, &all, Some(CommittedAs { subcluster, revision: to }));
     Ok(())
+}
+
+/// The revision that a change has become.
+#[derive(Clone, Copy)]
+pub(super) struct CommittedAs<'a> {
+    subcluster: &'a str,
+    revision: u64,
+}
+
+impl CommittedAs<'_> {
+    /// A link to `FILE:LINE` in a working copy of `subcluster`.
+    fn link(self, subcluster: &str, location: &str) -> Option<Phrase> {
+        let (file, line) = location.rsplit_once(':')?;
+        // The revision's number means nothing in the other repository of the working copy.
+        let is_same_repository = file.starts_with("global/") == (self.subcluster == GLOBAL);
+        let revision = is_same_repository.then_some(self.revision);
+        Some(source_link(subcluster, revision, file, line.parse().ok()?))
+    }
 }
 
 /// Adds a card for each subcluster. If the change is already a revision, `committed` names it, and the sources are
@@ -124,7 +148,7 @@ pub(super) fn add_revisions(
 pub(super) fn add_effective(
     page: &mut Page,
     all: &[PreviewedSubcluster],
-    committed: Option<(&str, u64)>,
+    committed: Option<CommittedAs<'_>>,
 ) {
     for PreviewedSubcluster { subcluster, diff, error } in all {
         let card = Card::new(match all.len() {
@@ -132,11 +156,7 @@ pub(super) fn add_effective(
             _ => format!("{EFFECTIVE_HEADING}s in {subcluster}"),
         });
         let source = |location: &str| {
-            let link = committed.zip(location.rsplit_once(':')).and_then(|(committed, place)| {
-                let is_global = place.0.starts_with("global/");
-                let revision = (is_global == (committed.0 == GLOBAL)).then_some(committed.1);
-                Some(source_link(subcluster, revision, place.0, place.1.parse().ok()?))
-            });
+            let link = committed.and_then(|committed| committed.link(subcluster, location));
             link.unwrap_or_else(|| location.into())
         };
         page.add(match diff {
@@ -146,46 +166,52 @@ pub(super) fn add_effective(
     }
 }
 
+fn value_row(change: &ValueChange, source: &dyn Fn(&str) -> Phrase) -> [Phrase; 5] {
+    let detail = change.detail.as_deref().map(|text| Phrase::marked("detail", text));
+    let location = match (&change.after.location, &change.before.location) {
+        (Some(location), _) => source(location),
+        (None, Some(location)) => Phrase::muted(format_args!("was {location}")),
+        (None, None) => Phrase::default(),
+    };
+    let others = if change.after.has_other_locations { " and elsewhere" } else { "" };
+    [
+        scope_of(change),
+        Phrase::typed(&change.option),
+        value(&change.before, |text| text.into()),
+        value(&change.after, |text| Phrase::strong(text)) + detail.unwrap_or_default(),
+        location + others,
+    ]
+}
+
+fn stanza_row(changed: &StanzaChange) -> [Phrase; 4] {
+    let StanzaChange { change, stanza, from, options, nodes } = changed;
+    let from = from.as_ref().map(|from| format!(" from {from}")).unwrap_or_default();
+    let options = Phrase::join(", ", options.iter().map(Phrase::typed));
+    [Phrase::typed(stanza), Phrase::strong(change) + from, options, (&nodes.text).into()]
+}
+
 fn with_diff(mut card: Card, diff: &EffectiveDiff, source: &dyn Fn(&str) -> Phrase) -> Card {
-    let value_row = |change: &ValueChange| {
-        let detail = change.detail.as_deref().map(|text| Phrase::marked("detail", text));
-        let location = match (&change.after.location, &change.before.location) {
-            (Some(location), _) => source(location),
-            (None, Some(location)) => Phrase::muted(format_args!("was {location}")),
-            (None, None) => Phrase::default(),
-        };
-        let others = if change.after.has_other_locations { " and elsewhere" } else { "" };
-        [
-            scope_of(change),
-            Phrase::typed(&change.option),
-            value(&change.before, |text| text.into()),
-            value(&change.after, |text| Phrase::strong(text)) + detail.unwrap_or_default(),
-            location + others,
-        ]
-    };
-    let stanza_row = |StanzaChange { change, stanza, from, options, nodes }: &StanzaChange| {
-        let from = from.as_ref().map(|from| format!(" from {from}")).unwrap_or_default();
-        let options = Phrase::join(", ", options.iter().map(Phrase::typed));
-        [Phrase::typed(stanza), Phrase::strong(change) + from, options, (&nodes.text).into()]
-    };
-    let values = diff.changes.iter().take(MAX_ROWS).map(value_row);
+    let values = diff.changes.iter().take(MAX_ROWS).map(|change| value_row(change, source));
     let stanzas = diff.stanzas.iter().take(MAX_ROWS).map(stanza_row);
     card = card
         .with(HtmlTable::new(["Scope", "Option", "Before", "After", "Source"], values))
         .with(HtmlTable::new(["Stanza", "Change", "Options", "Nodes"], stanzas));
-    let rest = [diff.changes.len(), diff.stanzas.len()].map(|it| it.saturating_sub(MAX_ROWS));
-    if let rest @ 1.. = diff.omitted + rest[0] + rest[1] {
+    let rest = diff.omitted
+        + diff.changes.len().saturating_sub(MAX_ROWS)
+        + diff.stanzas.len().saturating_sub(MAX_ROWS);
+    if rest > 0 {
         card = card.with(Paragraph::of(format!("Further changes that are not listed: {rest}")));
     }
     if !diff.has_changes() {
         card = card.with(Paragraph::of("No effective value is known to change."));
     }
     let notes = diff.notes.iter().filter(|note| note.code != DiffNote::UNCHANGED);
-    notes.take(MAX_ROWS).fold(card, |card, note| card.with(Paragraph::muted(&note.text)))
+    card.with_all(notes.take(MAX_ROWS).map(|note| Paragraph::muted(&note.text)))
 }
 
 fn scope_of(change: &ValueChange) -> Phrase {
-    let names = Vec::from_iter(change.scopes.iter().chain(&change.targets).map(|it| &*it.text));
+    let names =
+        Vec::from_iter(change.scopes.iter().chain(&change.targets).map(|names| &*names.text));
     let scope = if names.is_empty() { "global".to_owned() } else { names.join(", ") };
     let exceptions = if change.has_exceptions { ", with exceptions" } else { "" };
     Phrase::from(scope) + Phrase::marked("detail", &format!("on {}{exceptions}", change.nodes.text))
@@ -207,7 +233,8 @@ pub(super) fn source_link(
     file: &str,
     line: usize,
 ) -> Phrase {
-    let (name, path) = file.strip_prefix("global/").map_or((subcluster, file), |it| (GLOBAL, it));
+    let (name, path) =
+        file.strip_prefix("global/").map_or((subcluster, file), |inner| (GLOBAL, inner));
     let revision = revision.map(|number| number.to_string()).unwrap_or_default();
     let page = line.div_ceil(FILE_LINES);
     let href = url("files", &[("s", &name), ("r", &revision), ("path", &path), ("page", &page)]);

@@ -41,25 +41,19 @@ pub(super) fn discard_url(status: &ProposalStatus) -> String {
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let app = &visit.app;
     let caller = &visit.visitor.caller;
-    let wanted = (visit.parameters.get("s"), visit.parameters.get("name"));
-    app.authorize(caller.actor(), Action::ReadFiles(wanted.0))?;
-    let details = approval::details(app, caller, wanted)?;
+    let subcluster = visit.parameters.get("s");
+    let name = visit.parameters.get("name");
+    app.authorize(caller.actor(), Action::ReadFiles(subcluster))?;
+    let details = approval::details(app, caller, (subcluster, name))?;
     let ProposalDetails { status, findings, effective, .. } = &details;
+
     let mut page = Page::new(mask(&status.message).lines().next().unwrap_or(&status.name));
     page.badge = change_wait(ChangeFacts::Uncommitted(status))
         .map(|wait| badge(wait.state))
         .unwrap_or_default();
     page.breadcrumbs = vec![status.target().into(), (&status.name).into()];
-    let facts = [
-        status.target().into(),
-        status.proposed_by.join(", ").into(),
-        counted(status.files, "file").into(),
-        match status.required {
-            0 => Phrase::default(),
-            _ => format!("{} approvals", approvals(status)).into(),
-        },
-    ];
-    page.subtitle = Phrase::join(" · ", facts);
+    page.subtitle = subtitle(status);
+
     let is_confirming = visit.parameters.get("confirm") == "discard" && may_discard(visit, status);
     if is_confirming {
         page.add(confirmation(visit, status));
@@ -80,6 +74,18 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
         with_decision(card, visit, &details)
     });
     Ok(page)
+}
+
+fn subtitle(status: &ProposalStatus) -> Phrase {
+    let mut facts = vec![
+        status.target().into(),
+        status.proposed_by.join(", ").into(),
+        counted(status.files, "file").into(),
+    ];
+    if status.required > 0 {
+        facts.push(format!("{} approvals", approvals(status)).into());
+    }
+    Phrase::join(" · ", facts)
 }
 
 /// Such as `1 of 2`.
@@ -113,7 +119,8 @@ fn add_state(visit: &Visit, page: &mut Page, status: &ProposalStatus) {
 
 fn facts_of(status: &ProposalStatus) -> FactList {
     let typed = |text: Option<String>| text.map(Phrase::typed).unwrap_or_default();
-    let lapsed = status.lapsed.iter().map(|it| format!("{} ({})", it.account, it.reason));
+    let lapsed =
+        status.lapsed.iter().map(|approval| format!("{} ({})", approval.account, approval.reason));
     let schedule = status.schedule.as_ref();
     let time = schedule.map(|schedule| Phrase::time(schedule.at) + ", " + due(schedule.at));
     FactList::new([
@@ -133,56 +140,84 @@ fn facts_of(status: &ProposalStatus) -> FactList {
 }
 
 /// Adds the buttons, or the reason why the visitor cannot approve.
-fn with_decision(card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
+fn with_decision(mut card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
     let status = &details.status;
-    let caller = &visit.visitor.caller;
-    let missing = status.required.saturating_sub(status.approved_by.len());
+    if awaits_approval_by(status, &visit.visitor.caller.account.name) {
+        card = match obstacle(visit, details) {
+            Some(reason) => {
+                card.with(Notice::new(Tone::Neutral, Message::new(&reason).to_string()))
+            }
+            None => with_approval_form(card, visit, status),
+        };
+    }
+
+    let mut buttons = Vec::new();
+    if may_discard(visit, status) {
+        let label = if status.schedule.is_some() { "Cancel change" } else { "Reject" };
+        buttons.push(Phrase::button(ButtonStyle::Risky, label, discard_url(status)));
+    }
+    card.with(ButtonRow { buttons })
+}
+
+fn missing_approvals(status: &ProposalStatus) -> usize {
+    status.required.saturating_sub(status.approved_by.len())
+}
+
+fn next_approval_commits(status: &ProposalStatus) -> bool {
+    missing_approvals(status) <= 1 && status.schedule.is_none()
+}
+
+/// Whether an approval by this account would advance the change.
+fn awaits_approval_by(status: &ProposalStatus, account: &str) -> bool {
     let is_scheduled = status.schedule.is_some();
-    let is_settled = status.problem.is_some() && !is_scheduled
-        || missing == 0 && is_scheduled
-        || missing > 0 && status.approved_by.contains(&caller.account.name);
-    let invalid = (details.findings.has_errors && missing <= 1 && !is_scheduled).then(|| {
+    if status.problem.is_some() && !is_scheduled {
+        return false;
+    }
+    if missing_approvals(status) == 0 {
+        // A scheduled change only waits for its time, but a proposal still has to be committed.
+        return !is_scheduled;
+    }
+    !status.approved_by.iter().any(|approver| approver == account)
+}
+
+/// Why the visitor cannot approve the change here.
+fn obstacle(visit: &Visit, details: &ProposalDetails) -> Option<String> {
+    let status = &details.status;
+    if !visit.visitor.caller.may(&visit.app, Action::ReviewProposal) {
+        return Some("Only administrators can approve or reject a change.".to_owned());
+    }
+    let invalid = (details.findings.has_errors && next_approval_commits(status)).then(|| {
         "this change cannot be committed, because validation found errors\n\
          hint: ask its author to fix them and propose the change again"
             .to_owned()
     });
-    let obstacle = if caller.may(&visit.app, Action::ReviewProposal) {
-        details
-            .rejection
-            .clone()
-            .or(invalid)
-            .or_else(|| hidden_content((&status.subcluster, &status.name), &status.warnings))
+    details
+        .rejection
+        .clone()
+        .or(invalid)
+        .or_else(|| hidden_content(&status.subcluster, &status.name, &status.warnings))
+}
+
+fn with_approval_form(card: Card, visit: &Visit, status: &ProposalStatus) -> Card {
+    let missing = missing_approvals(status);
+    let effect = if missing > 1 {
+        format!("It then needs {}.", counted(missing - 1, "more approval"))
+    } else if status.schedule.is_some() {
+        "It is then deployed at its time.".to_owned()
+    } else if local_status(&visit.app, &status.subcluster).stop.is_some() {
+        "It reaches no node until the stop ends.".to_owned()
     } else {
-        Some("Only administrators can approve or reject a change.".to_owned())
+        "It then starts to reach the nodes.".to_owned()
     };
-    let mut buttons = Vec::new();
-    let card = match obstacle {
-        _ if is_settled => card,
-        Some(reason) => card.with(Notice::new(Tone::Neutral, Message::new(&reason).to_string())),
-        None => {
-            let (label, effect) = match missing {
-                2.. => {
-                    ("Approve", format!("It then needs {}.", counted(missing - 1, "more approval")))
-                }
-                _ if is_scheduled => ("Approve", "It is then deployed at its time.".to_owned()),
-                _ if local_status(&visit.app, &status.subcluster).stop.is_some() => {
-                    ("Approve and commit", "It reaches no node until the stop ends.".to_owned())
-                }
-                _ => ("Approve and commit", "It then starts to reach the nodes.".to_owned()),
-            };
-            let mut form = form(visit, status);
-            if missing <= 1 && !is_scheduled {
-                form = choice::add(form, visit, &status.subcluster, &Default::default());
-            }
-            let text = format!("You approve exactly the diff above. {effect}");
-            card.with(Paragraph::of(text)).with(form.button(ButtonStyle::Primary, "approve", label))
-        }
-    };
-    if may_discard(visit, status) {
-        let label = if is_scheduled { "Cancel change" } else { "Reject" };
-        buttons.push(Phrase::button(ButtonStyle::Risky, label, discard_url(status)));
+
+    let mut form = form(visit, status);
+    let mut label = "Approve";
+    if next_approval_commits(status) {
+        form = choice::add(form, visit, &status.subcluster, &Default::default());
+        label = "Approve and commit";
     }
-    card.with(ButtonRow { buttons })
+    let text = format!("You approve exactly the diff above. {effect}");
+    card.with(Paragraph::of(text)).with(form.button(ButtonStyle::Primary, "approve", label))
 }
 
 fn confirmation(visit: &Visit, status: &ProposalStatus) -> Card {
@@ -195,7 +230,8 @@ fn confirmation(visit: &Visit, status: &ProposalStatus) -> Card {
         Phrase::of(form.button(ButtonStyle::Destructive, "reject", label)),
         Phrase::button(ButtonStyle::Plain, "Keep it", url_of(&status.subcluster, &status.name)),
     ];
-    let text = "The change below will not be deployed, and its approvals are discarded. This cannot be undone.";
+    let text = "The change below will not be deployed, and its approvals are discarded. This \
+                cannot be undone.";
     let card = Card::new(question).toned(Tone::Bad).with(Paragraph::of(text));
     card.with(ButtonRow { buttons })
 }
@@ -209,7 +245,7 @@ fn form(visit: &Visit, status: &ProposalStatus) -> HtmlForm {
 }
 
 /// Why a patch with these warnings cannot be approved in the console.
-fn hidden_content((subcluster, name): (&str, &str), warnings: &[PatchWarning]) -> Option<String> {
+fn hidden_content(subcluster: &str, name: &str, warnings: &[PatchWarning]) -> Option<String> {
     let is_harmless = |warning: &PatchWarning| {
         warning.code.parse().is_ok_and(PatchNoteCode::allows_console_approval)
     };
@@ -225,8 +261,11 @@ fn hidden_content((subcluster, name): (&str, &str), warnings: &[PatchWarning]) -
 pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let Visit { app, parameters, .. } = visit;
     let administrator = Administrator::new(app, &visit.visitor.caller);
-    let wanted @ (subcluster, name) = (parameters.get("s"), parameters.get("name"));
+    let subcluster = parameters.get("s");
+    let name = parameters.get("name");
     let review = approval::review(app, subcluster, name)?;
+
+    // The proposal may have been replaced since the page was shown, and the decision is only about what was shown.
     let commit = Id::from_hex(parameters.get("commit").as_bytes()).ok_or(Error::BadUrl)?;
     let digest = parameters.get("digest");
     if review.facts.commits[0] != commit || review.facts.digest.to_string() != digest {
@@ -239,12 +278,13 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     }
     match parameters.get("do") {
         "reject" => {
-            approval::reject(&administrator, wanted, parameters.get("reason"))?;
+            approval::reject(&administrator, (subcluster, name), parameters.get("reason"))?;
             Ok(see_other(&url_of(subcluster, name)))
         }
         "approve" => {
+            // The page omits the button in this case, but a form can be submitted without the page.
             let patch = secrets::compared_patch(app, &administrator.caller, &review, true)?;
-            if let Some(reason) = hidden_content(wanted, &PatchWarning::all_of(&patch)) {
+            if let Some(reason) = hidden_content(subcluster, name, &PatchWarning::all_of(&patch)) {
                 return Err(Error::BadRequest(reason));
             }
             let request = ApprovalRequest {
@@ -252,7 +292,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
                 digest: Some(digest.to_owned()),
                 options: choice::push_options(visit),
             };
-            let accepted = approval::approve_now(&administrator, wanted, &request)?;
+            let accepted = approval::approve_now(&administrator, (subcluster, name), &request)?;
             let status =
                 Handle::current().block_on(accepted.with_notice(app, &administrator.caller));
             Ok(see_other(&match status.revision {

@@ -50,13 +50,12 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
 }
 
 fn query(parameters: &Parameters, dates: &DateFilter) -> Result<AuditQuery, Error> {
-    let text = |name| Some(parameters.get(name).trim()).filter(|value| !value.is_empty());
     Ok(AuditQuery {
         since: dates.since,
         until: dates.until,
-        account: text("account").map(str::to_owned),
-        subcluster: text("subcluster").map(str::to_owned),
-        action: text("action").map(str::parse).transpose().map_err(Error::BadRequest)?,
+        account: parameters.text("account").map(str::to_owned),
+        subcluster: parameters.text("subcluster").map(str::to_owned),
+        action: parameters.text("action").map(str::parse).transpose().map_err(Error::BadRequest)?,
         before: parameters.number("before")?,
         count: ROWS_PER_PAGE,
     })

@@ -25,7 +25,8 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
             "Set up a node",
             "Run this as root on the node. It requires an administrator's password.",
             format!(
-                "eccfg bootstrap --username {account} --clustername default --fingerprint {fingerprint} {host}"
+                "eccfg bootstrap --username {account} --clustername default --fingerprint \
+                 {fingerprint} {host}"
             ),
         ),
         (

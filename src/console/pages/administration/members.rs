@@ -21,7 +21,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let admitted = visit.app.log.members().admitted();
     if !admitted.is_empty() {
         let details = admitted.iter().map(|server| Paragraph::of(server.details().join(". ")));
-        page.add(details.fold(Card::new("Admitted servers"), Card::with));
+        page.add(Card::new("Admitted servers").with_all(details));
     }
     Ok(page)
 }
@@ -34,7 +34,7 @@ fn table(visit: &Visit) -> HtmlTable {
     let log = &visit.app.log;
     if visit.members.is_empty() {
         let name = log.members().own_name();
-        let problem = log.impairment().map(|it| it.to_string());
+        let problem = log.impairment().map(|impairment| impairment.to_string());
         let row = [Phrase::strong(name), "standalone".into(), state(problem)];
         return HtmlTable::new(["Server", "Role", "State"], [row]);
     }

@@ -10,7 +10,8 @@ use crate::visit::Visit;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let outbox = visit.app.log.state().outbox.clone();
-    let mut all: Vec<&Notification> = outbox.notifications().map(|(_, it)| it).collect();
+    let mut all: Vec<&Notification> =
+        outbox.notifications().map(|(_, notification)| notification).collect();
     all.reverse();
     let (shown, links) = visit.paged(all.len(), ROWS_PER_PAGE);
     let row = |Notification { receiver, event, failure, is_finished }: &Notification| {

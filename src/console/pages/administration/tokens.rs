@@ -127,7 +127,8 @@ pub(crate) fn revoke(visit: &Visit) -> Result<Response<Body>, Error> {
     let missed = revocation.missed.join(", ");
     let mut page = Page::new(format!("Revoked token {}/{}", token.account, token.name));
     let warning = format!(
-        "These servers did not respond, and accept the token for reading until they reconnect: {missed}."
+        "These servers did not respond, and accept the token for reading until they reconnect: \
+         {missed}."
     );
     if missed.is_empty() {
         page.add(Notice::new(Tone::Good, "No server accepts it any longer."));

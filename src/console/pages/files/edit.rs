@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_api::{CommitDiagnostic, ContentEncoding, FileOperation};
+use ecconfigd_api::{CommitDiagnostic, CommitResponse, ContentEncoding, FileOperation};
 use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
 use ecconfigd_control::push::DraftContent;
@@ -42,6 +42,9 @@ fn with_line_ends_of(original: &str, typed: &str) -> String {
     let text = typed.replace('\r', "");
     if original.contains('\r') { text.replace('\n', "\r\n") } else { text }
 }
+
+/// The tone and text of each diagnostic, by its line from 1.
+type NotesByLine = BTreeMap<usize, Vec<(Tone, String)>>;
 
 /// A file in the editor, and the page that shows it.
 struct EditSession<'a> {
@@ -127,7 +130,8 @@ impl<'a> EditSession<'a> {
         let subcluster = self.at.subcluster.clone();
         let current = browse::content(&subcluster, self.at.newest, &self.path)?;
         if current != self.original {
-            return self.add_conflict(&current, &text).map(|()| None);
+            self.add_conflict(&current, &text)?;
+            return Ok(None);
         }
         let write = [FileOperation::Write {
             path: self.path.clone(),
@@ -140,19 +144,26 @@ impl<'a> EditSession<'a> {
         let draft =
             ConsoleDraft { visit, subcluster: &subcluster, parent: self.at.newest, content };
         let message = visit.parameters.get("message");
-        let mut response = match visit.parameters.get("do") {
-            "commit" => match draft.commit(message) {
-                Ok(redirect) => return Ok(Some(redirect)),
-                Err(error) => {
-                    add_failure(&mut self.page, &error);
-                    match draft.dry_run("") {
-                        Ok(response) if response.preview.is_some() => response,
-                        _ => return Ok(None),
-                    }
-                }
-            },
-            _ => draft.dry_run(message)?,
-        };
+        if visit.parameters.get("do") != "commit" {
+            self.add_preview(draft.dry_run(message)?, &text);
+            return Ok(None);
+        }
+
+        match draft.commit(message) {
+            Ok(redirect) => return Ok(Some(redirect)),
+            Err(error) => add_failure(&mut self.page, &error),
+        }
+        // A dry run supplies the diagnostics for the editor. Its own failure would only add a second error.
+        if let Ok(response) = draft.dry_run("")
+            && response.preview.is_some()
+        {
+            self.add_preview(response, &text);
+        }
+        Ok(None)
+    }
+
+    /// Shows the result of a dry run. `text` is the edited file.
+    fn add_preview(&mut self, mut response: CommitResponse, text: &str) {
         if can_commit(&response) {
             self.confirmation = Some(commit_label(&response, "Commit"));
         } else if let Some(preview) = &mut response.preview {
@@ -161,11 +172,11 @@ impl<'a> EditSession<'a> {
         }
         // The editor shows the diagnostics at their lines, so the preview must not repeat them.
         let diagnostics = std::mem::take(&mut response.diagnostics);
-        let is_remark = |line: &&str| !diagnostics.iter().any(|it| line.contains(&it.message));
+        let is_remark =
+            |line: &&str| !diagnostics.iter().any(|diagnostic| line.contains(&diagnostic.message));
         response.messages = Vec::from_iter(response.messages.lines().filter(is_remark)).join("\n");
-        self.add_diagnostics(&diagnostics, &text);
+        self.add_diagnostics(&diagnostics, text);
         add_dry_run(&mut self.page, self.at.name, &response);
-        Ok(None)
     }
 
     /// Shows that somebody else has changed or created the file.
@@ -188,33 +199,33 @@ impl<'a> EditSession<'a> {
 
     /// Shows each diagnostic below its line, also if that is in another file. `text` is the edited file.
     fn add_diagnostics(&mut self, diagnostics: &[CommitDiagnostic], text: &str) {
-        let mut files: BTreeMap<_, BTreeMap<usize, Vec<(Tone, String)>>> = BTreeMap::new();
+        let mut files: BTreeMap<_, NotesByLine> = BTreeMap::new();
         for found in diagnostics {
             let (name, path) = match found.file.split_once('/') {
                 Some((GLOBAL, path)) => (GLOBAL, path),
                 _ => (found.subcluster.as_deref().unwrap_or(self.at.name), found.file.as_str()),
             };
-            let is_other_file = (name, path) != (self.at.name, &self.path);
+            // As the first part of the key, this puts the edited file first.
+            let is_other_file = name != self.at.name || path != self.path;
             let lines = files.entry((is_other_file, name, path)).or_default();
             lines.entry(found.line).or_default().push(note(found));
         }
         for ((is_other_file, name, path), notes) in files {
-            let worst = |notes: &[(Tone, String)]| notes.iter().map(|note| note.0).min();
+            let marks = worst_tones(&notes);
             let elsewhere =
                 if name == self.at.name { String::new() } else { format!(" of {name}") };
-            let mut card = Card::new(format!("Problems in {path}{elsewhere}"));
-            card = card
-                .toned(notes.values().filter_map(|it| worst(it)).min().unwrap_or(Tone::Neutral));
-            let other = is_other_file.then(|| self.other_file(name, path));
-            if let Some(other) = &other
-                && let Some(line) = notes.keys().next().filter(|_| !other.is_empty())
-            {
-                card = card.action(source_link(name, None, path, *line));
-            }
+            let tone = marks.values().copied().min().unwrap_or(Tone::Neutral);
+            let mut card = Card::new(format!("Problems in {path}{elsewhere}")).toned(tone);
+
+            let content = if is_other_file { &self.other_file(name, path) } else { text };
             if !is_other_file {
-                self.marks.extend(notes.iter().filter_map(|(line, it)| Some((*line, worst(it)?))));
+                self.marks.extend(marks);
+            } else if !content.is_empty()
+                && let Some(&first_line) = notes.keys().next()
+            {
+                card = card.action(source_link(name, None, path, first_line));
             }
-            let file = SourceFile::new(&format!("{name}/{path}"), other.as_deref().unwrap_or(text));
+            let file = SourceFile::new(&format!("{name}/{path}"), content);
             let lines = notes.into_iter().map(|(line, notes)| (None, file.annotated(line, notes)));
             self.page.add(card.with(SourceLines { lines: lines.collect() }));
         }
@@ -236,7 +247,8 @@ impl<'a> EditSession<'a> {
         let mut card = Card::new("");
         if self.original.text() != placeholders::insert(self.original.text()) {
             card = card.with(Paragraph::muted(
-                "Keys and passwords are shown as placeholders. Leave one to keep its value, or replace it with a new value.",
+                "Keys and passwords are shown as placeholders. Leave one to keep its value, or \
+                 replace it with a new value.",
             ));
         }
         let form = if self.is_new() {
@@ -259,6 +271,16 @@ impl<'a> EditSession<'a> {
         self.page.add(card.with(form));
         self.page
     }
+}
+
+fn worst_tones(notes: &NotesByLine) -> BTreeMap<usize, Tone> {
+    let mut tones = BTreeMap::new();
+    for (&line, notes) in notes {
+        if let Some(worst) = notes.iter().map(|(tone, _)| *tone).min() {
+            tones.insert(line, worst);
+        }
+    }
+    tones
 }
 
 fn note(found: &CommitDiagnostic) -> (Tone, String) {

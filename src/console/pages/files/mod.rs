@@ -21,6 +21,8 @@ use crate::visit::{BrowsedLocation, Visit};
 
 /// Directory entries or search results per page.
 const ENTRIES: usize = 200;
+/// A path is hostile input, and the link of each breadcrumb repeats it.
+const MAX_BREADCRUMBS: usize = 32;
 
 /// Whether the path names an encrypted file, which the console neither shows nor changes.
 pub(super) fn is_secret(path: &str) -> bool {
@@ -69,7 +71,8 @@ fn subclusters(visit: &Visit) -> Page {
         card.with(Paragraph::of(info.subject())).with(Paragraph::muted(Phrase::join(" · ", about)))
     };
     let names = visit.app.store.names();
-    let names = names.iter().map(|name| name.as_str()).filter(|it| visit.visitor.caller.sees(it));
+    let names =
+        names.iter().map(|name| name.as_str()).filter(|name| visit.visitor.caller.sees(name));
     let mut page = Page::new("Files");
     page.subtitle = "Choose a subcluster to browse, or search all of them.".into();
     page.add(search::form(None, ""));
@@ -83,8 +86,8 @@ fn page_at(at: &BrowsedLocation<'_>, title: String, step: Option<&str>) -> Page 
     let mut steps = vec![(at.name, "")];
     if !at.path.is_empty() {
         let ends = at.path.match_indices('/').map(|(end, _)| end).chain([at.path.len()]);
-        // A path is hostile input, and each step repeats it.
-        steps.extend(at.path.split('/').zip(ends.map(|end| &at.path[..end])).take(32));
+        let prefixes = ends.map(|end| &at.path[..end]);
+        steps.extend(at.path.split('/').zip(prefixes).take(MAX_BREADCRUMBS));
     }
     let last = step.or_else(|| steps.pop().map(|(name, _)| name));
     let links = steps.into_iter().map(|(name, path)| Phrase::link(name, link(at, "files", path)));
@@ -116,16 +119,23 @@ fn add_actions(visit: &Visit, at: &BrowsedLocation<'_>, found: &BrowsedPath, pag
     let is_directory = matches!(found, BrowsedPath::Directory(_));
     let is_plain_file = !is_directory && !is_secret(at.path);
     let may_change = may_change(visit, at.name) && at.revision == at.newest;
-    let actions = [
-        (true, Plain, "History", "history"),
-        (is_plain_file && !found.text().is_empty(), Plain, "Blame", "blame"),
-        (may_change && is_plain_file, Plain, "Rename", "rename"),
-        (may_change && is_plain_file, Risky, "Delete", "delete"),
-        (may_change && is_plain_file && edit::is_editable(found), Primary, "Edit", "edit"),
-        (may_change && is_directory, Primary, "New file", "create"),
-    ];
-    for (_, style, label, name) in actions.into_iter().filter(|(is_offered, ..)| *is_offered) {
-        page.action(Phrase::button(style, label, link(at, name, at.path)));
+    let mut add = |style, label: &str, name| {
+        page.action(Phrase::button(style, label, link(at, name, at.path)))
+    };
+
+    add(Plain, "History", "history");
+    if is_plain_file && !found.text().is_empty() {
+        add(Plain, "Blame", "blame");
+    }
+    if may_change && is_plain_file {
+        add(Plain, "Rename", "rename");
+        add(Risky, "Delete", "delete");
+        if edit::is_editable(found) {
+            add(Primary, "Edit", "edit");
+        }
+    }
+    if may_change && is_directory {
+        add(Primary, "New file", "create");
     }
 }
 
@@ -180,10 +190,12 @@ fn add_directory(visit: &Visit, at: &BrowsedLocation<'_>, names: &[String], page
     let (shown, links) = visit.paged(names.len(), ENTRIES);
     let row = |name: &&String| {
         let path = format!("{}/{name}", at.path);
-        let kind = match name.ends_with('/') {
-            true => Phrase::muted("Directory"),
-            false if is_secret(name) => Phrase::badge(Tone::Neutral, "Secret"),
-            false => Phrase::muted("File"),
+        let kind = if name.ends_with('/') {
+            Phrase::muted("Directory")
+        } else if is_secret(name) {
+            Phrase::badge(Tone::Neutral, "Secret")
+        } else {
+            Phrase::muted("File")
         };
         [Phrase::link(name, link(at, "files", path.trim_matches('/'))), kind]
     };
@@ -215,10 +227,12 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
     let mut above = None;
     add_lines(visit, &at, &text, &mut page, |index| {
         let revision = *blamed.get(index)?;
+        // Consecutive lines of one revision share a heading.
         if above.replace(revision) == Some(revision) {
             return None;
         }
-        let Some(info) = revision.and_then(|it| browse::revision_info(&at.subcluster, it).ok())
+        let Some(info) =
+            revision.and_then(|number| browse::revision_info(&at.subcluster, number).ok())
         else {
             return Some("Too old to show here: run eccfg blame".into());
         };

@@ -61,7 +61,7 @@ pub(super) fn add_changes(
     }
     let (shown, links) = visit.paged(entries.len(), FILES);
     if shown.start == 0 && at.path.is_empty() {
-        preview::add_revisions(visit, page, at.name, [from, at.revision])?;
+        preview::add_revisions(visit, page, at.name, from, at.revision)?;
     }
     let started = Instant::now();
     for entry in &entries[shown] {

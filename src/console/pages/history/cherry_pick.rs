@@ -82,7 +82,8 @@ fn add_preview(
     let merged = merge(visit, at, PickPurpose::Preview)?;
     if !merged.conflicts.is_empty() {
         let explanation = format!(
-            "The lines or files that this revision changes are different in {to}. Cherry-pick the earlier revisions first, or make the change in the editor."
+            "The lines or files that this revision changes are different in {to}. Cherry-pick \
+             the earlier revisions first, or make the change in the editor."
         );
         page.add(conflicts(to, &merged.conflicts, &explanation));
         return Ok(());
@@ -95,23 +96,22 @@ fn add_preview(
     };
     let content = DraftContent::Files(NewFiles::Merged(&merged.changes));
     let draft = ConsoleDraft { visit, subcluster: &target, parent: merged.parent, content };
-    match (merged.changes.is_empty(), merged.pending_secrets.is_empty()) {
-        (true, true) => {
-            let history = Phrase::link("See its history", url("history", &[("s", &to)]));
-            let next = Phrase::from(format!("Subcluster {to} already has this change. ")) + history;
-            page.add(EmptyState::new("Nothing to cherry-pick", next));
-        }
-        (false, true) => draft.add_preview(page, confirmation),
+    if !merged.pending_secrets.is_empty() {
         // Without the secrets, a dry run cannot decide whether the commit will be accepted.
-        (has_only_secrets, false) => {
-            page.add(confirmation.card(&draft, Some(to)));
-            page.add(secrets_notice(to, &merged.pending_secrets));
-            match (!has_only_secrets).then(|| draft.dry_run("")) {
-                Some(Ok(response)) => add_dry_run(page, to, &response),
-                Some(Err(error)) => add_failure(page, &error),
-                None => {}
+        page.add(confirmation.card(&draft, Some(to)));
+        page.add(secrets_notice(to, &merged.pending_secrets));
+        if !merged.changes.is_empty() {
+            match draft.dry_run("") {
+                Ok(response) => add_dry_run(page, to, &response),
+                Err(error) => add_failure(page, &error),
             }
         }
+    } else if merged.changes.is_empty() {
+        let history = Phrase::link("See its history", url("history", &[("s", &to)]));
+        let next = Phrase::from(format!("Subcluster {to} already has this change. ")) + history;
+        page.add(EmptyState::new("Nothing to cherry-pick", next));
+    } else {
+        draft.add_preview(page, confirmation);
     }
     Ok(())
 }
@@ -146,6 +146,7 @@ fn commit(visit: &Visit) -> Result<Response<Body>, Error> {
     // The form has only the subject. Unless that was edited, keep the whole message.
     let text = if typed == info.subject().trim() { &info.message } else { typed };
     let message = with_origin(text, at.name, merged.origin.revision, merged.origin.commit.into());
+    // Checked again, because another commit may have arrived since the first check.
     let parent = previewed(visit, merged.parent)?;
     let content = DraftContent::Files(NewFiles::Merged(&merged.changes));
     ConsoleDraft { visit, subcluster: &target, parent, content }.commit(&message)

@@ -30,10 +30,9 @@ struct RevisionList {
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let parameters = &visit.parameters;
     let dates = DateFilter::parse(parameters, Timestamp::now())?;
-    let text = |name| Some(parameters.get(name).trim().to_owned()).filter(|text| !text.is_empty());
     let filter = RevisionFilter {
-        author: text("author"),
-        message: text("q"),
+        author: parameters.text("author").map(str::to_owned),
+        message: parameters.text("q").map(str::to_owned),
         since: dates.since,
         until: dates.until,
     };
@@ -65,6 +64,8 @@ fn of_all(
     });
     let mut positions: BTreeMap<String, u64> = positions.collect();
     let is_first_page = positions.is_empty();
+
+    // The newest revision of each subcluster that has not been examined yet.
     let mut next = Vec::new();
     for name in visible_subclusters(visit) {
         // An unreadable subcluster is reported by the overview, and must not hide the others.
@@ -78,7 +79,7 @@ fn of_all(
     let mut rows = Vec::new();
     while rows.len() < REVISIONS
         && Instant::now() < deadline
-        && let Some(latest) = (0..next.len()).max_by_key(|index| next[*index].0.time)
+        && let Some((latest, _)) = next.iter().enumerate().max_by_key(|(_, (info, _))| info.time)
     {
         let (info, subcluster) = next.remove(latest);
         let name = subcluster.name().to_string();

@@ -87,7 +87,8 @@ fn preview(
         }
     };
     if changes.parts.iter().any(|part| part.kept.is_some()) {
-        let text = "The settings in global/ecconfigd.conf stay as they are. To undo a change to them, revert it.";
+        let text = "The settings in global/ecconfigd.conf stay as they are. To undo a change to \
+                    them, revert it.";
         page.add(Notice::new(Tone::Neutral, text));
     }
     if !add_conflicts(visit, &mut page, &changes, selector)? {
@@ -119,7 +120,8 @@ fn add_conflicts(
         let mut card = conflicts(
             &part.subcluster,
             &paths,
-            "Later revisions changed the same lines or files. Undo the change in the editor, or roll back, which also undoes the later revisions.",
+            "Later revisions changed the same lines or files. Undo the change in the editor, or \
+             roll back, which also undoes the later revisions.",
         );
         let is_rollback = matches!(selector, ChangeSelector::After(_));
         if !is_rollback && let Some(before @ 1..) = part.spans.last().map(|span| span.first - 1) {

@@ -52,13 +52,15 @@ fn add_actions(visit: &Visit, at: &BrowsedLocation<'_>, page: &mut Page) {
 }
 
 fn related_pages(at: &BrowsedLocation<'_>) -> Paragraph {
-    let neighbors = [("Older", at.revision - 1), ("Newer", at.revision + 1)].into_iter();
-    let neighbors = neighbors.filter(|(_, number)| (1..=at.newest).contains(number));
-    let neighbors = neighbors.map(|(label, number)| {
-        Phrase::link(label, url("revision", &[("s", &at.name), ("r", &number)]))
-    });
-    let others = [("Browse files", "files"), ("Compare", "compare")];
-    Paragraph::links(neighbors.chain(others.map(|(label, it)| Phrase::link(label, at.url(it, "")))))
+    let mut links = Vec::new();
+    for (label, number) in [("Older", at.revision - 1), ("Newer", at.revision + 1)] {
+        if (1..=at.newest).contains(&number) {
+            links.push(Phrase::link(label, url("revision", &[("s", &at.name), ("r", &number)])));
+        }
+    }
+    links.push(Phrase::link("Browse files", at.url("files", "")));
+    links.push(Phrase::link("Compare", at.url("compare", "")));
+    Paragraph::links(links)
 }
 
 fn commit_facts(
@@ -74,6 +76,7 @@ fn commit_facts(
     let origin = origin_of(&info.message).and_then(|origin| {
         let (name, number) = origin.split_once(':')?;
         let number = number.parse().ok()?;
+        // Anyone can write an origin into a message, so only one that exists is linked.
         let head = visit.app.store.get(name).ok()?.snapshot().head?;
         (1..=head.revision).contains(&number).then(|| revision_link(name, number))
     });

@@ -42,8 +42,10 @@ pub(super) fn add_buttons(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
 
 /// Identifies the release that a hold would keep the node on.
 fn assigned(visit: &Visit, subcluster: &str, node: &str) -> String {
-    let release = assignment(&visit.app, subcluster, node, false).map(|it| it.release);
-    release.map(|it| format!("{}-{}", it.own.commit, it.global.commit)).unwrap_or_default()
+    let release = assignment(&visit.app, subcluster, node, false).map(|assigned| assigned.release);
+    release
+        .map(|release| format!("{}-{}", release.own.commit, release.global.commit))
+        .unwrap_or_default()
 }
 
 /// The ID of the node's key, or an empty string.
@@ -70,6 +72,7 @@ pub(crate) fn change_hold(visit: &Visit) -> Result<Response<Body>, Error> {
         "unhold" => RolloutAction::Unhold,
         _ => return Err(Error::BadRequest("unknown node command".into())),
     };
+    // Otherwise, a hold could keep the node on a release that the visitor has not seen.
     if visit.parameters.get("release") != assigned(visit, subcluster, name) {
         return Err(outdated("the node has been assigned another release"));
     }
@@ -101,8 +104,9 @@ pub(crate) fn confirm_removal(visit: &Visit) -> Result<Page, Error> {
         ("Revision", phrases::runs(visit, row.own())),
         ("Last seen", ago(row.received.seen.seconds().cast_signed())),
     ]);
-    let effect = "This revokes the node's key and join tokens, and deletes its hold and its reports from all \
-                  servers. The files on the node do not change, and its mail server keeps running.";
+    let effect = "This revokes the node's key and join tokens, and deletes its hold and its \
+                  reports from all servers. The files on the node do not change, and its mail \
+                  server keeps running.";
     let form = HtmlForm::post("remove-node", &visit.visitor.token).hidden("name", name);
     let form = form.hidden("key", key).button(ButtonStyle::Destructive, "", "Remove node");
     let buttons = ButtonRow::confirm(form, url("node", &[("name", &name)]));
@@ -117,6 +121,7 @@ pub(crate) fn remove(visit: &Visit) -> Result<Response<Body>, Error> {
     if !is_node_name(&name) {
         return Err(Error::BadRequest("invalid node name".into()));
     }
+    // Otherwise, an old form could revoke the key of a machine that has registered under this name since.
     if visit.parameters.get("key") != key_id(visit, &name) {
         return Err(outdated("the node's key has changed"));
     }

@@ -48,11 +48,14 @@ fn revisions_of(
     let rejected = half.rejected.and_then(|commit| subcluster.revision_of(commit));
     let revisions = (1..=newest).rev().take(RECENT_REVISIONS).map(|number| {
         let revision = browse::revision_info(&subcluster, number)?;
-        let result = match Some(number) {
-            it if it == installed => Phrase::badge(Tone::Good, "installed"),
-            it if it == rejected => Phrase::badge(Tone::Bad, "rejected"),
-            it if it > installed => Phrase::badge(Tone::Pending, "not installed"),
-            _ => Phrase::badge(Tone::Neutral, "superseded"),
+        let result = if installed == Some(number) {
+            Phrase::badge(Tone::Good, "installed")
+        } else if rejected == Some(number) {
+            Phrase::badge(Tone::Bad, "rejected")
+        } else if installed.is_none_or(|installed| number > installed) {
+            Phrase::badge(Tone::Pending, "not installed")
+        } else {
+            Phrase::badge(Tone::Neutral, "superseded")
         };
         let cells = [
             revision_link(name, number),
@@ -85,12 +88,14 @@ pub(super) fn files(visit: &Visit, row: &FleetRow<'_>) -> Card {
         Err(reason) => return card.with(EmptyState::new("The files cannot be listed", reason)),
     };
     let link = |path: &str| {
-        let in_global = path.strip_prefix("global/").map(|path| (GLOBAL, global_revision, path));
-        let (name, revision, path) = in_global.unwrap_or((subcluster, revision, path));
+        let (name, revision, path) = match path.strip_prefix("global/") {
+            Some(inner) => (GLOBAL, global_revision, inner),
+            None => (subcluster, revision, path),
+        };
         let revision = revision.map(|number| number.to_string()).unwrap_or_default();
         url("files", &[("s", &name), ("r", &revision), ("path", &path)])
     };
-    let row = |ListedFile { path, included_at, problem, .. }: &ListedFile| {
+    let cells = |ListedFile { path, included_at, problem, .. }: &ListedFile| {
         [
             match problem {
                 None => Phrase::link(path, link(path)),
@@ -105,7 +110,8 @@ pub(super) fn files(visit: &Visit, row: &FleetRow<'_>) -> Card {
         (list.omitted > 0).then(|| format!(" {} omitted.", counted(list.omitted, "file")));
     let note =
         format!("Search path: {}.{}", list.search_path.join(", "), omitted.unwrap_or_default());
-    let table = HtmlTable::new(["File", "Included at", "Note"], list.files[shown].iter().map(row));
+    let table =
+        HtmlTable::new(["File", "Included at", "Note"], list.files[shown].iter().map(cells));
     card.with(table.or_empty("No files", "Commit an ecelerity.conf to this subcluster."))
         .with(links)
         .with(Paragraph::muted(note))
@@ -126,8 +132,10 @@ fn inspect(
     };
     // A large configuration needs as much memory as a large file.
     let work = visit.app.pools.large_reads.run_for(&visit.visitor.caller, work);
-    let inspection = Handle::current().block_on(work).map_err(Error::from).and_then(|it| it);
-    match inspection.map_err(|error| error.public())?.map_err(|error| error.to_string())?.result {
+    let outcome = Handle::current().block_on(work).map_err(|error| Error::from(error).public())?;
+    let answer = outcome.map_err(|error| error.public())?;
+    let inspection = answer.map_err(|error| error.to_string())?;
+    match inspection.result {
         InspectionResult::Files(list) => Ok(list),
         _ => Err("unexpected result".into()),
     }

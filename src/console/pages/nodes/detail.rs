@@ -81,15 +81,18 @@ fn failure(visit: &Visit, row: &FleetRow<'_>) -> Option<Card> {
     let reason = row.verdict.failure.as_deref()?;
     let rollout = SubclusterRollout::of(&visit.app, row.subcluster());
     let stop = rollout.as_ref().and_then(|rollout| rollout.stop());
-    let in_stop = stop.and_then(|stop| stop.nodes.iter().find(|it| it.node == row.node()));
+    let in_stop = stop.and_then(|stop| stop.nodes.iter().find(|failed| failed.node == row.node()));
     // The stop keeps the output after the node has stopped reporting it.
     let report = &row.received.report;
-    let kept = in_stop.filter(|_| report.error.is_none()).and_then(|it| it.failure.as_deref());
+    let kept =
+        in_stop.filter(|_| report.error.is_none()).and_then(|failed| failed.failure.as_deref());
     let details = report.failure.as_deref().or(kept);
     let mut heading = details.map_or("update failed".to_owned(), NodeFailure::summary);
     heading[..1].make_ascii_uppercase();
     let mut card = Card::new(heading).toned(Tone::Bad);
-    if let Some(stop) = stop.filter(|_| in_stop.is_some()) {
+    if let Some(stop) = stop
+        && in_stop.is_some()
+    {
         let href = url("rollout", &[("s", &stop.subcluster)]);
         card = card.action(Phrase::button(ButtonStyle::Plain, "View rollout", href));
         let status = rollouts::local_status(&visit.app, &stop.subcluster);
@@ -163,7 +166,9 @@ fn traffic(row: &FleetRow<'_>) -> Card {
         return card.with(EmptyState::new("No traffic reported", next));
     };
     let age = unix_now().cast_unsigned().saturating_sub(row.received.seen.seconds());
-    card.with(FactList::new(traffic.facts(age).into_iter().map(|(label, it)| (label, it.into()))))
+    card.with(FactList::new(
+        traffic.facts(age).into_iter().map(|(label, text)| (label, text.into())),
+    ))
 }
 
 fn conflict_card(machines: &[NodeMachine]) -> Card {

@@ -55,8 +55,10 @@ fn options(visit: &Visit, row: &FleetRow<'_>) -> Option<String> {
     let node =
         NodeProfile::new(&report.node, report.search_path.as_deref(), report.main_file.as_deref());
     let drifted = drifted_options(&saved_file(visit, row, RUNNING_FILE)?, &node, &mut |path| {
-        let (half, path) =
-            path.strip_prefix("global/").map_or((row.own(), path), |path| (row.half(GLOBAL), path));
+        let (half, path) = match path.strip_prefix("global/") {
+            Some(inner) => (row.half(GLOBAL), inner),
+            None => (row.own(), path),
+        };
         let subcluster = visit.app.store.get(half.subcluster).ok()?;
         match browse::content(&subcluster, revision_of(visit, half)?, path).ok()? {
             BrowsedPath::Text(text) => Some(IncludeTarget::File(text.into())),

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ecconfigd_api::{NodeFailure, NodeState, RolloutPhase, RolloutStatus, RolloutStop};
+use ecconfigd_api::{
+    NodeFailure, NodeState, ProposalStatus, RolloutPhase, RolloutStatus, RolloutStop,
+};
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::approval;
@@ -56,8 +58,9 @@ pub(super) fn of_rollouts<'a>(
 ) -> Vec<Incident<'a>> {
     let mut statuses = Vec::from_iter(statuses.values());
     // The subcluster in which a stop originates comes first, because only its status has the stopped revisions.
-    statuses
-        .sort_by_key(|it| it.stop.as_ref().is_some_and(|stop| stop.subcluster != it.subcluster));
+    statuses.sort_by_key(|status| {
+        status.stop.as_ref().is_some_and(|stop| stop.subcluster != status.subcluster)
+    });
     let mut stops = BTreeSet::new();
     let mut holds = BTreeSet::new();
     let incident = |status: &'a RolloutStatus| {
@@ -72,54 +75,65 @@ pub(super) fn of_rollouts<'a>(
             (RolloutPhase::Paused, _) => IncidentKind::PausedRollout,
             _ => return None,
         };
-        let change = super::changed_revision(status)?;
-        let card = move || held_rollout(visit, status, change);
-        holds.insert((kind, change, &status.reason)).then(|| Incident::new(kind, card))
+        let (name, number) = super::changed_revision(status)?;
+        let card = move || held_rollout(visit, status, name, number);
+        holds.insert((kind, name, number, &status.reason)).then(|| Incident::new(kind, card))
     };
     statuses.into_iter().filter_map(incident).collect()
 }
 
 fn stopped_rollout(visit: &Visit, status: &RolloutStatus, stop: &RolloutStop) -> Card {
     let ranges = undo::stopped_revisions(visit, status);
-    let newest = ranges.first().map(|(name, range)| (*name, range.newest));
-    let newest = newest.unwrap_or((&stop.subcluster, stop.release.own.revision));
-    let mut card = Card::new(Phrase::badge(Tone::Bad, "Stopped") + " " + change(visit, newest))
+    let newest = match ranges.first() {
+        Some((name, range)) => change(visit, name, range.newest),
+        None => change(visit, &stop.subcluster, stop.release.own.revision),
+    };
+    let mut card = Card::new(Phrase::badge(Tone::Bad, "Stopped") + " " + newest)
         .action(view_rollout(&stop.subcluster))
         .action(undo::button(visit, status));
-    let wave = stop.wave.zip(status.waves).map(|(wave, all)| format!(" in wave {wave} of {all}"));
-    let mut summary = Phrase::from("The rollout stopped ")
-        + ago(stop.time.cast_signed())
-        + wave.unwrap_or_default();
-    summary = if stop.nodes.is_empty() {
-        summary + format!(": {}.", stop.reason())
-    } else {
-        summary + format!(", because {} failed.", counted(stop.failed, "node"))
-    };
-    summary = summary
-        + if stop.reverts {
-            " Updated nodes revert to the stable release."
-        } else {
-            " Updated nodes keep this release."
-        };
-    let nodes = stop.nodes.iter().take(MAX_NAMED);
-    card = add_failures(card, nodes.map(|it| (&*it.node, &*it.reason, it.failure.as_deref())));
+    let failures = stop.nodes.iter().take(MAX_NAMED).map(|failed| Failure {
+        node: &failed.node,
+        reason: &failed.reason,
+        details: failed.failure.as_deref(),
+    });
+    card = add_failures(card, failures);
+
     // Any revision of the release may be the cause.
     let all = ranges.iter().flat_map(|(name, range)| {
         (range.base + 1..=range.newest).rev().map(move |number| (*name, number))
     });
-    for other in all.clone().skip(1).take(MAX_NAMED) {
-        card = card.with(Paragraph::of(Phrase::from("Also includes ") + change(visit, other)));
+    for (name, number) in all.skip(1).take(MAX_NAMED) {
+        card =
+            card.with(Paragraph::of(Phrase::from("Also includes ") + change(visit, name, number)));
     }
     let more: u64 = ranges.iter().map(|(_, range)| range.newest - range.base).sum();
     if let more @ 1.. = (more as usize).saturating_sub(1 + MAX_NAMED) {
         card = card.with(Paragraph::of(format!("And {}.", counted(more, "more revision"))));
     }
-    card.with(Paragraph::muted(summary))
+    card.with(Paragraph::muted(stop_summary(status, stop)))
 }
 
-fn held_rollout(visit: &Visit, status: &RolloutStatus, revision: (&str, u64)) -> Card {
+fn stop_summary(status: &RolloutStatus, stop: &RolloutStop) -> Phrase {
+    let wave = match (stop.wave, status.waves) {
+        (Some(wave), Some(all)) => format!(" in wave {wave} of {all}"),
+        _ => String::new(),
+    };
+    let cause = if stop.nodes.is_empty() {
+        format!(": {}.", stop.reason())
+    } else {
+        format!(", because {} failed.", counted(stop.failed, "node"))
+    };
+    let effect = if stop.reverts {
+        " Updated nodes revert to the stable release."
+    } else {
+        " Updated nodes keep this release."
+    };
+    Phrase::from("The rollout stopped ") + ago(stop.time.cast_signed()) + wave + cause + effect
+}
+
+fn held_rollout(visit: &Visit, status: &RolloutStatus, name: &str, number: u64) -> Card {
     let reason = status.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
-    Card::new(rollout_badge(status) + " " + change(visit, revision))
+    Card::new(rollout_badge(status) + " " + change(visit, name, number))
         .action(view_rollout(&status.subcluster))
         .action(rollouts::buttons(visit, status))
         .with(Paragraph::of(format!("No further wave starts{reason}.")))
@@ -129,16 +143,21 @@ fn view_rollout(subcluster: &str) -> Phrase {
     Phrase::button(ButtonStyle::Plain, "View rollout", url("rollout", &[("s", &subcluster)]))
 }
 
+struct Failure<'a> {
+    node: &'a str,
+    reason: &'a str,
+    details: Option<&'a NodeFailure>,
+}
+
 /// Adds each node's name, reason and output. Nodes that failed in the same way share a paragraph.
-fn add_failures<'a>(
-    mut card: Card,
-    nodes: impl Iterator<Item = (&'a str, &'a str, Option<&'a NodeFailure>)>,
-) -> Card {
+fn add_failures<'a>(mut card: Card, nodes: impl Iterator<Item = Failure<'a>>) -> Card {
     let nodes = Vec::from_iter(nodes);
-    for same in nodes.chunk_by(|one, next| (one.1, one.2) == (next.1, next.2)) {
-        let names = same.iter().map(|it| node_link(it.0));
-        let (_, reason, failure) = same[0];
-        let (summary, mut lines) = match failure {
+    for same in nodes.chunk_by(|previous, next| {
+        previous.reason == next.reason && previous.details == next.details
+    }) {
+        let names = same.iter().map(|failure| node_link(failure.node));
+        let Failure { reason, details, .. } = same[0];
+        let (summary, mut lines) = match details {
             Some(failure) => (format!(": {}", failure.summary()), failure.details()),
             None => (" failed".to_owned(), vec![reason.to_owned()]),
         };
@@ -162,7 +181,7 @@ pub(super) fn of_nodes<'a>(visit: &'a Visit, census: &'a NodeCensus<'a>) -> Vec<
         Incident::new(IncidentKind::FailedNodes, || failed_nodes(visit, name, nodes))
             .counting(nodes.count)
     });
-    let troubled = NodeState::ALL.iter().zip(&census.troubled).filter(|(_, it)| it.count > 0);
+    let troubled = NodeState::ALL.iter().zip(&census.troubled).filter(|(_, nodes)| nodes.count > 0);
     let troubled = troubled.map(|(state, nodes)| {
         Incident::new(IncidentKind::of_nodes(*state), || troubled_nodes(*state, nodes))
             .counting(nodes.count)
@@ -184,7 +203,8 @@ fn failed_nodes(visit: &Visit, subcluster: &str, nodes: &CountedNodes<'_>) -> Ca
     }
     let failures = nodes.first.iter().map(|row| {
         let report = &row.received.report;
-        (row.node(), row.reason(), report.failure.as_deref().filter(|_| report.error.is_some()))
+        let details = report.failure.as_deref().filter(|_| report.error.is_some());
+        Failure { node: row.node(), reason: row.reason(), details }
     });
     add_failures(card, failures).with(remainder(nodes))
 }
@@ -206,7 +226,7 @@ fn troubled_nodes(state: NodeState, nodes: &CountedNodes<'_>) -> Card {
         Paragraph::of(node_link(row.node()) + format!(" ({}): ", row.subcluster()) + details)
     };
     let card = Card::new(heading).action(view(nodes, kind.list()));
-    nodes.first.iter().map(line).fold(card, Card::with).with(remainder(nodes))
+    card.with_all(nodes.first.iter().map(line)).with(remainder(nodes))
 }
 
 fn view(nodes: &CountedNodes<'_>, list: String) -> Phrase {
@@ -226,12 +246,25 @@ fn remainder(nodes: &CountedNodes<'_>) -> Paragraph {
 
 /// The problems of the members and their certificates, the settings and the notification receivers.
 pub(super) fn of_servers(visit: &Visit) -> Vec<Incident<'static>> {
+    let mut incidents = of_members(visit);
+    incidents.extend(of_certificates(visit));
+    incidents.extend(of_settings_and_receivers(visit));
+    incidents
+}
+
+fn of_members(visit: &Visit) -> Vec<Incident<'static>> {
     let log = &visit.app.log;
-    let own_name = log.members().own_name();
-    let own = log.impairment().filter(|_| visit.members.is_empty());
-    let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.problem()?)));
-    let mut members: BTreeMap<&str, String> =
-        members.chain(own.map(|it| (own_name, it.to_string()))).collect();
+    let mut members: BTreeMap<&str, String> = visit
+        .members
+        .iter()
+        .filter_map(|member| Some((&*member.name, member.problem()?)))
+        .collect();
+    // A standalone server has no list of members.
+    if visit.members.is_empty()
+        && let Some(impairment) = log.impairment()
+    {
+        members.insert(log.members().own_name(), impairment.to_string());
+    }
     let silent = visit.reports.as_ref().map_or(&[][..], |reports| &reports.silent);
     for name in silent {
         members.entry(name).or_insert_with(|| "did not respond".to_owned());
@@ -239,35 +272,56 @@ pub(super) fn of_servers(visit: &Visit) -> Vec<Incident<'static>> {
     let mut incidents = Vec::new();
     for (name, problem) in members {
         let mut hint = run("Run ", "systemctl status ecconfigd") + " on that server.";
-        if silent.iter().any(|it| it == name) {
+        if silent.iter().any(|member| member == name) {
             hint = hint + " Nodes that only poll it may be missing from this page.";
         }
         let next = Some("View servers");
-        incidents.push(simple(IncidentKind::Server, ["Unhealthy", name, &problem], hint, next));
+        let heading = Heading { badge: "Unhealthy", name, what: &problem };
+        incidents.push(simple(IncidentKind::Server, heading, hint, next));
     }
-    let certificates = visit
+    incidents
+}
+
+fn of_certificates(visit: &Visit) -> Vec<Incident<'static>> {
+    let mut certificates: BTreeMap<_, _> = visit
         .members
         .iter()
-        .filter_map(|member| Some((&*member.name, member.own.as_ref()?.certificate)));
-    let certificates: BTreeMap<_, _> =
-        certificates.chain([(own_name, log.members().own_certificate())]).collect();
+        .filter_map(|member| Some((&*member.name, member.own.as_ref()?.certificate)))
+        .collect();
+    let members = visit.app.log.members();
+    certificates.insert(members.own_name(), members.own_certificate());
+
+    let mut incidents = Vec::new();
     for (name, certificate) in certificates {
         let Some(notice) = certificate.notice(unix_now()) else { continue };
-        let heading = ["Certificate", name, &format!("It {}", notice.event)];
+        let heading = Heading { badge: "Certificate", name, what: &format!("It {}", notice.event) };
         incidents.push(simple(IncidentKind::Certificate, heading, notice.advice.into(), None));
     }
+    incidents
+}
+
+fn of_settings_and_receivers(visit: &Visit) -> Vec<Incident<'static>> {
+    let mut incidents = Vec::new();
     let active = visit.app.settings();
     if let Some(problem) = &active.problem {
         let hint = run("For details, run ", "ecconfigd check global") + ".";
-        let heading = ["Invalid settings", GLOBAL, &problem.to_string()];
+        let heading =
+            Heading { badge: "Invalid settings", name: GLOBAL, what: &problem.to_string() };
         incidents.push(simple(IncidentKind::Settings, heading, hint, None));
     }
-    let outbox = log.state().outbox.clone();
-    let tried = outbox.notifications().filter(|(_, it)| it.is_finished || it.failure.is_some());
-    let last: BTreeMap<_, _> = tried.map(|(_, it)| (&it.receiver, it)).collect();
+
+    let outbox = visit.app.log.state().outbox.clone();
+    let tried = outbox
+        .notifications()
+        .filter(|(_, notification)| notification.is_finished || notification.failure.is_some());
+    let last: BTreeMap<_, _> =
+        tried.map(|(_, notification)| (&notification.receiver, notification)).collect();
     for name in active.settings.receivers.iter().map(|receiver| &receiver.name) {
-        let Some(reason) = last.get(name).and_then(|it| it.failure.as_ref()) else { continue };
-        let heading = ["Delivery failing", name, reason];
+        let Some(reason) = last.get(name).and_then(|notification| notification.failure.as_ref())
+        else {
+            continue;
+        };
+        let heading = Heading { badge: "Delivery failing", name, what: reason };
         let next = Some("View notifications");
         incidents.push(simple(IncidentKind::Receiver, heading, Phrase::default(), next));
     }
@@ -279,7 +333,8 @@ pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
     let mut incidents = Vec::new();
     for name in visit.app.store.names().iter().map(|name| name.as_str()) {
         let Some(Ok(subcluster)) = visit.app.store.get_if_open(name) else {
-            let heading = ["Unreadable", name, "Its repository cannot be read"];
+            let heading =
+                Heading { badge: "Unreadable", name, what: "Its repository cannot be read" };
             let hint = run("For details, run ", "journalctl -u ecconfigd") + ".";
             incidents.push(simple(IncidentKind::Subcluster, heading, hint, None));
             continue;
@@ -288,7 +343,8 @@ pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
         if let Some(author) = &snapshot.overrides().conflict {
             let what = format!("{} has blocked pulls and commits", author.who);
             let hint = run("To end this, run ", &format!("eccfg subcluster resolve {name}")) + ".";
-            incidents.push(simple(IncidentKind::Subcluster, ["CONFLICT", name, &what], hint, None));
+            let heading = Heading { badge: "CONFLICT", name, what: &what };
+            incidents.push(simple(IncidentKind::Subcluster, heading, hint, None));
         }
         let state = visit.app.log.state();
         for record in state.changes.listed_in(name).into_iter().filter(|record| record.is_open()) {
@@ -304,6 +360,25 @@ pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
     incidents
 }
 
+fn proposal_summary(status: &ProposalStatus) -> Phrase {
+    let message = mask(&status.message);
+    let subject: String =
+        message.lines().next().unwrap_or_default().chars().take(MAX_SUBJECT).collect();
+
+    let mut facts = vec![status.proposed_by.join(", ")];
+    if status.required > 0 {
+        facts.push(format!("{} of {} approvals", status.approved_by.len(), status.required));
+    }
+    facts.retain(|fact| !fact.is_empty());
+
+    let summary =
+        Phrase::marked("subject", &subject) + Phrase::muted(format!(" · {}", facts.join(" · ")));
+    match &status.schedule {
+        Some(schedule) => summary + Phrase::muted(" · due ") + Phrase::time(schedule.at),
+        None => summary,
+    }
+}
+
 fn proposed(visit: &Visit, kind: IncidentKind, subcluster: &str, name: &str) -> Card {
     let status = approval::status(&visit.app, (subcluster, name));
     let badge = match kind {
@@ -312,29 +387,25 @@ fn proposed(visit: &Visit, kind: IncidentKind, subcluster: &str, name: &str) -> 
         _ => "Needs approval",
     };
     // If the proposal cannot be read, its page shows why.
-    let details = status.map_or(name.into(), |status| {
-        let message = mask(&status.message);
-        let subject = message.lines().next().unwrap_or_default().chars().take(MAX_SUBJECT);
-        let approvals = (status.required > 0)
-            .then(|| format!("{} of {} approvals", status.approved_by.len(), status.required));
-        let due = status
-            .schedule
-            .as_ref()
-            .map(|schedule| Phrase::muted(" · due ") + Phrase::time(schedule.at));
-        let facts = [status.proposed_by.join(", ")].into_iter().chain(approvals);
-        let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(" · ");
-        Phrase::marked("subject", &String::from_iter(subject))
-            + Phrase::muted(format!(" · {facts}"))
-            + due.unwrap_or_default()
-    });
+    let details = match &status {
+        Ok(status) => proposal_summary(status),
+        Err(_) => name.into(),
+    };
     Card::new(Phrase::badge(kind.tone(), badge) + format!(" {subcluster} ") + details)
         .action(Phrase::button(ButtonStyle::Plain, "Review", proposal::url_of(subcluster, name)))
+}
+
+struct Heading<'a> {
+    badge: &'a str,
+    /// The server, subcluster or receiver that has the problem.
+    name: &'a str,
+    what: &'a str,
 }
 
 /// An incident whose card needs nothing from a repository. `button` leads to the list of its kind.
 fn simple(
     kind: IncidentKind,
-    [badge, name, what]: [&str; 3],
+    Heading { badge, name, what }: Heading<'_>,
     hint: Phrase,
     button: Option<&str>,
 ) -> Incident<'static> {
@@ -350,9 +421,13 @@ fn run(text: &str, command: &str) -> Phrase {
 }
 
 /// A revision with its subject, author and age.
-fn change(visit: &Visit, (name, number): (&str, u64)) -> Phrase {
-    let info = visit.app.store.get(name).and_then(|it| browse::revision_info(&it, number));
-    info.map_or_else(|_| revision_link(name, number), |info| describe(visit, name, &info))
+fn change(visit: &Visit, name: &str, number: u64) -> Phrase {
+    let info =
+        visit.app.store.get(name).and_then(|subcluster| browse::revision_info(&subcluster, number));
+    match info {
+        Ok(info) => describe(visit, name, &info),
+        Err(_) => revision_link(name, number),
+    }
 }
 
 fn describe(visit: &Visit, name: &str, info: &RevisionInfo) -> Phrase {

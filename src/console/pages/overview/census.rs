@@ -25,7 +25,9 @@ pub(super) struct CountedNodes<'a> {
 impl<'a> CountedNodes<'a> {
     fn add(&mut self, row: &'a FleetRow<'a>, is_kept: bool) {
         self.count += 1;
-        self.first.extend(is_kept.then_some(row));
+        if is_kept {
+            self.first.push(row);
+        }
     }
 
     fn add_example(&mut self, row: &'a FleetRow<'a>) {
@@ -56,7 +58,9 @@ impl<'a> NodeCensus<'a> {
         let mut census = Self::default();
         let mut links = 0;
         for row in rows {
+            // The states are ordered from worst to best.
             let is_healthy = row.state() >= NodeState::Held && row.verdict.is_running;
+            // In a large fleet, the links are reserved for the nodes that need attention.
             let is_linked = links < MAX_LINKS && (rows.len() <= MAX_LINKS || !is_healthy);
             links += usize::from(is_linked);
             for half in row.halves() {

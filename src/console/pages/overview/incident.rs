@@ -41,28 +41,29 @@ impl IncidentKind {
 
     /// A sentence such as `2 rollouts have stopped`. `adjective` is empty, or a word and a space.
     pub(super) fn sentence(self, count: usize, adjective: &str) -> String {
-        const HAS: [&str; 2] = ["has", "have"];
-        const IS: [&str; 2] = ["is", "are"];
-        const NEEDS: [&str; 2] = ["needs", "need"];
+        let inflect = |singular, plural| if count == 1 { singular } else { plural };
+        let has = inflect("has", "have");
+        let is = inflect("is", "are");
+        let needs = inflect("needs", "need");
         let (noun, verb, rest) = match self {
-            Self::StoppedRollout => ("rollout", HAS, "stopped"),
-            Self::FailedNodes => ("node", HAS, "failed"),
-            Self::UnhealthyNodes => ("node", IS, "unhealthy"),
-            Self::Server => ("server", NEEDS, "attention"),
-            Self::Subcluster => ("subcluster", IS, "unavailable"),
-            Self::BlockedRollout => ("rollout", IS, "blocked"),
+            Self::StoppedRollout => ("rollout", has, "stopped"),
+            Self::FailedNodes => ("node", has, "failed"),
+            Self::UnhealthyNodes => ("node", is, "unhealthy"),
+            Self::Server => ("server", needs, "attention"),
+            Self::Subcluster => ("subcluster", is, "unavailable"),
+            Self::BlockedRollout => ("rollout", is, "blocked"),
             Self::Settings => return "The settings are invalid".to_owned(),
-            Self::Nodes(NodeState::Conflict) => ("node name", IS, "used by several machines"),
-            Self::Nodes(NodeState::Drift) => ("node", HAS, "drifted"),
-            Self::Nodes(NodeState::Restart) => ("node", NEEDS, "a restart"),
-            Self::Nodes(state) => ("node", IS, state.word()),
-            Self::PausedRollout => ("rollout", IS, "paused"),
-            Self::Certificate => ("certificate", IS, "due for renewal"),
-            Self::Receiver => ("notification receiver", IS, "failing"),
-            Self::Proposal => ("proposal", NEEDS, "approval"),
-            Self::ScheduledChange => ("change", IS, "scheduled"),
+            Self::Nodes(NodeState::Conflict) => ("node name", is, "used by several machines"),
+            Self::Nodes(NodeState::Drift) => ("node", has, "drifted"),
+            Self::Nodes(NodeState::Restart) => ("node", needs, "a restart"),
+            Self::Nodes(state) => ("node", is, state.word()),
+            Self::PausedRollout => ("rollout", is, "paused"),
+            Self::Certificate => ("certificate", is, "due for renewal"),
+            Self::Receiver => ("notification receiver", is, "failing"),
+            Self::Proposal => ("proposal", needs, "approval"),
+            Self::ScheduledChange => ("change", is, "scheduled"),
         };
-        let (plural, verb) = if count == 1 { ("", verb[0]) } else { ("s", verb[1]) };
+        let plural = inflect("", "s");
         format!("{count} {adjective}{noun}{plural} {verb} {rest}")
     }
 
@@ -117,7 +118,8 @@ pub(super) fn verdict(incidents: &[Incident<'_>]) -> String {
 pub(super) fn add_cards(page: &mut Page, mut incidents: Vec<Incident<'_>>) {
     incidents.sort_by_key(|incident| (incident.kind, std::cmp::Reverse(incident.count)));
     while let Some(kind) = incidents.first().map(|incident| incident.kind) {
-        let mut same = incidents.drain(..incidents.partition_point(|it| it.kind == kind));
+        let mut same =
+            incidents.drain(..incidents.partition_point(|incident| incident.kind == kind));
         for incident in same.by_ref().take(MAX_PER_KIND) {
             page.add((incident.card)().toned(kind.tone()));
         }

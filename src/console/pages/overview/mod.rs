@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 
 use self::census::{ByState, CountedNodes, NodeCensus};
 use super::phrases::{ago, node_badge, node_tone, outcome, revision_link, rollout_badge};
-use super::rollouts::next_step;
+use super::rollouts::{is_unsettled, next_step};
 use crate::html::{Card, CardGrid, HtmlTable, MappedNodes, NodeMap, Page, Paragraph, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
@@ -61,7 +61,7 @@ fn statuses(visit: &Visit) -> RolloutStatuses {
     let mut statuses = local_statuses(&visit.app);
     let started = Instant::now();
     // Only the leader knows what a running rollout waits for, and whether it is blocked.
-    let running = statuses.iter_mut().filter(|(_, it)| it.state == RolloutPhase::Running);
+    let running = statuses.iter_mut().filter(|(_, status)| status.state == RolloutPhase::Running);
     for (name, local) in running.take_while(|_| started.elapsed() < LEADER_TIME_LIMIT) {
         *local = Handle::current().block_on(status(&visit.app, name));
     }
@@ -70,7 +70,8 @@ fn statuses(visit: &Visit) -> RolloutStatuses {
 
 /// The revision that a rollout delivers: the subcluster's own, unless only `global` has changed.
 fn changed_revision(status: &RolloutStatus) -> Option<(&str, u64)> {
-    let (release, stable) = status.release.zip(status.stable)?;
+    let release = status.release?;
+    let stable = status.stable?;
     Some(if release.own == stable.own && release.global != stable.global {
         (GLOBAL, release.global.revision)
     } else {
@@ -79,25 +80,37 @@ fn changed_revision(status: &RolloutStatus) -> Option<(&str, u64)> {
 }
 
 fn summary(visit: &Visit, census: &NodeCensus<'_>, statuses: &RolloutStatuses) -> Phrase {
-    let health = |healthy: usize, all: usize, noun: &str| match all {
-        1 if healthy == 1 => format!("The only {noun} is healthy."),
-        1 => format!("The only {noun} needs attention."),
-        _ if healthy == all => format!("All {all} {noun}s are healthy."),
-        _ => format!("{healthy} of {all} {noun}s {} healthy.", is_or_are(healthy)),
-    };
     let nodes = match census.nodes {
         0 => Phrase::from("No nodes yet. ") + Phrase::link("Add a node", url("help", &[])) + ".",
         all => health(census.healthy, all, "node").into(),
     };
+    let mut sentences = vec![nodes];
+
     let members = &visit.members;
-    let healthy = members.iter().filter(|member| member.problem().is_none()).count();
-    let servers = (members.len() > 1).then(|| health(healthy, members.len(), "server").into());
-    let running = statuses.values().filter(|it| it.state == RolloutPhase::Running);
-    let running = running.filter(|status| status.subclusters.is_empty()).count();
-    let rollouts = (running > 0).then(|| {
-        format!("{} {} in progress.", counted(running, "rollout"), is_or_are(running)).into()
-    });
-    Phrase::join(" ", [nodes].into_iter().chain(servers).chain(rollouts))
+    if members.len() > 1 {
+        let healthy = members.iter().filter(|member| member.problem().is_none()).count();
+        sentences.push(health(healthy, members.len(), "server").into());
+    }
+
+    // A rollout of `global` is counted in the subclusters that take part in it.
+    let running = statuses
+        .values()
+        .filter(|status| status.state == RolloutPhase::Running && status.subclusters.is_empty())
+        .count();
+    if running > 0 {
+        let text = format!("{} {} in progress.", counted(running, "rollout"), is_or_are(running));
+        sentences.push(text.into());
+    }
+    Phrase::join(" ", sentences)
+}
+
+fn health(healthy: usize, all: usize, noun: &str) -> String {
+    match all {
+        1 if healthy == 1 => format!("The only {noun} is healthy."),
+        1 => format!("The only {noun} needs attention."),
+        _ if healthy == all => format!("All {all} {noun}s are healthy."),
+        _ => format!("{healthy} of {all} {noun}s {} healthy.", is_or_are(healthy)),
+    }
 }
 
 fn is_or_are(count: usize) -> &'static str {
@@ -125,12 +138,12 @@ fn add_subclusters(
         Some((statuses.get(name)?, info, census.subclusters.get(&**name)))
     }));
     // `global` has no nodes of its own, so its card only matters during a rollout.
-    shown.retain(|(status, ..)| status.subcluster != GLOBAL || !is_settled(status));
+    shown.retain(|(status, ..)| status.subcluster != GLOBAL || is_unsettled(status));
     let all = shown.len();
     // Choose by urgency, but show by name, so that a card stays in its place when the page refreshes.
     shown.sort_by_key(|(status, _, nodes)| {
-        let worst = nodes.and_then(|nodes| nodes.iter().position(|it| it.count > 0));
-        (is_settled(status), worst.unwrap_or(usize::MAX))
+        let worst = nodes.and_then(|nodes| nodes.iter().position(|in_state| in_state.count > 0));
+        (!is_unsettled(status), worst.unwrap_or(usize::MAX))
     });
     shown.truncate(MAX_SUBCLUSTERS);
     shown.sort_by_key(|(status, ..)| (status.subcluster == GLOBAL, &status.subcluster));
@@ -141,10 +154,6 @@ fn add_subclusters(
         let more = counted(all - shown.len(), "more subcluster");
         page.add(Paragraph::links([Phrase::link(more, url("files", &[]))]));
     }
-}
-
-fn is_settled(status: &RolloutStatus) -> bool {
-    matches!(status.state, RolloutPhase::None | RolloutPhase::Complete)
 }
 
 /// The worst that can be said about a subcluster. A complete rollout does not mean that its nodes are well.
@@ -162,7 +171,7 @@ fn badge(
         nodes.count > 0 && ![NodeState::Held, NodeState::Ok].contains(state)
     });
     match worst {
-        Some((state, _)) if is_settled(status) => node_badge(state),
+        Some((state, _)) if !is_unsettled(status) => node_badge(state),
         _ if status.state == RolloutPhase::None => Phrase::default(),
         _ => rollout_badge(status),
     }
@@ -185,9 +194,12 @@ fn card(
     let revision = |number: u64| {
         Phrase::link(format_args!("r{number}"), url("revision", &[("s", &name), ("r", &number)]))
     };
-    let stable = status.completed.filter(|stable| *stable != newest.number);
-    let stable = stable.map(|stable| Phrase::from("Stable ") + revision(stable) + ", newest ");
-    let revisions = stable.unwrap_or_else(|| "Newest ".into()) + revision(newest.number);
+    let revisions = match status.completed {
+        Some(stable) if stable != newest.number => {
+            Phrase::from("Stable ") + revision(stable) + ", newest " + revision(newest.number)
+        }
+        _ => Phrase::from("Newest ") + revision(newest.number),
+    };
     let next = (status.state == RolloutPhase::Running).then(|| next_step(status));
     card.with(Paragraph::muted(revisions + " · " + ago(newest.time)))
         .with(Paragraph::muted(next.unwrap_or_default()))
@@ -218,7 +230,8 @@ fn recent_changes(visit: &Visit, mut next: Vec<(String, RevisionInfo)>) -> HtmlT
             ago(info.time),
         ]);
         let subcluster = visit.app.store.get(&name);
-        let before = subcluster.and_then(|it| browse::revision_info(&it, info.number - 1));
+        let before =
+            subcluster.and_then(|subcluster| browse::revision_info(&subcluster, info.number - 1));
         next.extend(before.map(|before| (name, before)));
     }
     HtmlTable::new(["Revision", "Change", "Author", "Result", "When"], rows).or_empty(

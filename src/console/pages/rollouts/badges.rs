@@ -66,7 +66,7 @@ pub(crate) fn outcome(visit: &Visit, subcluster: &str, revision: u64) -> Phrase 
 }
 
 /// Whether there is a release that is not stable.
-pub(super) fn is_unsettled(status: &RolloutStatus) -> bool {
+pub(crate) fn is_unsettled(status: &RolloutStatus) -> bool {
     !matches!(status.state, RolloutPhase::None | RolloutPhase::Complete)
 }
 
@@ -78,7 +78,8 @@ pub(super) fn record_of(history: &[RolloutRecord], revision: u64) -> Option<&Rol
 }
 
 pub(super) fn has_succeeded(outcome: RolloutOutcome) -> bool {
-    outcome_label(outcome).0 == Tone::Good
+    use RolloutOutcome::{Complete, Immediate, Promoted, Undo};
+    matches!(outcome, Complete | Promoted | Immediate | Undo)
 }
 
 pub(super) fn outcome_badge(outcome: RolloutOutcome) -> Phrase {

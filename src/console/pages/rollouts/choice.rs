@@ -64,6 +64,7 @@ fn describe(status: &RolloutStatus, waiting: Vec<IncludedRevision>) -> Vec<Parag
 
 /// The push options of the submitted choice.
 pub(in crate::pages) fn push_options(visit: &Visit) -> Vec<String> {
+    // The field comes from the browser, and could otherwise carry any push option.
     let is_offered = |option: &&str| {
         let name = option.split_once('=').map_or(*option, |(name, _)| name);
         [NOW, INCLUDE, RETRY].contains(&name)

@@ -27,14 +27,19 @@ const COMMANDS: [(RolloutAction, ButtonStyle, &str); 5] = [
 
 /// The buttons for the commands that apply to the rollout, and that the visitor may give.
 pub(crate) fn buttons(visit: &Visit, status: &RolloutStatus) -> Phrase {
-    let offered = COMMANDS.into_iter().filter(|(action, ..)| is_offered(visit, status, *action));
-    let button = |(action, style, label)| match action {
-        RolloutAction::Promote => {
-            Phrase::button(style, label, url("promote", &[("s", &status.subcluster)]))
+    let mut buttons = Vec::new();
+    for (action, style, label) in COMMANDS {
+        if !is_offered(visit, status, action) {
+            continue;
         }
-        _ => form(visit, status, action, style, label),
-    };
-    Phrase::join("", offered.map(button))
+        buttons.push(match action {
+            RolloutAction::Promote => {
+                Phrase::button(style, label, url("promote", &[("s", &status.subcluster)]))
+            }
+            _ => form(visit, status, action, style, label),
+        });
+    }
+    Phrase::join("", buttons)
 }
 
 fn is_offered(visit: &Visit, status: &RolloutStatus, action: RolloutAction) -> bool {
@@ -65,7 +70,8 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
         .block_on(visit.visitor.caller.authorize(&visit.app, Action::DirectRollout(name)))?;
     let back = url("rollout", &[("s", &name)]);
     let shown = ShownRollout::current(visit, name);
-    let Some(shown) = shown.filter(|it| RolloutAction::Promote.applies_to(it.status.state)) else {
+    let Some(shown) = shown.filter(|shown| RolloutAction::Promote.applies_to(shown.status.state))
+    else {
         let mut page = Page::new("Nothing to promote");
         page.add(EmptyState::new(
             "No rollout is in progress",
@@ -77,7 +83,9 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
     let revision = shown.release.own.revision;
     let mut page = Page::new(format!("Promote {name} r{revision} to all nodes?"));
     page.breadcrumbs = breadcrumbs(name, revision);
-    (page.badge, page.subtitle) = (rollout_badge(status), subtitle(&shown));
+    page.badge = rollout_badge(status);
+    page.subtitle = subtitle(&shown);
+
     let confirm = form(
         visit,
         status,
@@ -86,10 +94,11 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
         "Promote to all nodes",
     );
     let card = Card::new("This skips the remaining waves").toned(Tone::Warning);
-    page.add(card.with(Paragraph::of(
-        "All nodes that are not held install the release at once, even during a freeze or outside a maintenance \
-         window. Failed nodes and gates no longer stop it.",
-    )).with(ButtonRow { buttons: vec![confirm, Phrase::button(ButtonStyle::Plain, "Cancel", back)] }));
+    let effect = "All nodes that are not held install the release at once, even during a freeze or \
+                  outside a maintenance window. Failed nodes and gates no longer stop it.";
+    let buttons = vec![confirm, Phrase::button(ButtonStyle::Plain, "Cancel", back)];
+    page.add(card.with(Paragraph::of(effect)).with(ButtonRow { buttons }));
+
     progress::add_waves(&shown, &mut page);
     gates::add_results(&shown, &mut page);
     add_changes(visit, &shown, &mut page)?;

@@ -9,7 +9,8 @@ use ecconfigd_validation::counted;
 use super::badges::verdict_badge;
 use super::shown::ShownRollout;
 use crate::html::{
-    Card, CardGrid, ChartPoint, ComparisonChart, HtmlTable, Notice, Page, Paragraph, Phrase, Tone,
+    Card, CardGrid, ChartLabels, ChartPoint, ComparisonChart, HtmlTable, Notice, Page, Paragraph,
+    Phrase, Tone,
 };
 use crate::visit::Visit;
 
@@ -24,9 +25,14 @@ pub(super) fn add_results(shown: &ShownRollout, page: &mut Page) {
     let state = status.plan.get(latest.wave.wrapping_sub(1)).map(|wave| wave.state);
     let is_provisional = matches!(state, Some(WaveState::Updating | WaveState::Baking))
         && latest.verdict != GateVerdict::Failed;
-    let notes = [(is_provisional, "so far"), (!latest.is_enforced, "report only")];
-    let notes =
-        notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| Phrase::muted(note));
+    let mut notes = Vec::new();
+    if is_provisional {
+        notes.push(Phrase::muted("so far"));
+    }
+    if !latest.is_enforced {
+        notes.push(Phrase::muted("report only"));
+    }
+
     // A rollout that has ended keeps only its worst verdict, so `passed` holds for all waves.
     let heading = if shown.record.is_some() && latest.verdict == GateVerdict::Passed {
         "Gates".to_owned()
@@ -47,24 +53,35 @@ pub(super) fn add_results(shown: &ShownRollout, page: &mut Page) {
             latest.results.iter().map(row),
         ))
     };
-    let nodes = |of: fn(&GateResult) -> usize| latest.results.iter().map(of).max().unwrap_or(0);
-    card = card.with(Paragraph::muted(match nodes(|it| it.updated.nodes) {
-        _ if latest.results.is_empty() => "The figures are no longer stored.".to_owned(),
-        0 => String::new(),
-        updated => format!(
-            "In wave {}, the gates compared {} with {}, and with the updated nodes before the change.",
-            latest.wave, counted(updated, "updated node"), counted(nodes(|it| it.others.nodes), "other")
-        ),
-    }));
-    let line = |it: &WaveVerdict| Paragraph::muted(format!("Wave {}: {}", it.wave, it.reason()));
-    let earlier = status.gates.iter().filter(|verdict| verdict.wave < latest.wave);
-    page.add(earlier.map(line).fold(card, Card::with));
+    card = card.with(Paragraph::muted(compared_nodes(latest)));
+
+    for earlier in status.gates.iter().filter(|verdict| verdict.wave < latest.wave) {
+        card = card.with(Paragraph::muted(format!("Wave {}: {}", earlier.wave, earlier.reason())));
+    }
+    page.add(card);
+}
+
+fn compared_nodes(verdict: &WaveVerdict) -> String {
+    if verdict.results.is_empty() {
+        return "The figures are no longer stored.".to_owned();
+    }
+    let updated = verdict.results.iter().map(|result| result.updated.nodes).max().unwrap_or(0);
+    let others = verdict.results.iter().map(|result| result.others.nodes).max().unwrap_or(0);
+    if updated == 0 {
+        return String::new();
+    }
+    format!(
+        "In wave {}, the gates compared {} with {}, and with the updated nodes before the change.",
+        verdict.wave,
+        counted(updated, "updated node"),
+        counted(others, "other")
+    )
 }
 
 fn row(result: &GateResult) -> [Phrase; 5] {
     let estimated = if result.is_estimate { " (estimated)" } else { "" };
-    let [updated, others, before] =
-        [result.updated, result.others, result.baseline].map(|it| it.summary_of(result.metric));
+    let [updated, others, before] = [result.updated, result.others, result.baseline]
+        .map(|sample| sample.summary_of(result.metric));
     let name = format!("{}{estimated}", label(result.metric));
     [
         name.into(),
@@ -101,37 +118,54 @@ pub(super) fn add_charts(visit: &Visit, shown: &ShownRollout, page: &mut Page) {
 }
 
 fn chart(metric: GateMetric, series: &[TrafficPoint], wave_starts: &[u64]) -> Option<Card> {
-    let point = |points: &[TrafficPoint]| ChartPoint {
+    let overall = merge(metric, series);
+    let updated = format_share(Some(overall.updated?));
+    let others = format_share(overall.others);
+
+    let first_counted = series.iter().position(|point| {
+        point.updated.split(metric).is_some() || point.others.split(metric).is_some()
+    })?;
+    let series = &series[first_counted..];
+    let chunks = series.chunks(series.len().div_ceil(MAX_POINTS));
+    let points: Vec<_> = chunks.map(|chunk| merge(metric, chunk)).collect();
+
+    let updated_peak = points.iter().filter_map(|point| point.updated).reduce(f64::max);
+    let others_peak = points.iter().filter_map(|point| point.others).reduce(f64::max);
+    let title = format!("{} mail", label(metric));
+    let description = format!(
+        "{title} over time. Updated nodes: {updated} overall, {} at the peak. \
+         Other nodes: {others} overall, {} at the peak.",
+        format_share(updated_peak),
+        format_share(others_peak)
+    );
+    let labels =
+        ChartLabels { updated: format!("Updated: {updated}"), others: format!("Others: {others}") };
+    Some(Card::new(title).with(ComparisonChart::new(points, wave_starts, labels, description)))
+}
+
+/// One point for several periods, at the time of the last.
+fn merge(metric: GateMetric, points: &[TrafficPoint]) -> ChartPoint {
+    ChartPoint {
         time: points.last().map_or(0, |last| last.time),
         updated: percent(metric, points.iter().map(|point| point.updated)),
         others: percent(metric, points.iter().map(|point| point.others)),
-    };
-    let overall = point(series);
-    overall.updated?;
-    let is_empty =
-        |it: &&TrafficPoint| it.updated.split(metric).or(it.others.split(metric)).is_none();
-    let series = &series[series.iter().take_while(is_empty).count()..];
-    let points = Vec::from_iter(series.chunks(series.len().div_ceil(MAX_POINTS)).map(point));
-    let shown =
-        |share: Option<f64>| share.map_or_else(|| "no mail".to_owned(), |it| format!("{it:.1} %"));
-    let peak =
-        |of: fn(&ChartPoint) -> Option<f64>| shown(points.iter().filter_map(of).reduce(f64::max));
-    let title = format!("{} mail", label(metric));
-    let updated = shown(overall.updated);
-    let others = shown(overall.others);
-    let description = format!(
-        "{title} over time. Updated nodes: {updated} overall, {} at the peak. Other nodes: {others} overall, {} at the peak.",
-        peak(|point| point.updated),
-        peak(|point| point.others),
-    );
-    let labels = [format!("Updated: {updated}"), format!("Others: {others}")];
-    Some(Card::new(title).with(ComparisonChart::new(points, wave_starts, labels, description)))
+    }
+}
+
+fn format_share(percent: Option<f64>) -> String {
+    match percent {
+        Some(percent) => format!("{percent:.1} %"),
+        None => "no mail".to_owned(),
+    }
 }
 
 /// The share that a metric measures, over several periods. `None` without mail, or if it is not counted.
 fn percent(metric: GateMetric, periods: impl Iterator<Item = TrafficCounts>) -> Option<f64> {
-    let counts = periods.filter_map(|counts| counts.split(metric));
-    let (events, rest) =
-        counts.fold((0.0, 0.0), |sum, it| (sum.0 + it.0 as f64, sum.1 + it.1 as f64));
+    let mut events = 0.0;
+    let mut rest = 0.0;
+    for (period_events, period_rest) in periods.filter_map(|counts| counts.split(metric)) {
+        events += period_events as f64;
+        rest += period_rest as f64;
+    }
     (events + rest > 0.0).then(|| 100.0 * events / (events + rest))
 }

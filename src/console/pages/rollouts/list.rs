@@ -37,12 +37,20 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let names = Vec::from_iter(all.into_iter().filter(|name| chosen.is_empty() || *name == chosen));
 
     let statuses = Vec::from_iter(names.iter().map(|name| visit.rollout(name)));
+    let table = current(visit, &statuses)
+        .or_empty("No rollout is in progress", idle_explanation(&statuses));
+    page.section("Current", table);
+    page.add(past_card(visit, &names));
+    Ok(page)
+}
+
+fn idle_explanation(statuses: &[RolloutStatus]) -> Phrase {
     let frozen: Vec<&str> = statuses
         .iter()
         .filter(|status| status.freeze)
         .map(|status| status.subcluster.as_str())
         .collect();
-    let next = if !frozen.is_empty() {
+    if !frozen.is_empty() {
         format!("A freeze holds back new changes to {}.", frozen.join(", ")).into()
     } else if statuses.iter().all(|status| status.state == RolloutPhase::None) {
         Phrase::from("All nodes get each revision at once. To roll out in waves, add ")
@@ -52,14 +60,19 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
             + "."
     } else {
         "The next commit starts one.".into()
-    };
-    page.section("Current", current(visit, &statuses).or_empty("No rollout is in progress", next));
+    }
+}
 
+fn past_card(visit: &Visit, names: &[&str]) -> Card {
     let histories =
         Vec::from_iter(names.iter().map(|name| (*name, rollouts::history(&visit.app, name))));
-    let mut past = Vec::from_iter(histories.iter().flat_map(|(name, history)| {
-        (0..history.len()).map(move |index| (*name, &history[index], &history[index + 1..]))
-    }));
+    let mut past = Vec::new();
+    for (name, history) in &histories {
+        for (index, record) in history.iter().enumerate() {
+            let earlier = &history[index + 1..];
+            past.push((*name, record, earlier));
+        }
+    }
     past.sort_by_key(|(_, record, _)| Reverse(record.ended));
     let (shown, links) = visit.paged(past.len(), ROWS);
     let rows =
@@ -69,8 +82,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
         "No rollout has ended yet",
         "Each one is listed here when it completes or stops.",
     );
-    page.add(Card::new("Past").with(table).with(links));
-    Ok(page)
+    Card::new("Past").with(table).with(links)
 }
 
 /// For `global`, adds the subclusters that the revision is being rolled out to.
@@ -83,9 +95,11 @@ pub(super) fn add_participants(visit: &Visit, status: &RolloutStatus, page: &mut
 /// The rollouts that have not settled, with those that need an administrator first.
 fn current(visit: &Visit, statuses: &[RolloutStatus]) -> HtmlTable {
     let mut statuses = Vec::from_iter(statuses.iter().filter(|status| is_unsettled(status)));
-    statuses.sort_by_key(|status| {
-        use RolloutPhase::{Blocked, Paused, Stopped};
-        Reverse([Paused, Blocked, Stopped].iter().position(|phase| *phase == status.state))
+    statuses.sort_by_key(|status| match status.state {
+        RolloutPhase::Stopped => 0,
+        RolloutPhase::Blocked => 1,
+        RolloutPhase::Paused => 2,
+        _ => 3,
     });
     let row = |status: &RolloutStatus| {
         let name = &*status.subcluster;
@@ -125,24 +139,19 @@ fn past_row(
 
 /// The subject and author of the release's own revision, or of its `global` one if only that is new.
 fn change(visit: &Visit, name: &str, release: Release, stable: Option<Release>) -> Phrase {
-    let (name, revision, prefix) =
-        if name != GLOBAL && stable.is_some_and(|it| it.own.revision == release.own.revision) {
-            (GLOBAL, release.global.revision, format!("global r{}: ", release.global.revision))
-        } else {
-            (name, release.own.revision, String::new())
-        };
+    let (name, revision, prefix) = if name != GLOBAL
+        && stable.is_some_and(|stable| stable.own.revision == release.own.revision)
+    {
+        (GLOBAL, release.global.revision, format!("global r{}: ", release.global.revision))
+    } else {
+        (name, release.own.revision, String::new())
+    };
     let info = visit
         .app
         .store
         .get(name)
         .and_then(|subcluster| browse::revision_info(&subcluster, revision));
-    info.map_or_else(
-        |_| Phrase::default(),
-        |info| {
-            Phrase::from(prefix)
-                + info.subject()
-                + " "
-                + Phrase::marked("detail", &visit.app.author(name, &info))
-        },
-    )
+    let Ok(info) = info else { return Phrase::default() };
+    let author = Phrase::marked("detail", &visit.app.author(name, &info));
+    Phrase::from(prefix) + info.subject() + " " + author
 }

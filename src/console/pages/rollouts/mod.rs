@@ -14,11 +14,11 @@ use ecconfigd_control::Error;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
 
-pub(super) use self::badges::{outcome, rollout_badge};
+pub(super) use self::badges::{is_unsettled, outcome, rollout_badge};
 pub(super) use self::commands::{buttons, confirm_promotion, submit};
 pub(super) use self::list::page as list;
 pub(super) use self::progress::next_step;
-use self::shown::ShownRollout;
+use self::shown::{ChangedRange, ShownRollout};
 use super::phrases::{ago, revision_link};
 use super::{preview, undo};
 use crate::html::{Card, CardGrid, EmptyState, HtmlTable, Page, Paragraph, Phrase};
@@ -66,45 +66,51 @@ fn breadcrumbs(name: &str, revision: u64) -> Vec<Phrase> {
 }
 
 fn subtitle(shown: &ShownRollout) -> Phrase {
-    let range = |(name, [from, to]): (&str, [u64; 2])| format!("{name} r{from} → r{to}").into();
-    let author = shown.revisions().next().map(|newest| format!("by {}", newest.author).into());
-    let started =
-        shown.status.started.map(|time| Phrase::from("started ") + ago(time.cast_signed()));
-    let end = shown
-        .status
-        .expected_end
-        .map(|end| Phrase::from("expected to finish ") + timeline::soon(end));
-    Phrase::join(
-        " · ",
-        shown.ranges().into_iter().map(range).chain(author).chain(started).chain(end),
-    )
+    let mut parts = Vec::new();
+    for ChangedRange { name, from, to } in shown.ranges() {
+        parts.push(format!("{name} r{from} → r{to}").into());
+    }
+    if let Some(newest) = shown.revisions().next() {
+        parts.push(format!("by {}", newest.author).into());
+    }
+    if let Some(time) = shown.status.started {
+        parts.push(Phrase::from("started ") + ago(time.cast_signed()));
+    }
+    if let Some(time) = shown.status.expected_end {
+        parts.push(Phrase::from("expected to finish ") + timeline::soon(time));
+    }
+    Phrase::join(" · ", parts)
 }
 
 /// Adds the effective diff of each repository that the release changes.
 fn add_changes(visit: &Visit, shown: &ShownRollout, page: &mut Page) -> Result<(), Error> {
-    for (name, range) in shown.ranges() {
-        preview::add_revisions(visit, page, name, range)?;
+    for ChangedRange { name, from, to } in shown.ranges() {
+        preview::add_revisions(visit, page, name, from, to)?;
     }
     Ok(())
 }
 
 /// The revisions in the release, and those that are queued behind it.
 fn revisions(shown: &ShownRollout) -> Card {
-    let row = |it: &IncludedRevision| {
-        let queued = (!shown.contains(it)).then(|| Phrase::muted("(queued)"));
-        let link = [revision_link(&it.subcluster, it.revision)].into_iter().chain(queued);
-        [Phrase::join(" ", link), Phrase::from(&it.subject), Phrase::from(&it.author)]
+    let row = |included: &IncludedRevision| {
+        let mut link = revision_link(&included.subcluster, included.revision);
+        if !shown.contains(included) {
+            link = link + " " + Phrase::muted("(queued)");
+        }
+        [link, Phrase::from(&included.subject), Phrase::from(&included.author)]
     };
     let name = &shown.status.subcluster;
     let includes = &shown.status.includes;
     let mut card = Card::new("Revisions");
     if includes.is_empty() {
-        let global = (name != GLOBAL).then(|| revision_link(GLOBAL, shown.release.global.revision));
-        let links = [revision_link(name, shown.release.own.revision)].into_iter().chain(global);
-        return card.with(Paragraph::of(Phrase::join(" with ", links)));
+        let mut links = revision_link(name, shown.release.own.revision);
+        if name != GLOBAL {
+            links = links + " with " + revision_link(GLOBAL, shown.release.global.revision);
+        }
+        return card.with(Paragraph::of(links));
     }
     card = card.with(HtmlTable::new(["Revision", "Message", "Author"], includes.iter().map(row)));
-    for (name, [from, to]) in shown.ranges() {
+    for ChangedRange { name, from, to } in shown.ranges() {
         let label = format!("Text diff of {name} ({})", counted((to - from) as usize, "revision"));
         let href = url("compare", &[("s", &name), ("from", &from), ("r", &to)]);
         card = card.action(Phrase::link(label, href));

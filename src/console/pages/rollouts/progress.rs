@@ -1,8 +1,8 @@
 //! How far a rollout has come: what it waits for or why it stopped, and its waves.
 
 use ecconfigd_api::{
-    FailedNode, NodeSample, RolloutOutcome, RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
-    WaveState, WaveStatus,
+    FailedNode, NodeSample, RolloutOutcome, RolloutPhase, RolloutRecord, RolloutStatus,
+    RolloutStop, WaitReason, WaveState, WaveStatus,
 };
 use ecconfigd_base::time::duration;
 use ecconfigd_momentum::GLOBAL;
@@ -23,18 +23,19 @@ const NAMED: usize = 6;
 
 /// What the rollout waits for and how long, or why it stopped. Empty if it is complete.
 pub(crate) fn next_step(status: &RolloutStatus) -> Phrase {
-    Phrase::join(" · ", wait_and_deadline(status))
+    let (wait, deadline) = wait_and_deadline(status);
+    Phrase::join(" · ", [wait, deadline])
 }
 
-fn wait_and_deadline(status: &RolloutStatus) -> [Phrase; 2] {
+fn wait_and_deadline(status: &RolloutStatus) -> (Phrase, Phrase) {
     let Some(wait) = &status.waiting else {
-        return [status.reason.as_deref().unwrap_or_default().into(), Phrase::default()];
+        return (status.reason.as_deref().unwrap_or_default().into(), Phrase::default());
     };
     let until = wait.until.map(|until| match wait.reason {
         WaitReason::Bake | WaitReason::Window => time_left(until),
         _ => Phrase::muted("times out ") + soon(until),
     });
-    [format!("Waiting for {}", wait.describe(str::to_owned)).into(), until.unwrap_or_default()]
+    (format!("Waiting for {}", wait.describe(str::to_owned)).into(), until.unwrap_or_default())
 }
 
 /// Adds what the reader needs first: the failure, or what has to happen next.
@@ -43,34 +44,7 @@ pub(super) fn add_state(shown: &ShownRollout, page: &mut Page) {
     match (&status.stop, &shown.record) {
         (Some(stop), _) => page.add(stop_card(status, stop)),
         (None, None) => page.add(wait_card(status)),
-        (None, Some(record)) => {
-            let took = duration(record.ended.saturating_sub(record.started));
-            let (tone, text) = match record.outcome {
-                RolloutOutcome::Complete => (Tone::Good, format!("All waves passed in {took}.")),
-                RolloutOutcome::Promoted => {
-                    (Tone::Good, "The remaining waves were skipped.".into())
-                }
-                RolloutOutcome::Immediate => {
-                    (Tone::Good, "All nodes were assigned the release at once.".into())
-                }
-                RolloutOutcome::Undo => (
-                    Tone::Good,
-                    "The release restored files that had been stable, so it needed no waves."
-                        .into(),
-                ),
-                RolloutOutcome::Superseded => {
-                    (Tone::Neutral, format!("A newer release replaced it after {took}."))
-                }
-                RolloutOutcome::Stopped | RolloutOutcome::Aborted => {
-                    (Tone::Bad, format!("The rollout stopped after {took}."))
-                }
-                RolloutOutcome::Unknown => {
-                    (Tone::Neutral, format!("The rollout ended after {took}."))
-                }
-            };
-            let reason = record.reason.as_ref().map(|reason| format!("\nReason: {reason}"));
-            page.add(Notice::new(tone, text + &reason.unwrap_or_default()));
-        }
+        (None, Some(record)) => page.add(outcome_notice(record)),
     }
     if status.needs_restart.count > 0 {
         let nodes = status.needs_restart.describe(str::to_owned);
@@ -79,6 +53,30 @@ pub(super) fn add_state(shown: &ShownRollout, page: &mut Page) {
         );
         page.add(Notice::new(Tone::Warning, text));
     }
+}
+
+fn outcome_notice(record: &RolloutRecord) -> Notice {
+    let took = duration(record.ended.saturating_sub(record.started));
+    let (tone, text) = match record.outcome {
+        RolloutOutcome::Complete => (Tone::Good, format!("All waves passed in {took}.")),
+        RolloutOutcome::Promoted => (Tone::Good, "The remaining waves were skipped.".into()),
+        RolloutOutcome::Immediate => {
+            (Tone::Good, "All nodes were assigned the release at once.".into())
+        }
+        RolloutOutcome::Undo => (
+            Tone::Good,
+            "The release restored files that had been stable, so it needed no waves.".into(),
+        ),
+        RolloutOutcome::Superseded => {
+            (Tone::Neutral, format!("A newer release replaced it after {took}."))
+        }
+        RolloutOutcome::Stopped | RolloutOutcome::Aborted => {
+            (Tone::Bad, format!("The rollout stopped after {took}."))
+        }
+        RolloutOutcome::Unknown => (Tone::Neutral, format!("The rollout ended after {took}.")),
+    };
+    let reason = record.reason.as_ref().map(|reason| format!("\nReason: {reason}"));
+    Notice::new(tone, text + &reason.unwrap_or_default())
 }
 
 fn wait_card(status: &RolloutStatus) -> Card {
@@ -116,7 +114,7 @@ fn wait_card(status: &RolloutStatus) -> Card {
         ("Maintenance window", window.unwrap_or_default()),
         ("Next step", hint),
     ];
-    let [wait, deadline] = wait_and_deadline(status);
+    let (wait, deadline) = wait_and_deadline(status);
     let card = Card::new(wait).toned(tone).action(Paragraph::of(deadline));
     if facts.iter().all(|(_, value)| value.is_empty()) {
         card
@@ -125,20 +123,36 @@ fn wait_card(status: &RolloutStatus) -> Card {
     }
 }
 
-fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
+fn stop_heading(stop: &RolloutStop) -> String {
     let cause = match (&stop.aborted_by, &stop.gates) {
         (Some(account), _) => format!("Aborted by {account}"),
-        (_, Some(gates)) => format!(
-            "Stopped because the gates {}",
-            match gates.failures().next() {
-                Some(_) => "failed",
-                None => "did not pass",
-            }
-        ),
+        (_, Some(gates)) if gates.failures().next().is_some() => {
+            "Stopped because the gates failed".to_owned()
+        }
+        (_, Some(_)) => "Stopped because the gates did not pass".to_owned(),
         _ => format!("Stopped because {} failed", counted(stop.failed, "node")),
     };
     let wave = stop.wave.map(|wave| format!(" in wave {wave}")).unwrap_or_default();
-    let mut card = Card::new(cause + &wave).toned(Tone::Bad).action(ago(stop.time.cast_signed()));
+    cause + &wave
+}
+
+fn with_failed_node(card: Card, failed: &FailedNode) -> Card {
+    let name = node_link(&failed.node) + ": ";
+    let Some(failure) = &failed.failure else {
+        return card.with(Paragraph::of(name + &failed.reason));
+    };
+    let failure = failure.truncated();
+    let card = card.with(Paragraph::of(name + failure.summary()));
+    let details = failure.details();
+    if details.is_empty() {
+        return card;
+    }
+    card.with(Preformatted { text: details.join("\n").into() })
+}
+
+fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
+    let mut card =
+        Card::new(stop_heading(stop)).toned(Tone::Bad).action(ago(stop.time.cast_signed()));
     if stop.subcluster != status.subcluster {
         let origin = Phrase::link(&stop.subcluster, url("rollout", &[("s", &stop.subcluster)]));
         let text = Phrase::from("The release changes global, so the stop in ")
@@ -152,15 +166,9 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
     if let Some(gates) = stop.gates.as_ref().filter(|gates| gates.nodes.count > 0) {
         card = card.with(Paragraph::of(Phrase::from("Updated nodes: ") + node_links(&gates.nodes)));
     }
-    for FailedNode { node, reason, failure } in &stop.nodes {
-        let failure = failure.as_ref().map(|failure| failure.truncated());
-        let summary = failure.as_ref().map_or_else(|| reason.clone(), |failure| failure.summary());
-        card = card.with(Paragraph::of(node_link(node) + ": " + summary));
-        if let Some(details) =
-            failure.map(|failure| failure.details()).filter(|lines| !lines.is_empty())
-        {
-            card = card.with(Preformatted { text: details.join("\n").into() });
-        }
+
+    for failed in &stop.nodes {
+        card = with_failed_node(card, failed);
     }
     if let more @ 1.. = stop.failed.saturating_sub(stop.nodes.len()) {
         card = card.with(Paragraph::of(if stop.nodes.is_empty() {
@@ -169,6 +177,7 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
             Phrase::link(counted(more, "more node"), url("nodes", &[("s", &stop.subcluster)]))
         }));
     }
+
     let stable = status
         .completed
         .map(|revision| revision_link(&status.subcluster, revision))
@@ -185,18 +194,18 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
 
 pub(super) fn add_waves(shown: &ShownRollout, page: &mut Page) {
     let status = &shown.status;
-    if !status.subclusters.is_empty()
-        && status.plan.iter().all(|wave| groups(wave).iter().all(|it| it.count == 0))
-    {
+    let is_empty = |wave: &WaveStatus| groups(wave).iter().all(|group| group.count == 0);
+    // The nodes of a rollout of `global` are in the waves of its subclusters.
+    if !status.subclusters.is_empty() && status.plan.iter().all(is_empty) {
         return;
     }
-    page.add(if status.plan.is_empty() {
-        CardGrid::new(
-            (1..=status.waves.unwrap_or(shown.wave_starts.len())).map(|it| outline(shown, it)),
-        )
+    if status.plan.is_empty() {
+        let count = status.waves.unwrap_or(shown.wave_starts.len());
+        page.add(CardGrid::new((1..=count).map(|number| outline(shown, number))));
     } else {
-        CardGrid::new((1..).zip(&status.plan).map(|(number, wave)| wave_card(status, number, wave)))
-    });
+        let waves = (1..).zip(&status.plan);
+        page.add(CardGrid::new(waves.map(|(number, wave)| wave_card(status, number, wave))));
+    }
 }
 
 fn wave_card(status: &RolloutStatus, number: usize, wave: &WaveStatus) -> Card {
@@ -247,12 +256,13 @@ fn outline(shown: &ShownRollout, number: usize) -> Card {
         None if number == current => super::rollout_badge(&shown.status),
         _ => Phrase::badge(Tone::Good, "Passed"),
     };
-    let end =
-        shown.wave_starts.get(number).copied().or(shown.record.as_ref().map(|record| record.ended));
-    let took =
-        shown.wave_starts.get(number - 1).zip(end).map(|(start, end)| end.saturating_sub(*start));
-    let took = took.map(|seconds| format!("Ran for {}", duration(seconds)));
-    let card = card.action(badge).with(Paragraph::muted(took.unwrap_or_default()));
+    let next_start = shown.wave_starts.get(number).copied();
+    let end = next_start.or(shown.record.as_ref().map(|record| record.ended));
+    let took = match (shown.wave_starts.get(number - 1), end) {
+        (Some(&start), Some(end)) => format!("Ran for {}", duration(end.saturating_sub(start))),
+        _ => String::new(),
+    };
+    let card = card.action(badge).with(Paragraph::muted(took));
     match shown.record.as_ref().and_then(|record| record.waves.get(number - 1)) {
         Some(wave) => card.with(Paragraph::muted(node_links(&wave.nodes))),
         None => card,

@@ -19,6 +19,13 @@ pub(super) struct ShownRollout {
     pub(super) wave_starts: Vec<u64>,
 }
 
+/// The stable and the new revision of a subcluster.
+pub(super) struct ChangedRange<'a> {
+    pub(super) name: &'a str,
+    pub(super) from: u64,
+    pub(super) to: u64,
+}
+
 /// The release that was stable before a past rollout. `earlier` are the older records, newest first. If none of them
 /// succeeded, only the revision numbers are set, to those before the first attempt.
 pub(super) fn base_of<'a>(
@@ -40,10 +47,13 @@ pub(super) fn base_of<'a>(
     let changes_global = global
         .history()
         .iter()
-        .any(|it| (it.started, it.release.global) == (first.started, base.global));
-    base.global.revision = base.global.revision.saturating_sub(changes_global.into());
-    base.own.revision =
-        base.own.revision.saturating_sub((name == GLOBAL || !changes_global).into());
+        .any(|other| other.started == first.started && other.release.global == base.global);
+    if changes_global {
+        base.global.revision = base.global.revision.saturating_sub(1);
+    }
+    if name == GLOBAL || !changes_global {
+        base.own.revision = base.own.revision.saturating_sub(1);
+    }
     base
 }
 
@@ -53,28 +63,27 @@ fn wave_starts(record: &RolloutRecord) -> Vec<u64> {
 
 impl ShownRollout {
     /// The rollout that the parameters `started` and `r` select, by default the latest. Blocks.
-    ///
-    /// # Errors
-    /// If a parameter is not a number.
     pub(super) fn select(visit: &Visit, name: &str) -> Result<Option<Self>, Error> {
         let started = visit.parameters.number("started")?;
         let revision = visit.parameters.number("r")?;
-        let is_selected = |it: &Self| match (started, revision) {
-            (Some(_), _) => {
-                it.status.started == started
-                    && revision.is_none_or(|r| r == it.release.own.revision)
+        let has_revision =
+            |release: Release| revision.is_none_or(|number| number == release.own.revision);
+        let is_selected = |current: &Self| {
+            if started.is_some() {
+                current.status.started == started && has_revision(current.release)
+            } else {
+                // Any revision that is not stable yet is in the current rollout, or queued behind it.
+                revision.is_none() || revision > current.status.completed
             }
-            (None, Some(_)) => revision > it.status.completed,
-            (None, None) => true,
         };
         if let Some(current) = Self::current(visit, name).filter(is_selected) {
             return Ok(Some(current));
         }
         let history = rollouts::history(&visit.app, name);
         let record = match (started, revision) {
-            (Some(started), _) => history.iter().find(|it| {
-                it.started == started && revision.is_none_or(|r| r == it.release.own.revision)
-            }),
+            (Some(started), _) => history
+                .iter()
+                .find(|record| record.started == started && has_revision(record.release)),
             (None, Some(revision)) => record_of(&history, revision),
             (None, None) => history.first(),
         };
@@ -83,14 +92,19 @@ impl ShownRollout {
 
     /// The rollout that is in progress, waiting or stopped. Blocks.
     pub(super) fn current(visit: &Visit, name: &str) -> Option<Self> {
-        let mut status = Some(Handle::current().block_on(rollouts::status(&visit.app, name)))
-            .filter(is_unsettled)?;
+        let mut status = Handle::current().block_on(rollouts::status(&visit.app, name));
+        if !is_unsettled(&status) {
+            return None;
+        }
         let release = status.release?;
         let state = rollouts::state_of(&visit.app, name);
         status.includes = included::revisions(&visit.app, &status);
         let is_stopped = status.state == RolloutPhase::Stopped;
-        let record =
-            state.history().first().filter(|it| is_stopped && it.release == release).cloned();
+        let record = state
+            .history()
+            .first()
+            .filter(|latest| is_stopped && latest.release == release)
+            .cloned();
         if let Some(record) = &record {
             status.started = Some(record.started);
         }
@@ -99,7 +113,7 @@ impl ShownRollout {
     }
 
     fn past(visit: &Visit, name: &str, record: &RolloutRecord, history: &[RolloutRecord]) -> Self {
-        let earlier = history.iter().skip_while(|it| *it != record).skip(1);
+        let earlier = history.iter().skip_while(|newer| *newer != record).skip(1);
         let mut status = RolloutStatus {
             subcluster: name.to_owned(),
             release: Some(record.release),
@@ -135,16 +149,26 @@ impl ShownRollout {
     }
 
     /// The stable and the new revision of each repository that the release changes.
-    pub(super) fn ranges(&self) -> Vec<(&str, [u64; 2])> {
-        let (name, Some(stable)) = (&*self.status.subcluster, self.status.stable) else {
-            return Vec::new();
-        };
-        let own =
-            (name != GLOBAL).then_some((name, [stable.own.revision, self.release.own.revision]));
+    pub(super) fn ranges(&self) -> Vec<ChangedRange<'_>> {
+        let Some(stable) = self.status.stable else { return Vec::new() };
+        let name = self.status.subcluster.as_str();
+        let mut ranges = Vec::new();
+        if name != GLOBAL {
+            ranges.push(ChangedRange {
+                name,
+                from: stable.own.revision,
+                to: self.release.own.revision,
+            });
+        }
         // A change to the settings alone is not part of a rollout.
-        let changes_global = self.revisions().any(|included| included.subcluster == GLOBAL);
-        let global = changes_global
-            .then_some((GLOBAL, [stable.global.revision, self.release.global.revision]));
-        own.into_iter().chain(global).filter(|(_, [from, to])| from < to).collect()
+        if self.revisions().any(|included| included.subcluster == GLOBAL) {
+            ranges.push(ChangedRange {
+                name: GLOBAL,
+                from: stable.global.revision,
+                to: self.release.global.revision,
+            });
+        }
+        ranges.retain(|range| range.from < range.to);
+        ranges
     }
 }

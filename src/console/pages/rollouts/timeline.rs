@@ -15,34 +15,44 @@ use crate::visit::Visit;
 /// Maximum number of administrators' commands in a timeline.
 const MAX_COMMANDS: usize = 20;
 
+struct Event {
+    /// In Unix seconds.
+    time: u64,
+    tone: Tone,
+    text: String,
+}
+
 /// `None` until the rollout has started.
 pub(super) fn card(visit: &Visit, shown: &ShownRollout) -> Option<Card> {
     let status = &shown.status;
-    let started = shown.status.started?;
-    let waves = (1..).zip(&shown.wave_starts).map(|(number, time): (usize, _)| {
-        let name = status.plan.get(number - 1).map(|wave| format!(" ({})", wave.name));
-        (*time, Tone::Active, format!("Wave {number}{} started", name.unwrap_or_default()))
-    });
-    let mut events = Vec::from_iter(waves.chain(commands(visit, shown, started)));
-    events.sort_by_key(|(time, ..)| *time);
+    let started = status.started?;
+
+    let mut events = Vec::new();
+    for (index, &time) in shown.wave_starts.iter().enumerate() {
+        let name = status.plan.get(index).map(|wave| format!(" ({})", wave.name));
+        let text = format!("Wave {}{} started", index + 1, name.unwrap_or_default());
+        events.push(Event { time, tone: Tone::Active, text });
+    }
+    events.extend(commands(visit, shown, started));
+    events.sort_by_key(|event| event.time);
     if let Some(record) = &shown.record {
         let (tone, word) = outcome_label(record.outcome);
-        events.push((record.ended, tone, word.to_owned()));
+        events.push(Event { time: record.ended, tone, text: word.to_owned() });
     }
-    events.extend(
-        status.expected_end.map(|end| (end, Tone::Pending, "Expected to finish".to_owned())),
-    );
-    let later = events.into_iter().map(|(time, tone, text)| {
-        (tone, moment(&format!("+{}", precise(time.saturating_sub(started))), time), text.into())
-    });
-    let first = (Tone::Active, ago(started.cast_signed()), "Rollout started".into());
-    Some(
-        Card::new("Timeline").with(Timeline { events: [first].into_iter().chain(later).collect() }),
-    )
+    if let Some(time) = status.expected_end {
+        events.push(Event { time, tone: Tone::Pending, text: "Expected to finish".to_owned() });
+    }
+
+    let mut rows = vec![(Tone::Active, ago(started.cast_signed()), "Rollout started".into())];
+    for Event { time, tone, text } in events {
+        let offset = format!("+{}", precise(time.saturating_sub(started)));
+        rows.push((tone, moment(&offset, time), text.into()));
+    }
+    Some(Card::new("Timeline").with(Timeline { events: rows }))
 }
 
 /// The pauses and resumptions. Only the audit log has them, so only those who may read it see them.
-fn commands(visit: &Visit, shown: &ShownRollout, started: u64) -> Vec<(u64, Tone, String)> {
+fn commands(visit: &Visit, shown: &ShownRollout, started: u64) -> Vec<Event> {
     if !visit.visitor.caller.may(&visit.app, Action::ReadAudit) {
         return Vec::new();
     }
@@ -54,17 +64,19 @@ fn commands(visit: &Visit, shown: &ShownRollout, started: u64) -> Vec<(u64, Tone
         count: MAX_AUDIT_PAGE,
         ..AuditQuery::default()
     };
-    let kinds = [
-        (RolloutAction::Pause, Tone::Warning, "Paused"),
-        (RolloutAction::Resume, Tone::Active, "Resumed"),
-    ];
-    let kinds = kinds.map(|(action, tone, word)| {
-        (describe_action(action, &shown.status.subcluster), tone, word)
-    });
+    let pause = describe_action(RolloutAction::Pause, &shown.status.subcluster);
+    let resume = describe_action(RolloutAction::Resume, &shown.status.subcluster);
     let records = AuditLog::of(&visit.app.log).query_applied(&query).records.into_iter().rev();
     let events = records.filter_map(|record| {
-        let (_, tone, word) = kinds.iter().find(|(what, ..)| *what == record.what)?;
-        Some((record.when.cast_unsigned(), *tone, format!("{word} by {}", record.who)))
+        let (tone, word) = if record.what == pause {
+            (Tone::Warning, "Paused")
+        } else if record.what == resume {
+            (Tone::Active, "Resumed")
+        } else {
+            return None;
+        };
+        let text = format!("{word} by {}", record.who);
+        Some(Event { time: record.when.cast_unsigned(), tone, text })
     });
     let mut events = Vec::from_iter(events.take(MAX_COMMANDS));
     events.reverse();
