@@ -137,7 +137,11 @@ fn manual_pages_list_exactly_the_exit_codes_in_use() {
     let codes = failures.filter_map(|line| line.split_once(": u8 = ")).map(|(_, code)| code);
     // Commands that check something exit with status 1 if they find a problem.
     assert_eq!(exit_codes("ecconfigd"), numbers(codes.chain(["1;"])));
-    let sources = [include_str!("../src/eccfg/error.rs"), include_str!("../src/client/error.rs")];
+    let sources = [
+        include_str!("../src/eccfg/completion.rs"),
+        include_str!("../src/eccfg/error.rs"),
+        include_str!("../src/client/error.rs"),
+    ];
     let codes = sources.iter().flat_map(|source| {
         let body = source.split("fn exit_code").nth(1).unwrap().split("\n    }\n").next().unwrap();
         let codes = body.lines().filter_map(|line| line.split_once(" => "));

@@ -18,6 +18,7 @@ mod members;
 mod nodes;
 #[cfg(test)]
 mod openapi;
+pub mod output;
 mod probe;
 mod problem;
 mod push;

@@ -8,10 +8,11 @@ use std::process::ExitCode;
 
 use ecconfigd_accounts::{self as accounts, SERVICE};
 use ecconfigd_backup as backup;
-use ecconfigd_base::json::{self, JsonError};
+use ecconfigd_base::json::JsonError;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_base::state_format::StateFormatError;
+use ecconfigd_eccfg::Printer;
 use ecconfigd_replication as replication;
 use ecconfigd_state::Rejection;
 use ecconfigd_subversion::{import, takeover};
@@ -167,7 +168,6 @@ impl Failure {
     /// Reports the error and returns the exit code. Logs get a single line, and other outputs get the full message.
     pub(super) fn report(&self) -> ExitCode {
         let Self { code, message, .. } = self;
-        json::finish(Some(JsonError::new(self.json_code(), message, *code)));
         super::logging::flush();
         if libsystemd::logging::connected_to_journal() {
             // Old versions of journald cannot attribute a datagram to a unit once its sender has exited, so
@@ -179,6 +179,12 @@ impl Failure {
             print::error(message);
         }
         ExitCode::from(*code)
+    }
+
+    /// Like [`Self::report`], and also ends the command's JSON document.
+    pub(super) fn report_to(&self, printer: &mut Printer) -> ExitCode {
+        printer.finish(Some(JsonError::new(self.json_code(), &self.message, self.code)));
+        self.report()
     }
 
     /// The code for scripts, as listed in docs/json.md.

@@ -12,7 +12,8 @@ use std::process::ExitCode;
 
 use args::Args;
 use clap::CommandFactory;
-use ecconfigd_base::{json, process};
+use ecconfigd_base::process;
+use ecconfigd_eccfg::Printer;
 use ecconfigd_git::libgit2;
 use failure::Failure;
 use start::user;
@@ -40,26 +41,27 @@ pub fn main() -> ExitCode {
 }
 
 fn run(passed: &mut PassedSockets) -> ExitCode {
-    let args = match arguments() {
+    let printer = &mut Printer::default();
+    let args = match arguments(printer) {
         Ok(args) => args,
         Err(code) => return code,
     };
     // Without this, libgit2 reads root's ~/.gitconfig, and fails to open any repository as the service user.
     if let Err(error) = libgit2::configure() {
-        return Failure::system(error).report();
+        return Failure::system(error).report_to(printer);
     }
     let result = match &args.command {
-        Some(command) => commands::run(&args, command),
+        Some(command) => commands::run(&args, command, printer),
         None => serve::serve(&args, passed).map(|()| ExitCode::SUCCESS),
     };
-    let result = result.inspect(|_| json::finish(None));
-    result.unwrap_or_else(|failure| failure.report())
+    let result = result.inspect(|_| printer.finish(None));
+    result.unwrap_or_else(|failure| failure.report_to(printer))
 }
 
 /// Parses the arguments and drops root privileges. The service user could replace the service's files with symbolic
 /// links, so root must neither read nor write them.
-fn arguments() -> Result<Args, ExitCode> {
-    let mut args = Args::from_process()?;
+fn arguments(printer: &mut Printer) -> Result<Args, ExitCode> {
+    let mut args = Args::from_process(printer)?;
     let result = user::become_service(&mut args).and_then(|()| args.with_file());
-    result.map_err(|failure| failure.report())
+    result.map_err(|failure| failure.report_to(printer))
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_agent as agent;
 use ecconfigd_api::ErrorCode;
-use ecconfigd_base::json::{self, JsonError};
+use ecconfigd_base::json::JsonError;
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::system_error::with_hint;
 use ecconfigd_client as client;
@@ -88,22 +88,6 @@ pub enum Error {
         "commit aborted: {SETTINGS_FILE} is invalid\nnote: --force-invalid does not apply to this file"
     )]
     InvalidSettings,
-    /// The server stores all options with the proposal but `force_invalid`, which the approver has to repeat.
-    #[error("{}", proposed(.proposal, .force_invalid.as_deref()))]
-    Proposed { proposal: CreatedProposal, force_invalid: Option<String> },
-    #[error("the change was committed, but will not roll out until the stop ends")]
-    HeldBack,
-}
-
-/// A proposal that a command has just created.
-#[derive(Debug)]
-pub struct CreatedProposal {
-    /// Whether it was created from local files, which `eccfg changes restore` can bring back.
-    pub is_restorable: bool,
-    pub(crate) subcluster: String,
-    pub(crate) name: String,
-    /// The number of approvals given and required, if the server reported them in time.
-    pub(crate) approvals: Option<(usize, usize)>,
 }
 
 impl Error {
@@ -173,9 +157,7 @@ impl Error {
             Self::File { .. }
             | Self::BeforeFirstRevision { .. }
             | Self::InvalidFiles
-            | Self::InvalidSettings
-            | Self::HeldBack
-            | Self::Proposed { .. } => Vec::new(),
+            | Self::InvalidSettings => Vec::new(),
         }
     }
 
@@ -197,8 +179,6 @@ impl Error {
             )
             | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
-            Self::Proposed { .. } => 11,
-            Self::HeldBack => 12,
             Self::Refused { .. } | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
             Self::NoSuchRevision { .. }
             | Self::BeforeFirstRevision { .. }
@@ -207,24 +187,8 @@ impl Error {
         }
     }
 
-    /// Prints the result of a command that has ended with this error, if JSON was requested.
-    pub(crate) fn print_json(&self) {
-        if matches!(self, Self::HeldBack) {
-            json::set("held_back", true);
-            return json::finish(None);
-        }
-        let Self::Proposed { proposal, .. } = self else {
-            let error = JsonError::new(self.code(), self.with_hints(), self.exit_code());
-            return json::finish(Some(error));
-        };
-        json::changed(true);
-        let (approvals, required) = proposal.approvals.unzip();
-        let name = &proposal.name;
-        json::push(
-            "proposals",
-            serde_json::json!({ "name": name, "approvals": approvals, "required": required }),
-        );
-        json::finish(None);
+    pub(crate) fn to_json(&self) -> JsonError {
+        JsonError::new(self.code(), self.with_hints(), self.exit_code())
     }
 
     /// The code for scripts, as listed in docs/json.md: the server's if there is one.
@@ -254,11 +218,6 @@ impl Error {
             },
             _ => code.into(),
         }
-    }
-
-    /// Describes the exit code for the journal, where systemd labels it with an unrelated name such as NOPERMISSION.
-    pub(crate) fn exit_code_meaning(&self) -> &'static str {
-        EXIT_CODES[usize::from(self.exit_code())].1
     }
 }
 
@@ -315,20 +274,4 @@ impl From<AddressError> for Error {
 fn at_most_two<const N: usize>(hints: [&str; N]) -> Vec<String> {
     const { assert!(N <= 2, "an error has at most two hints") };
     hints.map(str::to_owned).into()
-}
-
-fn proposed(proposal: &CreatedProposal, force_invalid: Option<&str>) -> String {
-    let CreatedProposal { subcluster, name, approvals, is_restorable } = proposal;
-    let count = approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
-    let count = count.unwrap_or_default();
-    let reason = force_invalid.and_then(|reason| shlex::try_quote(reason).ok());
-    let option = reason.map(|reason| format!(" --force-invalid {reason}")).unwrap_or_default();
-    let mut text = format!(
-        "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
-         hint: ask another administrator to run `eccfg approve {name}{option}`"
-    );
-    if *is_restorable {
-        text += &format!("\nhint: to edit the change again, run `eccfg changes restore {name}`");
-    }
-    text
 }

@@ -1,6 +1,9 @@
 //! What eccfg does for the agent.
 
-use ecconfigd_agent::{AgentEvent, AgentHost, Error, Login};
+use std::cell::RefCell;
+
+use ecconfigd_agent::{AgentEvent, AgentHost, Context, Error, Login};
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_client::{Credentials, PasswordSource, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
@@ -14,7 +17,7 @@ use crate::session::Session;
 
 impl AgentHost for Session {
     fn emit(&self, event: AgentEvent<'_>) {
-        print_event(self.output, &self.layout, event);
+        print_event(self.output, &self.layout, event, &mut FilesResult::default());
     }
 
     fn show_transfer(&self) -> Box<dyn FnMut(TransferProgress<'_>)> {
@@ -35,7 +38,7 @@ impl AgentHost for Session {
         lock: &WorkingCopyLock,
         working_copy: &WorkingCopy,
     ) -> Result<(), Error> {
-        Ok(reset_proposed(self, lock, working_copy)?)
+        Ok(reset_proposed(self, lock, working_copy, None)?)
     }
 
     fn servers(&self, working_copy: &WorkingCopy) -> Result<Vec<Address>, Error> {
@@ -71,5 +74,84 @@ impl AgentHost for Session {
 
     fn try_report(&self, working_copy: &WorkingCopy, report: RedactedReport) {
         try_report(self, working_copy, report);
+    }
+}
+
+/// The host for one call into the agent whose effects belong to the command's result.
+pub struct CommandHost<'a> {
+    session: &'a Session,
+    /// The agent emits its events through a shared reference.
+    result: RefCell<&'a mut FilesResult>,
+    /// The proposal that the command has sent, and reports itself.
+    pub own_proposal: Option<&'a str>,
+}
+
+impl<'a> CommandHost<'a> {
+    pub fn new(session: &'a Session, result: &'a mut FilesResult) -> Self {
+        Self { session, result: RefCell::new(result), own_proposal: None }
+    }
+
+    pub fn agent(&self) -> Context<'_> {
+        Context { host: self, ..self.session.agent() }
+    }
+}
+
+impl AgentHost for CommandHost<'_> {
+    fn emit(&self, event: AgentEvent<'_>) {
+        print_event(
+            self.session.output,
+            &self.session.layout,
+            event,
+            &mut self.result.borrow_mut(),
+        );
+    }
+
+    fn show_transfer(&self) -> Box<dyn FnMut(TransferProgress<'_>)> {
+        AgentHost::show_transfer(self.session)
+    }
+
+    fn working_copy_paths(&self) -> Result<WorkingCopyPaths, Error> {
+        AgentHost::working_copy_paths(self.session)
+    }
+
+    fn open_working_copy(&self) -> Result<WorkingCopy, Error> {
+        AgentHost::open_working_copy(self.session)
+    }
+
+    fn reset_proposed(
+        &self,
+        lock: &WorkingCopyLock,
+        working_copy: &WorkingCopy,
+    ) -> Result<(), Error> {
+        Ok(reset_proposed(self.session, lock, working_copy, self.own_proposal)?)
+    }
+
+    fn servers(&self, working_copy: &WorkingCopy) -> Result<Vec<Address>, Error> {
+        AgentHost::servers(self.session, working_copy)
+    }
+
+    fn with_failover(
+        &self,
+        servers: &[Address],
+        login: Login,
+        request: &mut dyn FnMut(&mut Remote) -> Result<(), Error>,
+    ) -> Result<Remote, Error> {
+        AgentHost::with_failover(self.session, servers, login, request)
+    }
+
+    fn has_node_login(&self) -> bool {
+        AgentHost::has_node_login(self.session)
+    }
+
+    fn learn_members(&self, remote: &mut Remote) -> bool {
+        AgentHost::learn_members(self.session, remote)
+    }
+
+    fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {
+        AgentHost::tls(self.session, credentials)
+    }
+
+    fn try_report(&self, working_copy: &WorkingCopy, report: RedactedReport) {
+        AgentHost::try_report(self.session, working_copy, report)
     }
 }

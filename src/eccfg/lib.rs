@@ -21,6 +21,7 @@
 mod cli;
 mod commands;
 mod commit;
+mod completion;
 mod connection;
 mod credentials;
 mod error;
@@ -39,7 +40,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use ecconfigd_base::help::usage_error;
 use ecconfigd_base::message::Label;
-use ecconfigd_base::{json, print, process};
+use ecconfigd_base::{print, process};
 use libsystemd::logging::connected_to_journal;
 
 use self::cli::args::CommandLine;
@@ -49,9 +50,11 @@ pub use self::cli::args::{
 pub use self::cli::completion::VARIABLE as COMPLETION_VARIABLE;
 pub use self::cli::help::{for_display as help_pages, topic as help_topic};
 pub use self::commands::audit::AuditOptions;
+use self::completion::Completion;
 pub use self::credentials::{CredentialService, ServerIdentity};
 pub use self::error::Error;
 pub use self::login::password;
+pub use self::output::printer::Printer;
 
 /// The command-line definition, for the manual page, completions and tests.
 pub fn command() -> clap::Command {
@@ -69,12 +72,13 @@ pub fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
+    let printer = &mut Printer::default();
     let typed: Vec<_> = std::env::args_os().collect();
     let arguments = match cli::normalize::normalize(typed.clone()) {
         Ok(arguments) => arguments,
         Err(error) => {
-            json::start_unparsed(&typed);
-            print_failure(&error);
+            printer.start_unparsed(&typed);
+            print_failure(&error, printer);
             return ExitCode::from(error.exit_code());
         }
     };
@@ -82,7 +86,9 @@ pub fn main() -> ExitCode {
         print::warning(format_args!("cannot hide the password from the process list: {error}"));
     }
     let matches = command().try_get_matches_from(&arguments);
-    if let Ok(Err(error)) = matches.as_ref().map(json::start) {
+    if let Ok(matches) = &matches
+        && let Err(error) = printer.start(matches)
+    {
         print::error(format_args!("cannot redirect standard output: {error}"));
         return ExitCode::from(6);
     }
@@ -90,20 +96,19 @@ pub fn main() -> ExitCode {
         matches.and_then(|matches| Ok((CommandLine::from_arg_matches(&matches)?, matches)));
     let (command_line, matches) = match parsed {
         Ok(parsed) => parsed,
-        Err(error) => return print_usage(error, &arguments),
+        Err(error) => return print_usage(error, &arguments, printer),
     };
-    match run(command_line, &matches).map(|()| json::finish(None)) {
-        Ok(()) if print::is_incomplete() => ExitCode::from(6),
-        Ok(()) => ExitCode::SUCCESS,
+    match run(command_line, &matches, printer) {
+        Ok(completion) => print_completion(&completion, printer),
         Err(error) => {
-            print_failure(&error);
+            print_failure(&error, printer);
             ExitCode::from(error.exit_code())
         }
     }
 }
 
 /// Prints the help page or the usage error for arguments that name nothing to run.
-fn print_usage(mut error: clap::Error, arguments: &[OsString]) -> ExitCode {
+fn print_usage(mut error: clap::Error, arguments: &[OsString], printer: &mut Printer) -> ExitCode {
     if let Some(page) = help_topic(arguments) {
         print::line(page.trim_end());
         return ExitCode::SUCCESS;
@@ -119,8 +124,8 @@ fn print_usage(mut error: clap::Error, arguments: &[OsString]) -> ExitCode {
         }
         _ => {
             suggest_revision(&mut error);
-            json::start_unparsed(arguments);
-            print_failure(&Error::usage(usage_error("eccfg", &error), []));
+            printer.start_unparsed(arguments);
+            print_failure(&Error::usage(usage_error("eccfg", &error), []), printer);
         }
     }
     if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS }
@@ -137,32 +142,50 @@ fn suggest_revision(error: &mut clap::Error) {
     }
 }
 
-fn print_failure(error: &Error) {
-    error.print_json();
-    let mut text = error.with_hints();
-    if connected_to_journal() {
-        text +=
-            &format!("\nnote: exit status {}: {}", error.exit_code(), error.exit_code_meaning());
+fn print_completion(completion: &Completion, printer: &mut Printer) -> ExitCode {
+    printer.finish(None);
+    let code = completion.exit_code();
+    match completion {
+        Completion::Done if print::is_incomplete() => return ExitCode::from(6),
+        Completion::Done => {}
+        Completion::Proposed(proposal) => {
+            print::stderr_line(with_exit_status(proposal.message(), code))
+        }
+        Completion::HeldBack => {
+            let text = "the change was committed, but will not roll out until the stop ends";
+            print::warning(with_exit_status(text.to_owned(), code));
+        }
     }
-    match error {
-        // A proposal is the expected outcome. Its exit code only tells scripts that the change is not live.
-        Error::Proposed { .. } => print::stderr_line(text),
-        Error::HeldBack => print::warning(text),
-        _ => print::message(Label::Error, text),
-    }
+    ExitCode::from(code)
 }
 
-fn run(mut command_line: CommandLine, matches: &ArgMatches) -> Result<(), Error> {
+fn print_failure(error: &Error, printer: &mut Printer) {
+    printer.finish(Some(error.to_json()));
+    print::message(Label::Error, with_exit_status(error.with_hints(), error.exit_code()));
+}
+
+/// Explains the exit code in the journal, where systemd labels it with an unrelated name such as NOPERMISSION.
+fn with_exit_status(mut text: String, code: u8) -> String {
+    if connected_to_journal() {
+        let (_, meaning) = error::EXIT_CODES[usize::from(code)];
+        text += &format!("\nnote: exit status {code}: {meaning}");
+    }
+    text
+}
+
+fn run(
+    mut command_line: CommandLine,
+    matches: &ArgMatches,
+    printer: &mut Printer,
+) -> Result<Completion, Error> {
     ecconfigd_git::libgit2::configure()?;
     ecconfigd_git::libgit2::sync_everything()?;
     output::logging::init(&command_line.options);
     command_line.apply_global_options(matches)?;
     let CommandLine { options, command } = command_line;
-    let session = session::for_command(options, command.requirement())?;
-    credentials::run_on_host_if_root(&session, matches)?;
-    let result = commands::run(&session, command);
-    commit::saved::finish(&session, matches!(result, Err(Error::Proposed { .. })));
-    let result = commit::schedule::report(&session, result);
+    let mut session = session::for_command(options, command.requirement())?;
+    credentials::run_on_host_if_root(&session, matches, printer)?;
+    let result = commands::run(&mut session, command, printer);
     match &session.user {
         Some(user) => result.map_err(|error| user.adapt(error)),
         None => result,

@@ -1,24 +1,21 @@
 //! State shared by all commands: paths, node settings and output.
 
-use std::cell::{Cell, OnceCell, RefCell};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, Context, NodeEnvironment, lock};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_client::Credentials;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_tls::NodePrivateKey;
-use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
+use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 use tempfile::TempDir;
 
 use crate::Error;
 use crate::cli::args::GlobalOptions;
 use crate::cli::requirement::Requirement;
-use crate::commit::signer::Signer;
-use crate::login::password::CallingUser;
+use crate::connection::ImpairmentWarning;
+use crate::login::LoginCache;
 use crate::output::Output;
-use crate::output::pager::Pager;
 use crate::user::{BOOTSTRAP_HINT, LOGIN_HINT, UserContext};
 
 /// One invocation of eccfg.
@@ -28,36 +25,19 @@ pub struct Session {
     pub options: GlobalOptions,
     /// Set unless eccfg acts as this machine's node.
     pub user: Option<UserContext>,
-    /// The account of `ECCFG_TOKEN`, once a server has named it.
-    pub(crate) token_account: OnceCell<String>,
-    /// Stands in for the working copy of a command that only reads the history.
-    pub(crate) temporary_checkout: OnceCell<(TempDir, WorkingCopyPaths)>,
-    /// The login credentials, loaded on first use.
-    pub(crate) credentials: OnceCell<Credentials>,
-    /// The password that replaces a token in `credentials`, for a request that no token may make.
-    pub(crate) retry_credentials: OnceCell<Credentials>,
+    /// Stands in for the working copy of a command that acts on another subcluster.
+    pub temporary_checkout: Option<TemporaryCheckout>,
     /// The key to present to servers instead of the one that belongs to the credentials.
-    pub(crate) presented_key: OnceCell<NodePrivateKey>,
-    /// Whether the user has been warned since the last healthy server responded.
-    pub(crate) has_reported_impairment: Cell<bool>,
-    /// The user who invoked eccfg, looked up on first use.
-    pub(crate) caller: OnceCell<CallingUser>,
-    /// Whether commits become proposals even if the server requires no approval.
-    pub(crate) proposes: Cell<bool>,
-    /// The time of `--at`, in Unix seconds. Commits then become scheduled changes.
-    pub(crate) scheduled_at: Cell<Option<i64>>,
-    /// The proposals sent so far, until their files have been reset.
-    pub(crate) saved_proposals: RefCell<Vec<SavedProposal>>,
-    /// Set if the user has specified a signing key.
-    pub(crate) signer: RefCell<Option<Signer>>,
-    /// The diagnostics printed so far, so that the server's copies are not repeated.
-    pub(crate) shown: RefCell<String>,
-    /// The server's lines about what happens to the commits so far, until they are printed.
-    pub(crate) next_steps: RefCell<Vec<String>>,
-    /// Whether the server has reported that a stop holds a commit back.
-    pub(crate) is_held_back: Cell<bool>,
+    pub presented_key: Option<NodePrivateKey>,
+    pub login: LoginCache,
+    pub impairment_warning: ImpairmentWarning,
     environment: NodeEnvironment,
-    pager: RefCell<Option<Pager>>,
+}
+
+/// A checkout that is removed when it is dropped.
+pub struct TemporaryCheckout {
+    pub paths: WorkingCopyPaths,
+    pub _directory: TempDir,
 }
 
 /// A session on the node or for the user, whichever a command with this requirement acts on.
@@ -85,22 +65,11 @@ impl Session {
             output: Output::new(options.quiet),
             options,
             user: None,
-            token_account: OnceCell::new(),
-            temporary_checkout: OnceCell::new(),
-            credentials: OnceCell::new(),
-            retry_credentials: OnceCell::new(),
-            presented_key: OnceCell::new(),
-            has_reported_impairment: Cell::default(),
-            caller: OnceCell::new(),
-            proposes: Cell::default(),
-            scheduled_at: Cell::default(),
-            saved_proposals: RefCell::default(),
-            signer: RefCell::default(),
-            shown: RefCell::default(),
-            next_steps: RefCell::default(),
-            is_held_back: Cell::default(),
+            temporary_checkout: None,
+            presented_key: None,
+            login: LoginCache::default(),
+            impairment_warning: ImpairmentWarning::default(),
             environment: NodeEnvironment::default(),
-            pager: RefCell::new(None),
         })
     }
 
@@ -110,25 +79,10 @@ impl Session {
         Context { layout: &self.layout, environment, host: self }
     }
 
-    /// Starts the pager. Must be called before dropping privileges.
-    pub fn prepare_pager(&self) {
-        *self.pager.borrow_mut() = Pager::start();
-    }
-
-    /// Sends all further output to the pager, if there is one.
-    ///
-    /// # Errors
-    /// [`Error::File`] if standard output cannot be redirected.
-    pub fn start_paging(&self) -> Result<(), Error> {
-        let mut pager = self.pager.borrow_mut();
-        let shown = pager.as_mut().map_or(Ok(()), Pager::show);
-        shown.map_err(Error::file("standard output".as_ref()))
-    }
-
     /// The paths of the working copy, which may not exist yet.
     pub fn paths(&self) -> Result<WorkingCopyPaths, Error> {
-        if let Some((_, paths)) = self.temporary_checkout.get() {
-            return Ok(paths.clone());
+        if let Some(checkout) = &self.temporary_checkout {
+            return Ok(checkout.paths.clone());
         }
         let checkout = self.user.as_ref().map(|user| &user.checkout);
         let mut paths = match (&self.options.working_copy, checkout) {

@@ -14,6 +14,7 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use ecconfigd_base::help::{COMMON_OPTIONS, examples, exit_status, usage_error};
 use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_eccfg::Printer;
 
 use self::extra::ExtraArgs;
 use super::failure::Failure;
@@ -103,18 +104,19 @@ impl Args {
     ///
     /// # Errors
     /// Returns the exit code after printing help or a usage error.
-    pub(crate) fn from_process() -> Result<Self, ExitCode> {
-        let matches = Self::command().try_get_matches().map_err(|error| print_error(&error))?;
-        let own = Self::from_arg_matches(&matches).map_err(|error| print_error(&error))?;
-        json::start(&matches).map_err(|error| {
-            Failure::system(format!("cannot redirect standard output: {error}")).report()
+    pub(crate) fn from_process(printer: &mut Printer) -> Result<Self, ExitCode> {
+        let matches =
+            Self::command().try_get_matches().map_err(|error| print_error(&error, printer))?;
+        let own = Self::from_arg_matches(&matches).map_err(|error| print_error(&error, printer))?;
+        printer.start(&matches).map_err(|error| {
+            Failure::system(format!("cannot redirect standard output: {error}")).report_to(printer)
         })?;
         if own.command.is_some() && (own.witness || own.read_replica) {
             let message = "--witness and --read-replica apply only to the server, not to a command";
-            return Err(Failure::usage(message).report());
+            return Err(Failure::usage(message).report_to(printer));
         }
         let args = ExtraArgs::from_environment().and_then(|extra| own.with_extra(extra));
-        args.map_err(|failure| failure.report())
+        args.map_err(|failure| failure.report_to(printer))
     }
 
     /// Adds the extra arguments in the file `environment`. They apply only to the server, not to subcommands.
@@ -176,10 +178,10 @@ impl Args {
 }
 
 /// Prints help or a usage error, and returns the exit code.
-fn print_error(error: &clap::Error) -> ExitCode {
+fn print_error(error: &clap::Error, printer: &mut Printer) -> ExitCode {
     if error.use_stderr() {
-        json::start_unparsed(&Vec::from_iter(std::env::args_os()));
-        return Failure::usage(usage_error("ecconfigd", error)).report();
+        printer.start_unparsed(&Vec::from_iter(std::env::args_os()));
+        return Failure::usage(usage_error("ecconfigd", error)).report_to(printer);
     }
     // If the output cannot be written, nothing else can be done.
     let _ = error.print();

@@ -1,14 +1,16 @@
 //! `ecconfigd backup`, `restore` and `verify`
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Read, Write, stdin, stdout};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_api::output::{BackupResult, IntactSubcluster, RestoreResult, VerifyResult};
 use ecconfigd_backup::{self as backup, CheckReport, Error, RestoreMode, SubclusterSummary};
 use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
 use ecconfigd_base::time::format_utc;
-use ecconfigd_base::{json, print};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::check_key_file;
 use nix::unistd::geteuid;
@@ -26,10 +28,10 @@ const BUFFER: usize = 1 << 20;
 ///
 /// # Errors
 /// If there is nothing to back up, the archive cannot be written, or it lacks a key for secrets and would replace a file.
-pub(crate) fn backup(args: &Args, file: &Path) -> Result<(), Failure> {
+pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<BackupResult, Failure> {
     let layout = &args.layout();
     system_limits::set_umask();
-    if file == Path::new(STREAM) && json::is_requested() {
+    if file == Path::new(STREAM) && wants_json {
         return Err(Failure::usage(
             "cannot write both a backup and JSON to standard output\nhint: give a file name",
         ));
@@ -78,9 +80,6 @@ pub(crate) fn backup(args: &Args, file: &Path) -> Result<(), Failure> {
         }
     }
     target.finish()?;
-    json::changed(true);
-    json::set("file", file.to_string_lossy());
-    json::set("skipped", Vec::from_iter(report.skipped.iter().chain(&report.losses)));
     report.skipped.iter().for_each(print::warning);
     for loss in &report.losses {
         print::warning(format_args!("keep your earlier backups: {loss}"));
@@ -89,7 +88,11 @@ pub(crate) fn backup(args: &Args, file: &Path) -> Result<(), Failure> {
     if stdout().is_terminal() {
         print::line(format_args!("Wrote a backup to {}.", file.display()));
     }
-    Ok(())
+    Ok(BackupResult {
+        changed: true,
+        file: file.to_string_lossy().into_owned(),
+        skipped: [report.skipped, report.losses].concat(),
+    })
 }
 
 fn keep_previous(file: &Path) -> Result<(), Failure> {
@@ -109,7 +112,7 @@ pub(crate) fn restore(
     file: &Path,
     member: bool,
     force_new_cluster: bool,
-) -> Result<(), Failure> {
+) -> Result<RestoreResult, Failure> {
     system_limits::set_umask();
     let mode = match (member, force_new_cluster) {
         (true, _) => RestoreMode::Member,
@@ -133,9 +136,8 @@ pub(crate) fn restore(
              all data from the other members.\n\
              If they no longer accept its key, run `eccfg join HOST`.",
         );
-        return Ok(());
+        return Ok(RestoreResult { changed: true, subclusters: None });
     }
-    json::set("subclusters", &summaries);
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
     print::line(
         "Nodes will revert the changes that were committed after this backup.\n\
@@ -153,7 +155,7 @@ pub(crate) fn restore(
     if geteuid().is_root() && layout.root() == Path::new("/") {
         print::warning("the restored files belong to root, because the user ecuser does not exist");
     }
-    Ok(())
+    Ok(RestoreResult { changed: true, subclusters: Some(intact_subclusters(&summaries)) })
 }
 
 /// A change that was stopped or cancelled after the backup is pending again.
@@ -186,7 +188,11 @@ fn warn_of_pending_changes(layout: &Layout) {
 ///
 /// # Errors
 /// If anything is corrupt or unreadable.
-pub(crate) fn verify(args: &Args, target: Option<&Path>) -> Result<(), Failure> {
+pub(crate) fn verify(
+    args: &Args,
+    target: Option<&Path>,
+    result: &mut Option<VerifyResult>,
+) -> Result<(), Failure> {
     system_limits::set_umask();
     let state = args.layout().state();
     let target = target.unwrap_or(&state);
@@ -214,9 +220,11 @@ pub(crate) fn verify(args: &Args, target: Option<&Path>) -> Result<(), Failure> 
         backup::check_archive(archive)?
     };
     let CheckReport { format, intact, problems } = checked;
-    json::set("created", format.as_ref().map(|format| format.made));
-    json::set("subclusters", &intact);
-    json::set("problems", &problems);
+    *result = Some(VerifyResult {
+        created: format.as_ref().map(|format| format.made),
+        subclusters: intact_subclusters(&intact),
+        problems: problems.clone(),
+    });
     if let Some(format) = format {
         print::line(format_args!(
             "Backup created {} by ecconfigd {}.",
@@ -226,6 +234,18 @@ pub(crate) fn verify(args: &Args, target: Option<&Path>) -> Result<(), Failure> 
     }
     intact.iter().for_each(|(name, summary)| print::line(line(name, summary)));
     Failure::from_all(problems.iter().map(Failure::data))
+}
+
+fn intact_subclusters(
+    summaries: &BTreeMap<String, SubclusterSummary>,
+) -> BTreeMap<String, IntactSubcluster> {
+    let mut intact = BTreeMap::new();
+    for (name, summary) in summaries {
+        let SubclusterSummary { revision, commit, references, objects } = *summary;
+        let commit = commit.map(|commit| commit.to_string());
+        intact.insert(name.clone(), IntactSubcluster { revision, commit, references, objects });
+    }
+    intact
 }
 
 /// Formats the summary line for an intact subcluster.

@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::{json, print};
+use ecconfigd_base::print;
 use ecconfigd_changes::SubclusterReport;
+use ecconfigd_eccfg::Printer;
 use ecconfigd_repository::{Error, SubclusterName};
 use ecconfigd_validation::{ReportFormat, TextStyle};
 
@@ -19,6 +20,7 @@ pub(crate) fn check(
     layout: &Layout,
     name: &str,
     format: ReportFormat,
+    printer: &mut Printer,
 ) -> Result<ExitCode, Failure> {
     system_limits::set_umask();
     let dir = layout.repositories();
@@ -39,7 +41,7 @@ pub(crate) fn check(
     let content = |path: &str| checked.content(path);
     let text = format.show(&checked.report, &content, TextStyle::default());
     match format {
-        ReportFormat::Json => json::print_rendered(&text),
+        ReportFormat::Json => printer.print_rendered_json(&text),
         _ => print::text(&text),
     }
     Ok(if checked.report.has_errors() || checked.settings_problem.is_some() {

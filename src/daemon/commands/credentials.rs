@@ -23,7 +23,7 @@ use ecconfigd_control::credentials::{
     Committed, CredentialPlan, CredentialPlanner, api_tokens, join_tokens,
 };
 use ecconfigd_eccfg::{
-    AccountCommand, CredentialService, NewAccountOptions, PasswordOptions, ServerIdentity,
+    AccountCommand, CredentialService, NewAccountOptions, PasswordOptions, Printer, ServerIdentity,
 };
 use ecconfigd_policy::access::Actor;
 use ecconfigd_replication::is_new_installation;
@@ -274,12 +274,13 @@ pub(crate) fn passwd(
     args: &Args,
     options: PasswordOptions,
     may_create: bool,
+    printer: &mut Printer,
 ) -> Result<(), Failure> {
     let mut service = HostService(args);
     accounts::check_name(&options.name)?;
     let accounts = service.query(|planner| Ok(planner.state.accounts.clone()))?;
     if accounts.contains_key(&options.name) {
-        return AccountCommand::Password(options).run(&mut service, false);
+        return AccountCommand::Password(options).run(&mut service, false, printer);
     }
     let PasswordOptions { role, force, name } = options;
     // A new installation has no account whose name could have been mistyped.
@@ -289,8 +290,8 @@ pub(crate) fn passwd(
             accounts::Error::NoAccount(name.clone())
         )));
     }
-    AccountCommand::Add(NewAccountOptions { role, force, name, ..Default::default() })
-        .run(&mut service, false)
+    let options = NewAccountOptions { role, force, name, ..Default::default() };
+    AccountCommand::Add(options).run(&mut service, false, printer)
 }
 
 /// The server must be able to change whatever file the command creates.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use ecconfigd_base::json;
+use ecconfigd_api::output::ImportResult;
 use ecconfigd_base::{files, print};
 use ecconfigd_changes::ImportedHistory;
 use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
@@ -20,7 +20,7 @@ use crate::daemon::start::{first_start, system_limits, user};
 ///
 /// # Errors
 /// If the source is corrupt, or the subcluster has a different history. Nothing is imported in that case.
-pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure> {
+pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<ImportResult, Failure> {
     system_limits::set_umask();
     system_limits::raise_descriptors();
     let layout = args.layout();
@@ -62,6 +62,7 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
         verifies: options.verify,
     };
     let conversion = convert(source, &settings, "--live-dir DIR")?;
+    let mut changed = false;
     if let Some((target, history)) = target.as_ref().zip(history_of(name, &conversion)) {
         target.client.import(history).map_err(|reason| {
             let mut failure = Failure::from(reason);
@@ -71,12 +72,10 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
             );
             failure
         })?;
-        json::changed(true);
+        changed = true;
     }
-    json::set("revision", conversion.newest);
-    json::set("report", Vec::from_iter(conversion.report.iter().map(ToString::to_string)));
     print_result(name, &conversion, if options.dry_run { "would be imported" } else { "imported" });
-    Ok(())
+    Ok(ImportResult { changed, revision: conversion.newest, report: conversion.report })
 }
 
 fn open_log(args: &Args) -> Result<LocalLog, Failure> {

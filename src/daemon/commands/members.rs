@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
+use ecconfigd_api::output::{ChangeFlag, RecoverResult};
 use ecconfigd_api::{Impairment, MemberList, MemberStatus};
-use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print::{self, OutputFormat};
+use ecconfigd_eccfg::Printer;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_replication::{self as replication, RecoveryError};
 use ecconfigd_tls::KeyId;
@@ -20,12 +21,16 @@ use crate::daemon::start::{lock, system_limits};
 ///
 /// # Errors
 /// If the server is unreachable.
-pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Failure> {
+pub(crate) fn members(
+    args: &Args,
+    format: OutputFormat,
+    printer: &mut Printer,
+) -> Result<ExitCode, Failure> {
     let layout = args.layout();
     if !layout.introduction().exists() {
         match format {
             OutputFormat::Text => print::line("This server is standalone."),
-            OutputFormat::Json => json::print(&MemberList::default()),
+            OutputFormat::Json => printer.print_json(&MemberList::default()),
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -42,7 +47,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
     let admitted = client(args).admitted()?;
     let all_healthy = members.iter().all(|member| member.problem().is_none());
     match format {
-        OutputFormat::Json => json::print(&MemberList { members, admitted }),
+        OutputFormat::Json => printer.print_json(&MemberList { members, admitted }),
         OutputFormat::Text => print::line(MemberList { members, admitted }),
     }
     Ok(if all_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -52,7 +57,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
 ///
 /// # Errors
 /// If the name or key is malformed, or the server is unreachable or rejects the admission.
-pub(crate) fn admit(args: &Args, name: &str, key: &str) -> Result<(), Failure> {
+pub(crate) fn admit(args: &Args, name: &str, key: &str) -> Result<ChangeFlag, Failure> {
     if !is_node_name(name) {
         return Err(Failure::usage(format!("invalid host name {name:?}")));
     }
@@ -60,27 +65,30 @@ pub(crate) fn admit(args: &Args, name: &str, key: &str) -> Result<(), Failure> {
         Failure::usage("invalid key: expected sha256// followed by 32 bytes in base64")
     })?;
     client(args).admit(name, key)?;
-    json::changed(true);
     print::line(format_args!("Admitted {name}. To finish, run `eccfg join HOST` on it."));
-    Ok(())
+    Ok(ChangeFlag::new(true))
 }
 
-pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
+pub(crate) fn remove(args: &Args, name: &str) -> Result<ChangeFlag, Failure> {
     client(args).remove(name)?;
-    json::changed(true);
     print::line(format_args!("Removed {name} from the cluster and revoked its key."));
     print::line("If global/msgc_server.conf still lists it, remove it there too.");
-    Ok(())
+    Ok(ChangeFlag::new(true))
 }
 
 /// Gives the server additional addresses at which to reach members.
 ///
 /// # Errors
 /// If the server is unreachable, or a member does not respond at its address.
-pub(crate) fn add_addresses(args: &Args, members: &[(String, String)]) -> Result<(), Failure> {
+pub(crate) fn add_addresses(
+    args: &Args,
+    members: &[(String, String)],
+    changed: &mut ChangeFlag,
+) -> Result<(), Failure> {
     for (name, address) in members {
         client(args).try_address(name, address)?;
         let layout = args.layout();
+        changed.mark();
         audit::note(&layout, format!("added the temporary address {address} for member {name}"));
         print::line(format_args!("Reached {name} at {address}."));
     }
@@ -94,7 +102,7 @@ pub(crate) fn add_addresses(args: &Args, members: &[(String, String)]) -> Result
 ///
 /// # Errors
 /// If the server is running, or its files cannot be changed.
-pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
+pub(crate) fn recover(layout: &Layout) -> Result<RecoverResult, Failure> {
     system_limits::set_umask();
     let _lock = lock::acquire(layout)?;
     replication::check_log_is_readable(layout).map_err(Failure::config)?;
@@ -102,10 +110,9 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
         replication::recover(layout).map_err(|error| recovery_failure(layout, &error))?;
     let Some(recovered) = recovered else {
         print::line("This server is not a cluster member. Nothing to do.");
-        return Ok(());
+        return Ok(RecoverResult { changed: false, not_applied: None });
     };
     audit::note(layout, "made this server standalone (recover --force-new-cluster)");
-    json::set("not_applied", recovered.not_applied);
     print::line("This server is now standalone, with its current repositories.");
     if let Some(old_log) = &recovered.old_log {
         print::line(format_args!("The replication log was saved in {}.", old_log.display()));
@@ -136,7 +143,7 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     print::line(
         "Next, run `systemctl start ecconfigd`. To add other servers again, run `eccfg join HOST` on each.",
     );
-    Ok(())
+    Ok(RecoverResult { changed: true, not_applied: Some(recovered.not_applied) })
 }
 
 fn recovery_failure(layout: &Layout, error: &RecoveryError) -> Failure {

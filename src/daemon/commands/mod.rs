@@ -16,7 +16,7 @@ mod test_notification;
 use std::process::ExitCode;
 
 use ecconfigd_base::state_format;
-use ecconfigd_eccfg::{AccountCommand, TokenCreateOptions, TokensCommand};
+use ecconfigd_eccfg::{AccountCommand, Printer, TokenCreateOptions, TokensCommand};
 
 use self::credentials::HostService;
 use super::args::{Args, HostCommand, MembersCommand, NotifyCommand};
@@ -27,7 +27,11 @@ use super::start::state_directory;
 ///
 /// # Errors
 /// If the command fails, or the server's files are unreadable, not mounted or in another format.
-pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failure> {
+pub(super) fn run(
+    args: &Args,
+    command: &HostCommand,
+    printer: &mut Printer,
+) -> Result<ExitCode, Failure> {
     match command {
         HostCommand::Ping { nagios: true, .. } => return Ok(nagios::run(args, nagios::ping)),
         HostCommand::Members { nagios: true, .. } => return Ok(nagios::run(args, nagios::members)),
@@ -45,37 +49,42 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
     if !matches!(command, HostCommand::Ping { .. } | HostCommand::Verify { target: Some(_), .. }) {
         state_format::check(layout)?;
     }
-    let result = match command {
+    match command {
         HostCommand::Passwd { create, options } => {
-            credentials::passwd(args, options.clone(), *create)
+            credentials::passwd(args, options.clone(), *create, printer)?
         }
         HostCommand::Users { command } => {
-            command.clone().unwrap_or(AccountCommand::List).run(&mut HostService(args), false)
+            let command = command.clone().unwrap_or(AccountCommand::List);
+            command.run(&mut HostService(args), false, printer)?
         }
         HostCommand::Members { command: Some(MembersCommand::Admit { name, key }), .. } => {
-            members::admit(args, name, key)
+            printer.set_result(members::admit(args, name, key)?)
         }
         HostCommand::Members { command: Some(MembersCommand::Remove { name }), .. } => {
-            members::remove(args, name)
+            printer.set_result(members::remove(args, name)?)
         }
         HostCommand::Members { addresses, .. } if !addresses.is_empty() => {
-            members::add_addresses(args, addresses)
+            printer.record(|result| members::add_addresses(args, addresses, result))?
         }
-        HostCommand::Members { format, .. } => return members::members(args, *format),
-        HostCommand::Check { name, format } => return check::check(layout, name, *format),
-        HostCommand::Recover { .. } => members::recover(layout),
-        HostCommand::Backup { file } => backup::backup(args, file),
-        HostCommand::Verify { target } => backup::verify(args, target.as_deref()),
+        HostCommand::Members { format, .. } => return members::members(args, *format, printer),
+        HostCommand::Check { name, format } => return check::check(layout, name, *format, printer),
+        HostCommand::Recover { .. } => printer.set_result(members::recover(layout)?),
+        HostCommand::Backup { file } => {
+            printer.set_result(backup::backup(args, file, printer.wants_json())?)
+        }
+        HostCommand::Verify { target } => {
+            printer.record(|result| backup::verify(args, target.as_deref(), result))?
+        }
         HostCommand::Restore { member, force_new_cluster, file } => {
-            backup::restore(layout, file, *member, *force_new_cluster)
+            printer.set_result(backup::restore(layout, file, *member, *force_new_cluster)?)
         }
-        HostCommand::ImportSvn(options) => import_svn::import(args, options),
+        HostCommand::ImportSvn(options) => printer.set_result(import_svn::import(args, options)?),
         HostCommand::ExportSvn { after, secrets, name } => {
-            export_svn::run(layout, name, *after, *secrets)
+            export_svn::run(layout, name, *after, *secrets)?
         }
-        HostCommand::Takeover(options) => takeover::run(args, options),
+        HostCommand::Takeover(options) => printer.set_result(takeover::run(args, options)?),
         HostCommand::Token { command: Some(command), .. } => {
-            command.clone().run(&mut HostService(args), false)
+            command.clone().run(&mut HostService(args), false, printer)?
         }
         HostCommand::Token { command: None, node, subcluster, expires } => {
             let options = TokenCreateOptions {
@@ -84,13 +93,13 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
                 expires: *expires,
                 ..TokenCreateOptions::default()
             };
-            TokensCommand::Create(options).run(&mut HostService(args), false)
+            TokensCommand::Create(options).run(&mut HostService(args), false, printer)?
         }
-        HostCommand::Notify(NotifyCommand::Test { name }) => test_notification::send(layout, name),
+        HostCommand::Notify(NotifyCommand::Test { name }) => test_notification::send(layout, name)?,
         HostCommand::Audit { options, subcluster } => {
-            audit::audit(args, options, subcluster.clone())
+            audit::audit(args, options, subcluster.clone(), printer)?
         }
-        HostCommand::Ping { quiet, .. } => ping::ping(args, *quiet),
-    };
-    result.map(|()| ExitCode::SUCCESS)
+        HostCommand::Ping { quiet, .. } => ping::ping(args, *quiet, printer)?,
+    }
+    Ok(ExitCode::SUCCESS)
 }

@@ -4,8 +4,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use ecconfigd_base::{json, print};
+use ecconfigd_api::output::ServerReadiness;
+use ecconfigd_base::print;
 use ecconfigd_client::{self as client, ConnectionError, HEALTH_TIMEOUT, Health, TrustError};
+use ecconfigd_eccfg::Printer;
 use ecconfigd_momentum::Address;
 use ecconfigd_replication::HostError;
 use ecconfigd_tls::{self as tls, Fingerprint};
@@ -19,7 +21,7 @@ use crate::daemon::failure::Failure;
 ///
 /// # Errors
 /// If the server is unreachable or fails its liveness check.
-pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
+pub(crate) fn ping(args: &Args, quiet: bool, printer: &mut Printer) -> Result<(), Failure> {
     let address = local_server::address(args);
     let status = get(args, address, "/livez")?.status;
     if !status.is_success() {
@@ -27,11 +29,13 @@ pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
             "ecconfigd at {address} failed its liveness check (HTTP {status})"
         )));
     }
-    if json::is_requested() {
+    if printer.wants_json() {
         let (is_ready, status) = readiness(args, address)?;
-        json::print(
-            &serde_json::json!({ "address": address, "ready": is_ready, "status": status }),
-        );
+        printer.print_json(&ServerReadiness {
+            address: address.to_string(),
+            ready: is_ready,
+            status,
+        });
     } else if !quiet {
         let (is_ready, status_text) = readiness(args, address)?;
         print::line(match (is_ready, &*status_text) {

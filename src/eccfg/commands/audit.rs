@@ -3,12 +3,15 @@
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use ecconfigd_api::{AuditAction, AuditPage, AuditQuery, MAX_AUDIT_PAGE};
+use ecconfigd_base::print;
 use ecconfigd_base::print::printable;
-use ecconfigd_base::{json, print};
+use serde::Serialize;
 
 use crate::Error;
 use crate::cli::time::TimeFilter;
 use crate::login::LoginAs;
+use crate::output::Output;
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 
 /// How many records are shown without `--count` and `--since`.
@@ -38,6 +41,7 @@ impl AuditOptions {
     pub fn show<E: From<Error>>(
         &self,
         subcluster: Option<String>,
+        printer: &mut Printer,
         mut fetch: impl FnMut(AuditQuery) -> Result<AuditPage, E>,
     ) -> Result<(), E> {
         self.time.ensure_possible()?;
@@ -70,16 +74,38 @@ impl AuditOptions {
         if all.records.is_empty() && all.warnings.is_empty() {
             ensure_recorded(self.account.as_deref(), subcluster.as_deref(), fetch)?;
         }
-        if json::is_requested() {
-            json::print(&all.records);
-        } else if all.records.is_empty() {
+        let is_truncated = self.count.is_none() && all.records.len() == wanted;
+        Ok(printer.report(Output::new(false), AuditReport { all, is_truncated })?)
+    }
+}
+
+struct AuditReport {
+    all: AuditPage,
+    /// Whether the default limit may have hidden older records.
+    is_truncated: bool,
+}
+
+impl CommandReport for AuditReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.all.records)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let all = &self.all;
+        if all.records.is_empty() {
             print::stderr_line("No records match.");
         } else {
             for record in &all.records {
-                print::line(printable(record.to_string().as_bytes()));
+                output.print(printable(record.to_string().as_bytes()));
             }
         }
-        if self.count.is_none() && all.records.len() == wanted {
+        Ok(())
+    }
+
+    fn conclude(self) -> Result<(), Error> {
+        let mut all = self.all;
+        if self.is_truncated {
+            let wanted = all.records.len();
             print::stderr_line(format_args!(
                 "These are the last {wanted} records. For more, add `--since TIME` or `--count N`."
             ));
@@ -118,7 +144,7 @@ fn ensure_recorded<E: From<Error>>(
     Ok(())
 }
 
-pub fn run(session: &Session, options: &AuditOptions) -> Result<(), Error> {
+pub fn run(session: &Session, options: &AuditOptions, printer: &mut Printer) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
-    options.show(session.options.subcluster.clone(), |query| Ok(remote.get(&query.url())?))
+    options.show(session.options.subcluster.clone(), printer, |query| Ok(remote.get(&query.url())?))
 }

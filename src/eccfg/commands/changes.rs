@@ -2,15 +2,18 @@
 
 use ecconfigd_api::{ChangeList, ChangeState, ListedChange, ProposalStatus};
 use ecconfigd_client::{percent_encode, sanitize};
+use serde::Serialize;
 
 use super::change::saved_proposals;
 use super::nodes::fitted_lines;
 use super::proposals;
 use crate::Error;
-use crate::cli::args::{ChangeListOptions, ChangesCommand, ChangesOptions, OutputFormat};
+use crate::cli::args::{ChangeListOptions, ChangesCommand, ChangesOptions};
 use crate::cli::time::{due_time, local_time};
 use crate::login::LoginAs;
+use crate::output::Output;
 use crate::output::patch::remote_patch;
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 
 /// Which changes a spelling of the command lists.
@@ -34,25 +37,32 @@ impl ChangeFilter {
     }
 }
 
-pub fn run(session: &Session, options: ChangesOptions, filter: ChangeFilter) -> Result<(), Error> {
-    match options.command {
-        None => list(session, &options.selection, filter),
-        Some(ChangesCommand::List(selection)) => list(session, &selection, filter),
-        Some(ChangesCommand::Cancel { name, reason }) => {
-            proposals::reject(session, &name, reason.as_deref())
+pub fn run(
+    session: &Session,
+    options: ChangesOptions,
+    filter: ChangeFilter,
+    printer: &mut Printer,
+) -> Result<(), Error> {
+    match options.command.unwrap_or(ChangesCommand::List(options.selection)) {
+        ChangesCommand::List(selection) => {
+            printer.report(session.output, list(session, &selection, filter)?)?
         }
-        Some(ChangesCommand::Saved) => saved_proposals::list(session),
-        Some(ChangesCommand::Restore { manual, name }) => {
-            saved_proposals::restore(session, &name, manual)
+        ChangesCommand::Cancel { name, reason } => {
+            printer.set_result(proposals::reject(session, &name, reason.as_deref())?)
+        }
+        ChangesCommand::Saved => printer.report(session.output, saved_proposals::list(session)?)?,
+        ChangesCommand::Restore { manual, name } => {
+            printer.record(|result| saved_proposals::restore(session, &name, manual, result))?
         }
     }
+    Ok(())
 }
 
 fn list(
     session: &Session,
     selection: &ChangeListOptions,
     filter: ChangeFilter,
-) -> Result<(), Error> {
+) -> Result<ChangeReport, Error> {
     let mut changes = fetch(session, selection.id.as_deref())?;
     match &selection.id {
         None => changes.retain(|change| filter.accepts(change)),
@@ -66,28 +76,50 @@ fn list(
             }
         }
     }
-    match selection.format {
-        OutputFormat::Json if filter == ChangeFilter::All => session.output.print_json(&changes),
-        OutputFormat::Json => {
-            let proposals: Vec<&ProposalStatus> =
-                changes.iter().filter_map(|change| change.proposal.as_ref()).collect();
-            session.output.print_json(&proposals);
+    Ok(ChangeReport { changes, filter, shows_details: selection.id.is_some() })
+}
+
+struct ChangeReport {
+    changes: Vec<ListedChange>,
+    filter: ChangeFilter,
+    shows_details: bool,
+}
+
+/// The aliases print only the proposals.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum ChangeDocument<'a> {
+    Changes(&'a [ListedChange]),
+    Proposals(Vec<&'a ProposalStatus>),
+}
+
+impl CommandReport for ChangeReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        if self.filter == ChangeFilter::All {
+            return Ok(ChangeDocument::Changes(&self.changes));
         }
-        OutputFormat::Text if selection.id.is_some() => {
-            for change in &changes {
-                show(session, change)?;
+        let proposals = self.changes.iter().filter_map(|change| change.proposal.as_ref());
+        Ok(ChangeDocument::Proposals(proposals.collect()))
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        if self.shows_details {
+            for change in &self.changes {
+                show(output, change)?;
+            }
+        } else if self.changes.is_empty() {
+            output.info(match self.filter {
+                ChangeFilter::All => "No changes are waiting.",
+                ChangeFilter::Proposals => "No proposals are awaiting approval.",
+                ChangeFilter::Scheduled => "No changes are scheduled.",
+            });
+        } else {
+            for line in table(&self.changes, output.width()) {
+                output.print(line);
             }
         }
-        OutputFormat::Text if changes.is_empty() => session.output.info(match filter {
-            ChangeFilter::All => "No changes are waiting.",
-            ChangeFilter::Proposals => "No proposals are awaiting approval.",
-            ChangeFilter::Scheduled => "No changes are scheduled.",
-        }),
-        OutputFormat::Text => table(&changes, session.output.width())
-            .iter()
-            .for_each(|line| session.output.print(line)),
+        Ok(())
     }
-    Ok(())
 }
 
 /// All changes, or those with the ID `ID` or `SUBCLUSTER/ID`.
@@ -114,9 +146,9 @@ fn fetch(session: &Session, wanted: Option<&str>) -> Result<Vec<ListedChange>, E
     Ok(list.changes)
 }
 
-fn show(session: &Session, change: &ListedChange) -> Result<(), Error> {
+fn show(output: Output, change: &ListedChange) -> Result<(), Error> {
     if let Some(proposal) = &change.proposal {
-        proposals::show(session, proposal)?;
+        proposals::show(output, proposal)?;
         proposals::print_warnings(proposal);
         return Ok(());
     }
@@ -130,7 +162,7 @@ fn show(session: &Session, change: &ListedChange) -> Result<(), Error> {
     }
     text += &format!("Status: {}\n\n    {}\n\n", details(change), change.subject);
     text += change.patch.as_deref().unwrap_or_default();
-    session.output.print_painted(&remote_patch(&text))
+    output.print_painted(&remote_patch(&text))
 }
 
 /// A row for each change, and below them what each one waits for.

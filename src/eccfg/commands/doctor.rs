@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use ecconfigd_agent::doctor::{Diagnosis, DoctorResult, DoctorStatus, diagnose};
-use ecconfigd_base::json;
+use ecconfigd_api::output::{DoctorFinding, DoctorFindings, ProtectionOff};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::{duration, unix_now, utc};
 use ecconfigd_client::{check_health, sanitize};
@@ -27,7 +27,11 @@ const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(30);
 /// The width of the status column, with the space after it.
 const INDENT: &str = "         ";
 
-pub fn run(session: &Session, bundle: Option<&Path>) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    bundle: Option<&Path>,
+    result: &mut Option<DoctorFindings>,
+) -> Result<(), Error> {
     // Root may name a directory that the service user cannot write to.
     let mut bundle_file = bundle.map(create_bundle).transpose()?;
     // The results must be those that the mail server's user gets.
@@ -45,8 +49,7 @@ pub fn run(session: &Session, bundle: Option<&Path>) -> Result<(), Error> {
     });
 
     print(session, &diagnosis);
-    json::set("checks", Vec::from_iter(diagnosis.results.iter().map(result_json)));
-    json::set("protections_off", &diagnosis.disabled);
+    *result = Some(findings(&diagnosis));
     if let Some((path, file)) = bundle.zip(bundle_file.as_mut()) {
         writeln!(file, "{:#}", bundle_json(session, &diagnosis)).map_err(Error::file(path))?;
         session.output.info(format_args!("Wrote {}. Read it before you share it.", path.display()));
@@ -172,18 +175,30 @@ fn print(session: &Session, diagnosis: &Diagnosis) {
     }
 }
 
-fn result_json(result: &DoctorResult) -> Value {
+fn findings(diagnosis: &Diagnosis) -> DoctorFindings {
+    let protections_off = diagnosis.disabled.iter().map(|protection| ProtectionOff {
+        name: protection.name,
+        consequence: protection.consequence,
+        fix: protection.fix.clone(),
+    });
+    DoctorFindings {
+        checks: diagnosis.results.iter().map(finding).collect(),
+        protections_off: protections_off.collect(),
+    }
+}
+
+fn finding(result: &DoctorResult) -> DoctorFinding {
     let fix = match &result.status {
-        DoctorStatus::Failed { fix } => Some(fix),
+        DoctorStatus::Failed { fix } => Some(fix.clone()),
         DoctorStatus::Passed | DoctorStatus::Unknown => None,
     };
-    json!({
-        "check": result.check.name(),
-        "status": status_word(&result.status),
-        "summary": result.summary,
-        "details": result.details,
-        "fix": fix,
-    })
+    DoctorFinding {
+        check: result.check.name(),
+        status: status_word(&result.status),
+        summary: result.summary.clone(),
+        details: result.details.clone(),
+        fix,
+    }
 }
 
 fn bundle_json(session: &Session, diagnosis: &Diagnosis) -> Value {
@@ -197,7 +212,7 @@ fn bundle_json(session: &Session, diagnosis: &Diagnosis) -> Value {
             "system": system.map(|name| name.trim_matches('"')),
             "kernel": read(Path::new("/proc/sys/kernel/osrelease")).trim(),
         },
-        "checks": Vec::from_iter(diagnosis.results.iter().map(result_json)),
+        "checks": Vec::from_iter(diagnosis.results.iter().map(finding)),
         "protections_off": diagnosis.disabled,
         "answers": diagnosis.answers,
     })

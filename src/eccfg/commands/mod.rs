@@ -19,6 +19,8 @@ mod watch;
 
 use ecconfigd_agent::report_end_of_conflict;
 
+use ecconfigd_base::package_switch::SwitchStep;
+
 use self::change::copy_directory::ExtraFiles;
 use self::change::{
     add, commit, copy_directory, delete, mv_cp, put, resolve, restore, revert, rollback,
@@ -35,56 +37,42 @@ use crate::cli::requirement::Requirement;
 use crate::cli::selection::SubclusterPair;
 use crate::cli::time::resolve_time;
 use crate::commit::signer::Signer;
+use crate::commit::submission::CommitSubmission;
+use crate::completion::Completion;
 use crate::connection::own_subcluster;
 use crate::credentials::{run_account_command, run_token_command};
 use crate::login::privileges::drop_privileges;
+use crate::output::printer::Printer;
 use crate::session::Session;
 
 /// Runs a command. Root first switches to the service user, who could otherwise plant links in the working copy to make
 /// root read or write any file.
-pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
+pub fn run(
+    session: &mut Session,
+    command: EccfgCommand,
+    printer: &mut Printer,
+) -> Result<Completion, Error> {
     let at = command.submit_options().and_then(|options| options.at.as_deref());
-    session.scheduled_at.set(at.map(resolve_time).transpose()?);
+    let scheduled_at = at.map(resolve_time).transpose()?;
     let files = CallerFiles::read(&command)?;
     if matches!(command, EccfgCommand::Log(_) | EccfgCommand::Diff(_) | EccfgCommand::Blame(_)) {
-        session.prepare_pager();
+        printer.prepare_pager();
     }
-    if let EccfgCommand::Check(options) = &command
-        && let Some(clone) = check::clone_of_caller(session)
-    {
-        return check::run_in_clone(session, options, &files, &clone);
-    }
-    if let EccfgCommand::Eval(options) = &command
-        && let Some(clone) = check::clone_of_caller(session)
-    {
-        return eval::values(session, options, Some(&clone));
-    }
-    if let EccfgCommand::Diff(options) = &command
-        && options.effective
-        && let Some(clone) = check::clone_of_caller(session)
-    {
-        if inspect::node_diff::try_in_clone(session, options, &clone)? {
-            return Ok(());
-        }
-        if SubclusterPair::parse(options).is_none() {
-            return inspect::effective_diff::run_in_clone(session, options, &clone);
-        }
-    }
-    if let EccfgCommand::Files(options) = &command
-        && let Some(clone) = check::clone_of_caller(session)
-    {
-        return eval::files(session, options, Some(&clone));
+    if try_in_clone(session, &command, &files, printer)? {
+        return Ok(Completion::Done);
     }
     // Everything below may change the owners of the node's files.
     if let EccfgCommand::Doctor { bundle } = &command {
-        return doctor::run(session, bundle.as_deref());
+        printer.record(|result| doctor::run(session, bundle.as_deref(), result))?;
+        return Ok(Completion::Done);
     }
     let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
     let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
     ecconfigd_base::files::check_available(&tree).map_err(|error| Error::refused(error, []))?;
-    if command.submit_options().is_some() {
-        session.signer.replace(Signer::start(session.options.signing_key.as_deref())?);
-    }
+    let signer = match command.submit_options() {
+        Some(_) => Signer::start(session.options.signing_key.as_deref())?,
+        None => None,
+    };
     let switch = match &command {
         EccfgCommand::Takeover(options) => takeover::prepare_switch(session, options)?,
         _ => None,
@@ -97,91 +85,229 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         checkout::finish_update(session)?;
     }
     match command.requirement() {
-        Requirement::History => checkout::create_temporary_if_needed(session)?,
+        Requirement::History => {
+            session.temporary_checkout = checkout::create_temporary_if_needed(session)?
+        }
         Requirement::WorkingCopy => ensure_own_subcluster(session)?,
         Requirement::Node(_) | Requirement::User | Requirement::Server => {}
     }
+    dispatch(session, command, files, switch, CommitSubmission::new(scheduled_at, signer), printer)
+}
+
+/// Runs a command in the caller's git clone, if it supports that and there is one. Returns whether it has run.
+fn try_in_clone(
+    session: &Session,
+    command: &EccfgCommand,
+    files: &CallerFiles,
+    printer: &mut Printer,
+) -> Result<bool, Error> {
+    let supports_clone = match command {
+        EccfgCommand::Check(_) | EccfgCommand::Eval(_) | EccfgCommand::Files(_) => true,
+        EccfgCommand::Diff(options) => options.effective,
+        _ => false,
+    };
+    if !supports_clone {
+        return Ok(false);
+    }
+    let Some(clone) = check::clone_of_caller(session) else { return Ok(false) };
+    let output = session.output;
     match command {
-        EccfgCommand::Login(options) => login::log_in(session, &options, files),
-        EccfgCommand::Logout(options) => login::log_out(session, &options),
-        EccfgCommand::Checkout(options) => checkout::run(session, &options),
-        EccfgCommand::Delete { files } => delete::run(session, &files),
+        EccfgCommand::Check(options) => {
+            check::run_in_clone(session, options, files, &clone, printer)?
+        }
+        EccfgCommand::Eval(options) => {
+            printer.report(output, eval::values(session, options, Some(&clone))?)?
+        }
+        EccfgCommand::Files(options) => {
+            printer.report(output, eval::files(session, options, Some(&clone))?)?
+        }
+        EccfgCommand::Diff(options) => {
+            if inspect::node_diff::try_in_clone(session, options, &clone, printer)? {
+                return Ok(true);
+            }
+            if SubclusterPair::parse(options).is_some() {
+                return Ok(false);
+            }
+            printer
+                .report(output, inspect::effective_diff::run_in_clone(session, options, &clone)?)?;
+        }
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+/// Runs a command, and hands its result to the printer.
+fn dispatch(
+    session: &mut Session,
+    command: EccfgCommand,
+    files: CallerFiles,
+    switch: Option<SwitchStep>,
+    mut submission: CommitSubmission,
+    printer: &mut Printer,
+) -> Result<Completion, Error> {
+    let output = session.output;
+    match command {
+        EccfgCommand::Login(options) => {
+            printer.record(|result| login::log_in(session, &options, files, result))?
+        }
+        EccfgCommand::Logout(options) => printer.set_result(login::log_out(session, &options)?),
+        EccfgCommand::Checkout(options) => printer.set_result(checkout::run(session, &options)?),
+        EccfgCommand::Delete { files } => {
+            printer.record(|result| delete::run(session, &files, result))?
+        }
         EccfgCommand::Revert { files } => {
-            revert::run(session, &files)?;
-            Ok(report_end_of_conflict(session.agent())?)
+            printer.record(|result| revert::run(session, &files, result))?;
+            report_end_of_conflict(session.agent())?;
         }
         EccfgCommand::Resolve(options) => {
-            resolve::run(session, &options)?;
-            Ok(report_end_of_conflict(session.agent())?)
+            printer.record(|result| resolve::run(session, &options, result))?;
+            report_end_of_conflict(session.agent())?;
         }
-        EccfgCommand::Status { format, ignored, files, .. } => {
-            status::run(session, format, ignored, &files)
+        EccfgCommand::Status { ignored, files, .. } => {
+            printer.report(output, status::run(session, ignored, &files)?)?
         }
-        EccfgCommand::Access(AccessCommand::Explain(options)) => access::explain(session, &options),
-        EccfgCommand::Audit(options) => audit::run(session, &options),
-        EccfgCommand::Account(command) => run_account_command(session, command),
-        EccfgCommand::Info => info::run(session),
-        EccfgCommand::Diff(options) => diff::run(session, options),
-        EccfgCommand::CherryPick(options) => cherry_pick::run(session, &options),
-        EccfgCommand::Check(options) => check::run(session, &options, &files),
-        EccfgCommand::Eval(options) => eval::values(session, &options, None),
-        EccfgCommand::Files(options) => eval::files(session, &options, None),
-        EccfgCommand::Log(options) => log::run(session, options),
-        EccfgCommand::Blame(options) => blame::run(session, &options),
-        EccfgCommand::Grep(options) => grep::run(session, &options),
-        EccfgCommand::Ls(options) => ls::run(session, &options),
+        EccfgCommand::Access(AccessCommand::Explain(options)) => {
+            printer.report(output, access::explain(session, &options)?)?
+        }
+        EccfgCommand::Audit(options) => audit::run(session, &options, printer)?,
+        EccfgCommand::Account(command) => run_account_command(session, command, printer)?,
+        EccfgCommand::Info => printer.report(output, info::run(session)?)?,
+        EccfgCommand::Diff(options) => diff::run(session, options, printer)?,
+        EccfgCommand::CherryPick(options) => {
+            let outcome = cherry_pick::run(session, &options, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Check(options) => check::run(session, &options, &files, printer)?,
+        EccfgCommand::Eval(options) => {
+            printer.report(output, eval::values(session, &options, None)?)?
+        }
+        EccfgCommand::Files(options) => {
+            printer.report(output, eval::files(session, &options, None)?)?
+        }
+        EccfgCommand::Log(options) => log::run(session, options, printer)?,
+        EccfgCommand::Blame(options) => blame::run(session, &options, printer)?,
+        EccfgCommand::Grep(options) => printer.report(output, grep::run(session, &options)?)?,
+        EccfgCommand::Ls(options) => printer.report(output, ls::run(session, &options)?)?,
         EccfgCommand::Restore(options) => {
-            restore::run(session, &options)?;
-            Ok(report_end_of_conflict(session.agent())?)
+            printer.record(|result| restore::run(session, &options, result))?;
+            report_end_of_conflict(session.agent())?;
         }
-        EccfgCommand::Add(options) => add::run(session, &options),
-        EccfgCommand::Mv { source, destination } => mv_cp::mv(session, &source, &destination),
-        EccfgCommand::Cp { source, destination } => mv_cp::cp(session, &source, &destination),
-        EccfgCommand::Takeover(options) => takeover::run(session, &options, files, switch),
-        EccfgCommand::Cat { revision, file } => cat::run(session, revision.as_deref(), &file),
-        EccfgCommand::Bootstrap(options) => bootstrap::run(session, &options, files),
-        EccfgCommand::Register(options) => register::run(session, &options),
-        EccfgCommand::Join(options) => join::run(session, &options, files),
-        EccfgCommand::Pull(options) => pull::run(session, &options),
-        EccfgCommand::Commit(options) => commit::run(session, &options),
-        EccfgCommand::Changes(options) => changes::run(session, options, ChangeFilter::All),
-        EccfgCommand::Proposals(options) => changes::run(session, options, ChangeFilter::Proposals),
-        EccfgCommand::Scheduled(options) => changes::run(session, options, ChangeFilter::Scheduled),
-        EccfgCommand::Approve(options) => proposals::approve(session, &options),
+        EccfgCommand::Add(options) => {
+            printer.record(|result| add::run(session, &options, result))?
+        }
+        EccfgCommand::Mv { source, destination } => {
+            printer.record(|result| mv_cp::mv(session, &source, &destination, result))?
+        }
+        EccfgCommand::Cp { source, destination } => {
+            printer.record(|result| mv_cp::cp(session, &source, &destination, result))?
+        }
+        EccfgCommand::Takeover(options) => {
+            printer.record(|result| takeover::run(session, &options, files, switch, result))?
+        }
+        EccfgCommand::Cat { revision, file } => cat::run(session, revision.as_deref(), &file)?,
+        EccfgCommand::Bootstrap(options) => {
+            printer.record(|result| bootstrap::run(session, &options, files, result))?
+        }
+        EccfgCommand::Register(options) => printer.set_result(register::run(session, &options)?),
+        EccfgCommand::Join(options) => {
+            printer.record(|result| join::run(session, &options, files, result))?
+        }
+        EccfgCommand::Pull(options) => {
+            printer.record(|result| pull::run(session, &options, result))?
+        }
+        EccfgCommand::Commit(options) => {
+            let outcome = commit::run(session, &options, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Changes(options) => {
+            changes::run(session, options, ChangeFilter::All, printer)?
+        }
+        EccfgCommand::Proposals(options) => {
+            changes::run(session, options, ChangeFilter::Proposals, printer)?
+        }
+        EccfgCommand::Scheduled(options) => {
+            changes::run(session, options, ChangeFilter::Scheduled, printer)?
+        }
+        EccfgCommand::Approve(options) => {
+            let outcome = proposals::approve(session, &options, &mut submission.result);
+            return submission.finish(session, outcome, printer);
+        }
         EccfgCommand::Reject { name, reason } => {
-            proposals::reject(session, &name, reason.as_deref())
+            printer.set_result(proposals::reject(session, &name, reason.as_deref())?)
         }
-        EccfgCommand::Rollback(options) => rollback::roll_back(session, &options),
-        EccfgCommand::RevertRevision(options) => rollback::revert(session, &options),
-        EccfgCommand::Clone(options) => copy_directory::run(session, &options, ExtraFiles::Delete),
-        EccfgCommand::Overlay(options) => copy_directory::run(session, &options, ExtraFiles::Keep),
-        EccfgCommand::Put(options) => put::run(session, &options, &files.source),
-        EccfgCommand::Secret(command) => secret::run(session, &command, files),
-        EccfgCommand::Token(command) => run_token_command(session, command),
-        EccfgCommand::Trust(options) => trust::run(session, &options, files),
-        EccfgCommand::Relocate(options) => setup::relocate::run(session, &options, files),
-        EccfgCommand::StorePassword => password::store(session),
-        EccfgCommand::Passwd => password::change(session),
+        EccfgCommand::Rollback(options) => {
+            let outcome = rollback::roll_back(session, &options, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::RevertRevision(options) => {
+            let outcome = rollback::revert(session, &options, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Clone(options) => {
+            let outcome =
+                copy_directory::run(session, &options, ExtraFiles::Delete, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Overlay(options) => {
+            let outcome = copy_directory::run(session, &options, ExtraFiles::Keep, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Put(options) => {
+            let outcome = put::run(session, &options, &files.source, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Secret(command) => {
+            return secret::run(session, &command, files, submission, printer);
+        }
+        EccfgCommand::Token(command) => run_token_command(session, command, printer)?,
+        EccfgCommand::Trust(options) => {
+            printer.record(|result| trust::run(session, &options, files, result))?
+        }
+        EccfgCommand::Relocate(options) => {
+            printer.record(|result| setup::relocate::run(session, &options, files, result))?
+        }
+        EccfgCommand::StorePassword => printer.set_result(password::store(session)?),
+        EccfgCommand::Passwd => printer.set_result(password::change(session)?),
         EccfgCommand::Nodes { command, options } => match command {
-            None => nodes::run(session, &options),
-            Some(NodesCommand::Remove { node, yes }) => nodes::remove(session, &node, yes),
-            Some(NodesCommand::Revoke { node }) => nodes::revoke(session, &node),
-            Some(NodesCommand::Hold { node, reason, expires }) => {
-                nodes::hold(session, &node, reason, expires)
+            None => printer.report(output, nodes::run(session, &options)?)?,
+            Some(NodesCommand::Remove { node, yes }) => {
+                printer.record(|result| nodes::remove(session, &node, yes, result))?
             }
-            Some(NodesCommand::Unhold { node }) => nodes::unhold(session, &node),
-            Some(NodesCommand::Keys) => nodes::list_keys(session),
-            Some(NodesCommand::Wait(options)) => nodes::wait(session, &options),
+            Some(NodesCommand::Revoke { node }) => {
+                printer.set_result(nodes::revoke(session, &node)?)
+            }
+            Some(NodesCommand::Hold { node, reason, expires }) => {
+                printer.set_result(nodes::hold(session, &node, reason, expires)?)
+            }
+            Some(NodesCommand::Unhold { node }) => {
+                printer.set_result(nodes::unhold(session, &node)?)
+            }
+            Some(NodesCommand::Keys) => printer.report(output, nodes::list_keys(session)?)?,
+            Some(NodesCommand::Wait(options)) => {
+                printer.record(|result| nodes::wait(session, &options, result))?
+            }
         },
-        EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref()),
-        EccfgCommand::Rollout(options) => rollout::run(session, &options),
-        EccfgCommand::Helper { action } => helper::run(session, &action),
+        EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref(), printer)?,
+        EccfgCommand::Rollout(options) => rollout::run(session, &options, printer)?,
+        EccfgCommand::Helper { action } => helper::run(session, &action)?,
         EccfgCommand::Doctor { .. } => unreachable!("it has run before the switch of users"),
-        EccfgCommand::Watch => watch::run(session),
-        EccfgCommand::Subcluster(command) => subcluster::run(session, &command),
-        EccfgCommand::Override(pin) => subcluster::run(session, &SubclusterCommand::Override(pin)),
-        EccfgCommand::Resume(pin) => subcluster::run(session, &SubclusterCommand::Resume(pin)),
+        EccfgCommand::Watch => watch::run(session)?,
+        EccfgCommand::Subcluster(command) => {
+            return subcluster::run(session, &command, submission, printer);
+        }
+        EccfgCommand::Override(pin) => {
+            return subcluster::run(
+                session,
+                &SubclusterCommand::Override(pin),
+                submission,
+                printer,
+            );
+        }
+        EccfgCommand::Resume(pin) => {
+            return subcluster::run(session, &SubclusterCommand::Resume(pin), submission, printer);
+        }
     }
+    Ok(Completion::Done)
 }
 
 /// Rejects a `--subcluster` that the command would ignore, because it acts on the working copy.

@@ -1,7 +1,8 @@
 //! `eccfg approve` and `reject`, and the view of one proposal or scheduled change.
 
+use ecconfigd_api::output::{ChangeFlag, CommitResult, PendingProposal};
 use ecconfigd_api::{ApprovalRequest, Done, LapsedApproval, PatchWarning, ProposalStatus};
-use ecconfigd_base::{json, print};
+use ecconfigd_base::print;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
@@ -9,12 +10,13 @@ use hyper::Method;
 use super::rollout::request_status;
 use crate::Error;
 use crate::cli::args::ApproveOptions;
-use crate::commit::next_step::{add_notice, print_next_steps};
+use crate::commit::next_step::ServerMessages;
 use crate::commit::review::WaitingChanges;
-use crate::commit::{finish, record_revision};
+use crate::commit::{NewRevisions, finish, record_revision};
+use crate::completion::Completion;
 use crate::login::LoginAs;
 use crate::output::patch::remote_patch;
-use crate::output::require_confirmation;
+use crate::output::{Output, require_confirmation};
 use crate::session::Session;
 
 /// A shorter prefix would let the author search for two patches that both match it.
@@ -33,7 +35,11 @@ fn connect(session: &Session, login: LoginAs) -> Result<(Remote, Vec<SubclusterH
 }
 
 /// Shows a proposal and approves exactly the changes that were shown.
-pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error> {
+pub fn approve(
+    session: &Session,
+    options: &ApproveOptions,
+    result: &mut CommitResult,
+) -> Result<Completion, Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Password)?;
     let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
     if let Some(end) = shown.cancellation() {
@@ -47,7 +53,7 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     check_is_as_reviewed(&shown, options)?;
     let is_interactive = !options.yes && session.output.can_prompt();
     if is_interactive || !session.output.is_quiet {
-        show(session, &shown)?;
+        show(session.output, &shown)?;
     }
     // Printed even with `--quiet`, because approving an unseen change is dangerous.
     print_warnings(&shown);
@@ -55,10 +61,10 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     let may_ask = WaitingChanges::may_ask(session, &options.deploy);
     if is_interactive || may_ask || options.dry_run {
         let waiting = WaitingChanges::of(request_status(&mut remote, &shown.subcluster)?);
-        waiting.print(session, &options.deploy);
+        waiting.print(session, &options.deploy, result);
         if options.dry_run {
             session.output.info("Dry run: nothing was approved.");
-            return Ok(());
+            return Ok(Completion::Done);
         }
         if may_ask && waiting.need_consent() {
             push_options.extend(waiting.confirm(session, &options.deploy)?);
@@ -74,16 +80,14 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     let name = sanitize(approved.name.as_bytes());
     let subcluster = sanitize(approved.subcluster.as_bytes());
     let approvals = approvals(&approved);
-    json::changed(true);
+    result.local.changed.mark();
     match approved.revision {
-        Some(revision) => record_revision(&approved.subcluster, revision),
-        None => {
-            let approvals = approved.approved_by.len();
-            let required = approved.required;
-            let proposal =
-                serde_json::json!({ "name": name, "approvals": approvals, "required": required });
-            json::push("proposals", proposal);
-        }
+        Some(revision) => record_revision(&approved.subcluster, revision, result),
+        None => result.proposals.push(PendingProposal {
+            name: name.clone(),
+            approvals: Some(approved.approved_by.len()),
+            required: Some(approved.required),
+        }),
     }
     session.output.info(match approved.revision {
         Some(revision) => format!("Committed revision {revision} of {subcluster}."),
@@ -99,11 +103,12 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     });
     if let Some(revision) = approved.global_revision {
         session.output.info(format_args!("Committed revision {revision} of global."));
-        record_revision(ecconfigd_worktree::GLOBAL, revision);
+        record_revision(ecconfigd_worktree::GLOBAL, revision, result);
     }
     approved.warnings.iter().for_each(|warning| print_warning(&warning.message));
-    add_notice(session, approved.rollout.as_deref().unwrap_or_default());
-    print_next_steps(session);
+    let mut messages = ServerMessages::default();
+    messages.add_notice(approved.rollout.as_deref().unwrap_or_default());
+    messages.print_next_steps(session.output);
     if approved.revision.is_none() && options.wait.wait {
         return Err(Error::refused(
             format!(
@@ -112,11 +117,12 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
             [&format!("to see what it waits for, run `eccfg changes {name}`")],
         ));
     }
-    let Some(revision) = approved.revision else { return Ok(()) };
+    let Some(revision) = approved.revision else { return Ok(Completion::Done) };
     let global =
         approved.global_revision.map(|revision| (ecconfigd_worktree::GLOBAL.to_owned(), revision));
-    let revisions = [(approved.subcluster, revision)].into_iter().chain(global);
-    finish(session, &options.wait, &Vec::from_iter(revisions))
+    let revisions = [(approved.subcluster, revision)].into_iter().chain(global).collect();
+    let committed = NewRevisions { revisions, is_held_back: messages.is_held_back };
+    finish(session, &options.wait, &committed)
 }
 
 /// Compares the proposal with `--commit` and `--digest`, which name what the user has reviewed earlier.
@@ -152,27 +158,26 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
 }
 
 /// Rejects a proposal, or cancels a scheduled change.
-pub fn reject(session: &Session, wanted: &str, reason: Option<&str>) -> Result<(), Error> {
+pub fn reject(session: &Session, wanted: &str, reason: Option<&str>) -> Result<ChangeFlag, Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Caller)?;
     let (mut path, change) = find(&mut remote, &subclusters, wanted)?;
     let name = sanitize(change.name.as_bytes());
     if let Some(end) = change.cancellation() {
         let reason = sanitize(end.reason.as_bytes());
         session.output.info(format_args!("Change {name} is already closed ({reason})."));
-        return Ok(());
+        return Ok(ChangeFlag::new(false));
     }
     if let Some(reason) = reason {
         path += &format!("?reason={}", percent_encode(&reason.replace(char::is_control, " ")));
     }
     remote.call::<Done>(Method::DELETE, &path)?;
-    json::changed(true);
     let result =
         if change.schedule.is_some() { "Cancelled scheduled change" } else { "Rejected proposal" };
     session.output.info(format_args!(
         "{result} {name}.\n\
          If it came from a working copy, run `eccfg changes restore {name}` there to edit it again."
     ));
-    Ok(())
+    Ok(ChangeFlag::new(true))
 }
 
 /// Finds the waiting change `NAME` or `SUBCLUSTER/NAME`, and returns its URL path and status.
@@ -239,7 +244,7 @@ fn approvals(proposal: &ProposalStatus) -> String {
     sanitize(text.as_bytes())
 }
 
-pub(super) fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
+pub(super) fn show(output: Output, proposal: &ProposalStatus) -> Result<(), Error> {
     let [name, subcluster, by] =
         [&proposal.name, &proposal.target(), &proposal.proposed_by.join(", ")]
             .map(|text| sanitize(text.as_bytes()));
@@ -265,11 +270,11 @@ pub(super) fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), E
         text += &format!("The approval by {account} has lapsed: {reason}.\n");
     }
     text += &format!("\n{message}\n{patch}");
-    session.output.print_painted(&remote_patch(&text))?;
+    output.print_painted(&remote_patch(&text))?;
     if !proposal.effective_changes.is_empty() {
-        session.output.print("\nEffective changes include:");
+        output.print("\nEffective changes include:");
         for line in &proposal.effective_changes {
-            session.output.print(format_args!("  {}", sanitize(line.as_bytes())));
+            output.print(format_args!("  {}", sanitize(line.as_bytes())));
         }
     }
     Ok(())

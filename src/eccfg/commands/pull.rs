@@ -1,18 +1,24 @@
 //! `eccfg pull`: updates the working copy to the newest revision.
 
 use ecconfigd_agent::{UpdateMode, preview_pull, pull};
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_worktree::{FileStatus, MergeStrategy};
 
 use crate::Error;
 use crate::cli::args::PullOptions;
+use crate::host::CommandHost;
 use crate::login::registration::warn_if_renamed;
 use crate::session::Session;
 
 /// Maximum number of missing files that the warning lists.
 const MAX_LISTED: usize = 3;
 
-pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &PullOptions,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     if let Some(revision) = &options.revision {
         return Err(Error::usage(
             "cannot pull a specific revision: nodes always follow the latest",
@@ -28,8 +34,9 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
         PullOptions { manual: true, .. } => MergeStrategy::Manual,
         _ => MergeStrategy::Abort,
     };
+    let host = CommandHost::new(session, result);
     if options.dry_run {
-        if preview_pull(session.agent(), strategy)? {
+        if preview_pull(host.agent(), strategy)? {
             session
                 .output
                 .info("Dry run: no files were changed. To apply these changes, run `eccfg pull`.");
@@ -47,7 +54,7 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
         retries_rejected: options.retry,
         skips_waves: options.now,
     };
-    pull(session.agent(), mode)?;
+    pull(host.agent(), mode)?;
     // Only on a terminal: scripts depend on the original's output.
     if !session.output.can_prompt() {
         return Ok(());

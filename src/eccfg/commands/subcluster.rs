@@ -1,43 +1,58 @@
 //! `eccfg subcluster`: lists and manages subclusters on the server.
 
+use ecconfigd_api::output::{ChangeFlag, FollowerList, LeaderName, ListedSubcluster};
 use ecconfigd_api::{
     Done, ErrorCode, Followers, Leader, NodeState, OverrideRequest, SubclusterDeletion,
 };
-use ecconfigd_base::json;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
+use serde::Serialize;
 
 use super::promote::SubclusterCopy;
 use crate::Error;
 use crate::cli::args::{PinOptions, SubclusterCommand};
+use crate::commit::submission::CommitSubmission;
+use crate::completion::Completion;
 use crate::login::LoginAs;
+use crate::output::Output;
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 
-pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> {
-    match (execute(session, command), command) {
+pub fn run(
+    session: &Session,
+    command: &SubclusterCommand,
+    submission: CommitSubmission,
+    printer: &mut Printer,
+) -> Result<Completion, Error> {
+    match (execute(session, command, submission, printer), command) {
         // The server decides, because a list of subclusters could be out of date.
         (
             Err(Error::Remote(error)),
             SubclusterCommand::Create { cluster, if_missing: true, .. },
         ) if error.code() == ErrorCode::AlreadyExists => {
             session.output.info(format_args!("Subcluster {cluster} already exists."));
-            Ok(())
+            Ok(Completion::Done)
         }
         (result, _) => result,
     }
 }
 
-fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> {
+fn execute(
+    session: &Session,
+    command: &SubclusterCommand,
+    mut submission: CommitSubmission,
+    printer: &mut Printer,
+) -> Result<Completion, Error> {
     let (mut remote, subclusters) = session.connect_to_any(login(command))?;
     let is_in_conflict =
         |name: &str| subclusters.iter().any(|head| head.name == name && head.conflict);
-    let report = |has_changed: bool, line: String| {
-        json::changed(has_changed);
+    let mut report = |has_changed: bool, line: String| {
+        printer.set_result(ChangeFlag::new(has_changed));
         session.output.info(line);
     };
-    let info = |line: String| report(true, line);
+    let mut info = |line: String| report(true, line);
     match command {
-        SubclusterCommand::Clusters => print_names(session, &subclusters),
+        SubclusterCommand::Clusters => printer.report(session.output, listed(subclusters))?,
         SubclusterCommand::Conflict { cluster } => {
             remote.call::<Done>(Method::PUT, &path(cluster, "/conflict"))?;
             report(
@@ -95,28 +110,18 @@ fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         }
         SubclusterCommand::Copy { with_history, submit, source, destination } => {
             let copy = SubclusterCopy { session, submit, source, destination };
-            copy.run(&mut remote, subclusters, *with_history)?;
+            let outcome = copy.run(&mut remote, subclusters, *with_history, &mut submission);
+            return submission.finish(session, outcome, printer);
         }
         SubclusterCommand::Master { cluster } => {
             let Leader { leader, .. } = remote.get(&path(&or_default(cluster), "/leader"))?;
-            if json::is_requested() {
-                json::print(&serde_json::json!({ "leader": leader }))
-            } else {
-                session.output.print(leader)
-            }
+            printer.report(session.output, LeaderName { leader })?;
         }
         SubclusterCommand::Slaves { verbose, cluster } => {
             let Followers { followers, behind } =
                 remote.get(&path(&or_default(cluster), "/followers"))?;
-            match verbose {
-                _ if json::is_requested() => {
-                    json::print(&serde_json::json!({ "followers": followers, "behind": behind }));
-                }
-                true => behind.iter().for_each(|(name, behind)| {
-                    session.output.print(format!("{name:<24} {behind} behind"));
-                }),
-                false => session.output.print(followers.join(" ")),
-            }
+            let list = FollowerList { followers, behind };
+            printer.report(session.output, FollowerReport { list, is_verbose: *verbose })?;
         }
         SubclusterCommand::Override(PinOptions { cluster, node }) => {
             let body = OverrideRequest { node: node.clone() };
@@ -131,7 +136,7 @@ fn execute(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
             ));
         }
     }
-    Ok(())
+    Ok(Completion::Done)
 }
 
 pub fn unknown_subcluster(name: &str) -> Error {
@@ -168,16 +173,61 @@ fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Resul
     }
 }
 
-/// Prints all names on one line, with `!` before each subcluster in CONFLICT.
-fn print_names(session: &Session, heads: &[SubclusterHead]) {
-    if json::is_requested() {
-        let entry = |SubclusterHead { name, revision, conflict, error, .. }: &SubclusterHead| serde_json::json!({ "name": name, "revision": revision, "conflict": conflict, "problem": error });
-        return json::print(&heads.iter().map(entry).collect::<Vec<_>>());
+fn listed(heads: Vec<SubclusterHead>) -> Vec<ListedSubcluster> {
+    let entry = |head: SubclusterHead| ListedSubcluster {
+        name: head.name,
+        revision: head.revision,
+        conflict: head.conflict,
+        problem: head.error,
+    };
+    heads.into_iter().map(entry).collect()
+}
+
+impl CommandReport for Vec<ListedSubcluster> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
     }
-    let mark = |conflict| if conflict { "!" } else { "" };
-    let names: Vec<String> =
-        heads.iter().map(|head| format!("{}{}", mark(head.conflict), head.name)).collect();
-    session.output.print(names.join(" "));
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let mark = |conflict| if conflict { "!" } else { "" };
+        let names: Vec<String> =
+            self.iter().map(|head| format!("{}{}", mark(head.conflict), head.name)).collect();
+        output.print(names.join(" "));
+        Ok(())
+    }
+}
+
+impl CommandReport for LeaderName {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        output.print(&self.leader);
+        Ok(())
+    }
+}
+
+struct FollowerReport {
+    list: FollowerList,
+    is_verbose: bool,
+}
+
+impl CommandReport for FollowerReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.list)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        if self.is_verbose {
+            for (name, behind) in &self.list.behind {
+                output.print(format!("{name:<24} {behind} behind"));
+            }
+        } else {
+            output.print(self.list.followers.join(" "));
+        }
+        Ok(())
+    }
 }
 
 fn or_default(cluster: &Option<String>) -> String {

@@ -111,7 +111,7 @@ impl Submitter<'_> {
 
     /// Fails if local changes would prevent pulling the result. The draft must cover all checkouts.
     pub fn ensure_no_local_conflicts(
-        &self,
+        &mut self,
         working_copy: &WorkingCopy,
         draft: &DraftChange<'_>,
         verb: &str,
@@ -126,7 +126,11 @@ impl Submitter<'_> {
         if plan.conflicts.is_empty() {
             return Ok(());
         }
-        changes::print_conflicts(self.session.output, &plan.conflicts);
+        changes::print_conflicts(
+            self.session.output,
+            &plan.conflicts,
+            &mut self.submission.result.local,
+        );
         Err(Error::refused(
             format!(
                 "cannot {verb}: the result conflicts with local changes\nnote: nothing was committed"

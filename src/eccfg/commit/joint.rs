@@ -9,6 +9,7 @@ use git2::Oid;
 
 use super::push::{UnpushedCommit, revision_number, with_progress};
 use crate::Error;
+use crate::commit::next_step::ServerMessages;
 use crate::session::Session;
 
 fn update(half: UnpushedCommit<'_>) -> BootUpdate<'_> {
@@ -31,11 +32,12 @@ pub fn push_both(
     session: &Session,
     remote: &mut Remote,
     commits: [UnpushedCommit<'_>; 2],
+    messages: &mut ServerMessages,
 ) -> Result<[PushResult; 2], client::Error> {
     let updates = commits.map(update);
     let [own, global] = updates.map(|update| update.subcluster);
-    let send = |remote: &mut Remote| {
-        with_progress(session, |progress| {
+    let mut send = |remote: &mut Remote| {
+        with_progress(session, messages, |progress| {
             timed(format_args!("send to {own} and {global}"), || {
                 remote.push_joint(updates, progress)
             })
@@ -64,8 +66,11 @@ pub fn propose_both(
     remote: &mut Remote,
     name: &str,
     commits: [UnpushedCommit<'_>; 2],
+    messages: &mut ServerMessages,
 ) -> Result<(), client::Error> {
-    with_progress(session, |progress| remote.propose_joint(name, commits.map(update), progress))
+    with_progress(session, messages, |progress| {
+        remote.propose_joint(name, commits.map(update), progress)
+    })
 }
 
 fn is_outcome_unknown(error: &client::Error) -> bool {

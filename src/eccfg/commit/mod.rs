@@ -12,17 +12,21 @@ pub mod review;
 pub mod saved;
 pub mod schedule;
 pub mod signer;
+pub mod submission;
 pub mod undo;
 
-use ecconfigd_base::json;
+use ecconfigd_api::SubclusterRevision;
+use ecconfigd_api::output::CommitResult;
 use ecconfigd_client::Remote;
 use ecconfigd_worktree::{BOOT, Checkout, GLOBAL, TreeFiles, WorkingCopyLock};
 use git2::Oid;
 
-use self::next_step::print_next_steps;
 use crate::Error;
 use crate::cli::args::{CommitWaitOptions, SubmitOptions};
 use crate::commands::rollout::{offer_retry, wait_for_commit};
+use crate::commit::next_step::ServerMessages;
+use crate::commit::submission::CommitSubmission;
+use crate::completion::{Completion, CreatedProposal};
 use crate::output::Output;
 use crate::session::Session;
 
@@ -33,7 +37,11 @@ pub const RUNNING: &str = "running";
 pub struct Submitter<'a> {
     pub session: &'a Session,
     pub options: &'a SubmitOptions,
+    pub submission: &'a mut CommitSubmission,
     pub remote: Remote,
+    pub messages: ServerMessages,
+    /// Whether commits become proposals even if the server requires no approval.
+    pub proposes: bool,
     /// [`BOOT`] or [`RUNNING`].
     pub branch: &'a str,
     /// Released before each prompt, so that a user who walks away does not block updates.
@@ -50,15 +58,40 @@ pub struct PushedCommit<'a> {
     pub revision: Option<u64>,
 }
 
+/// What the server has made of a change.
+pub enum PushOutcome<'a> {
+    /// One commit for each repository that has changed.
+    Committed(Vec<PushedCommit<'a>>),
+    Proposed(CreatedProposal),
+}
+
+/// What a command has committed. The default is nothing.
+#[derive(Default)]
+pub struct NewRevisions {
+    /// The subcluster and number of each new revision.
+    pub revisions: Vec<(String, u64)>,
+    pub is_held_back: bool,
+}
+
 impl<'a> Submitter<'a> {
     pub fn new(
         session: &'a Session,
         options: &'a SubmitOptions,
         mut remote: Remote,
         lock: impl Into<Option<WorkingCopyLock>>,
+        submission: &'a mut CommitSubmission,
     ) -> Self {
         remote.push_options = options.deploy.push_options();
-        Self { session, options, remote, branch: BOOT, lock: lock.into() }
+        Self {
+            session,
+            options,
+            submission,
+            remote,
+            messages: ServerMessages::default(),
+            proposes: false,
+            branch: BOOT,
+            lock: lock.into(),
+        }
     }
 
     /// The lock on the working copy, which may have been updated during a prompt.
@@ -71,23 +104,26 @@ impl<'a> Submitter<'a> {
     }
 
     /// Unlocks the working copy, and prints the new revisions and how they will reach the nodes.
-    pub fn report(self, pushed: &[PushedCommit<'_>]) {
+    pub fn report(mut self, pushed: &[PushedCommit<'_>]) -> NewRevisions {
         if pushed.is_empty() {
             self.session.output.info("Nothing to commit");
         }
         for commit in pushed {
-            commit.print(self.session.output);
+            commit.print(self.session.output, &mut self.submission.result);
         }
-        print_next_steps(self.session);
+        self.messages.print_next_steps(self.session.output);
+        NewRevisions { revisions: revisions_of(pushed), is_held_back: self.messages.is_held_back }
     }
 }
 
 impl PushedCommit<'_> {
-    pub fn print(&self, output: Output) {
-        let Some(revision) = self.revision else { return print_commit(output, self.commit) };
+    pub fn print(&self, output: Output, result: &mut CommitResult) {
+        let Some(revision) = self.revision else {
+            return print_commit(output, self.commit, result);
+        };
         let of = if self.checkout.prefix.is_empty() { "" } else { " of global" };
         output.info(format_args!("Committed revision {revision}{of}."));
-        record_revision(&self.checkout.subcluster, revision);
+        record_revision(&self.checkout.subcluster, revision, result);
     }
 }
 
@@ -100,37 +136,41 @@ pub fn revisions_of(pushed: &[PushedCommit<'_>]) -> Vec<(String, u64)> {
 
 /// Ends a command that has committed these revisions: offers to retry a stop that holds them back, and implements
 /// `--wait`. The working copy must not be locked.
-///
-/// # Errors
-/// [`Error::HeldBack`] if the stop remains, and the errors of [`wait_for_commit`].
 pub fn finish(
     session: &Session,
     wait: &CommitWaitOptions,
-    revisions: &[(String, u64)],
-) -> Result<(), Error> {
-    if let Some((subcluster, _)) = revisions.first().filter(|_| session.is_held_back.get()) {
+    committed: &NewRevisions,
+) -> Result<Completion, Error> {
+    if committed.is_held_back
+        && let Some((subcluster, _)) = committed.revisions.first()
+    {
         // The commit has succeeded, so a failure here must not change the exit code.
         let is_retried = offer_retry(session, subcluster).unwrap_or_else(|error| {
             session.output.error(error.with_hints());
             false
         });
         if !is_retried {
-            return Err(Error::HeldBack);
+            return Ok(Completion::HeldBack);
         }
     }
-    wait_for_commit(session, wait, revisions)
+    wait_for_commit(session, wait, &committed.revisions)?;
+    Ok(Completion::Done)
 }
 
 /// Prints a new commit that has no revision number.
-pub fn print_commit(output: Output, commit: impl std::fmt::Display) {
+pub fn print_commit(output: Output, commit: impl std::fmt::Display, result: &mut CommitResult) {
     output.info(format_args!("Committed {commit:.12}."));
-    json::changed(true);
-    json::set("commit", commit.to_string());
+    result.local.changed.mark();
+    result.commit = Some(commit.to_string());
 }
 
 /// Records a new revision for `--format json`.
-pub fn record_revision(subcluster: &str, revision: u64) {
-    json::changed(true);
-    json::push("revisions", serde_json::json!({ "subcluster": subcluster, "revision": revision }));
-    json::set(if subcluster == GLOBAL { "global_revision" } else { "revision" }, revision);
+pub fn record_revision(subcluster: &str, revision: u64, result: &mut CommitResult) {
+    result.local.changed.mark();
+    result.revisions.push(SubclusterRevision { subcluster: subcluster.to_owned(), revision });
+    if subcluster == GLOBAL {
+        result.global_revision = Some(revision);
+    } else {
+        result.revision = Some(revision);
+    }
 }

@@ -3,16 +3,17 @@
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{PushResult, TransferProgress};
-use ecconfigd_worktree::{BOOT, Checkout, TreeFiles, revisions, write_tree};
+use ecconfigd_worktree::{BOOT, Checkout, SavedProposal, TreeFiles, revisions, write_tree};
 use git2::{ObjectType, Oid, Signature};
 
 use super::draft::{DraftChange, DraftPart};
 use super::joint::{propose_both, push_both};
 use super::retry::{Retries, find_applied};
-use super::saved::with_saved_copy;
-use super::{PushedCommit, Submitter, schedule};
+use super::{PushOutcome, PushedCommit, Submitter, schedule};
 use crate::Error;
-use crate::error::CreatedProposal;
+use crate::commit::next_step::ServerMessages;
+use crate::commit::signer::Signer;
+use crate::completion::CreatedProposal;
 use crate::output::diagnostics::print_server_messages;
 use crate::session::Session;
 
@@ -25,17 +26,19 @@ pub struct UnpushedCommit<'a> {
     pub commit: Oid,
 }
 
+/// What one attempt has achieved.
+enum Sent {
+    Committed(Vec<PushResult>),
+    Proposed(CreatedProposal),
+}
+
 impl Submitter<'_> {
-    /// Commits the draft and pushes it. If the branch has moved, applies its recipe again. Returns one commit for
-    /// each repository that has changed.
-    ///
-    /// # Errors
-    /// [`Error::Proposed`] if the change became a proposal, or an error from the recipe or the server.
+    /// Commits the draft and pushes it. If the branch has moved, applies its recipe again.
     pub fn push<'a>(
         &mut self,
         mut draft: DraftChange<'a>,
         message: &str,
-    ) -> Result<Vec<PushedCommit<'a>>, Error> {
+    ) -> Result<PushOutcome<'a>, Error> {
         self.lock()?;
         self.remote.push_options.extend(draft.recipe.undo.map(|undo| undo.push_option()));
         let checkouts = draft.recipe.checkouts.clone();
@@ -45,12 +48,15 @@ impl Submitter<'_> {
         loop {
             let mut commits = Vec::new();
             for &DraftPart { checkout, parent, ref after, .. } in &draft.parts {
-                let commit = create_commit(self.session, checkout, parent, after, message)?;
+                let signer = self.submission.signer.as_mut();
+                let commit = create_commit(self.session, checkout, parent, after, message, signer)?;
                 commits.push(UnpushedCommit { checkout, parent, commit });
             }
             let results = match self.send(&commits) {
                 Err(Error::Remote(client::Error::Stale { .. })) => None,
-                results => Some(results?),
+                Err(error) => return Err(error),
+                Ok(Sent::Committed(results)) => Some(results),
+                Ok(Sent::Proposed(proposal)) => return Ok(PushOutcome::Proposed(proposal)),
             };
             let attempt = draft.parts.into_iter().zip(commits).map(|(part, unpushed)| {
                 let DraftPart { checkout, before: base, .. } = part;
@@ -80,42 +86,43 @@ impl Submitter<'_> {
 
     /// Whether commits must stay off `boot`, even if they need no approval.
     pub fn must_propose(&self) -> bool {
-        self.session.proposes.get() || self.session.scheduled_at.get().is_some()
+        self.proposes || self.submission.scheduled_at.is_some()
     }
 
     fn accept<'a>(
         &self,
         mut pushed: Vec<PushedCommit<'a>>,
         results: &[PushResult],
-    ) -> Result<Vec<PushedCommit<'a>>, Error> {
+    ) -> Result<PushOutcome<'a>, Error> {
         if self.branch == BOOT {
             for (pushed, result) in pushed.iter_mut().zip(results) {
                 pushed.checkout.set_upstream(pushed.commit)?;
                 pushed.revision = result.revision;
             }
         }
-        Ok(pushed)
+        Ok(PushOutcome::Committed(pushed))
     }
 
     /// Pushes the commits together, as a proposal if they need approval.
-    fn send(&mut self, commits: &[UnpushedCommit<'_>]) -> Result<Vec<PushResult>, Error> {
+    fn send(&mut self, commits: &[UnpushedCommit<'_>]) -> Result<Sent, Error> {
         let session = self.session;
-        let Some(&first) = commits.first() else { return Ok(Vec::new()) };
+        let Some(&first) = commits.first() else { return Ok(Sent::Committed(Vec::new())) };
         let both = <[UnpushedCommit<'_>; 2]>::try_from(commits).ok();
         if both.is_some() {
             self.remote.check_joint_push_access(&first.checkout.subcluster)?;
         }
         if !self.must_propose() {
             let pushed = match both {
-                Some(both) => push_both(session, &mut self.remote, both).map(Vec::from),
+                Some(both) => {
+                    push_both(session, &mut self.remote, both, &mut self.messages).map(Vec::from)
+                }
                 None => self.push_one(self.branch, first).map(|result| vec![result]),
             };
             if !matches!(pushed, Err(client::Error::NeedsApproval(_))) {
-                return Ok(pushed?);
+                return Ok(Sent::Committed(pushed?));
             }
         }
-        let proposal = self.propose(commits)?;
-        Err(Error::Proposed { proposal, force_invalid: self.options.deploy.force_invalid.clone() })
+        Ok(Sent::Proposed(self.propose(commits)?))
     }
 
     fn push_one(
@@ -125,7 +132,7 @@ impl Submitter<'_> {
     ) -> Result<PushResult, client::Error> {
         let UnpushedCommit { checkout, parent, commit } = unpushed;
         let Checkout { subcluster, repository, .. } = checkout;
-        with_progress(self.session, |progress| {
+        with_progress(self.session, &mut self.messages, |progress| {
             timed(format_args!("send {commit} to {subcluster}"), || {
                 self.remote.push(subcluster, repository, branch, parent, commit, progress)
             })
@@ -143,26 +150,44 @@ impl Submitter<'_> {
             _ => commits[0].commit,
         };
         let name = format!("{id:.7}");
-        schedule::prepare(session, &mut self.remote);
-        with_saved_copy(session, &name, commits, || {
-            let sent = match commits.try_into() {
-                Ok(both) => propose_both(session, &mut self.remote, &name, both),
-                Err(_) => self.push_one(&format!("proposals/{name}"), commits[0]).map(drop),
-            };
-            match sent {
-                // Running the same command twice within a second produces the same commits.
-                Err(client::Error::Stale { .. }) => Ok(()),
-                result => result,
-            }
-        })?;
+        let scheduled_at = self.submission.scheduled_at;
+        schedule::prepare(&mut self.remote, scheduled_at);
+        self.send_proposal(&name, commits)?;
         let targets = Vec::from_iter(commits.iter().map(|part| part.checkout.subcluster.as_str()));
-        let approvals = schedule::approvals(session, &mut self.remote, (targets[0], &name))?;
+        let approvals =
+            schedule::approvals(session, &mut self.remote, targets[0], &name, scheduled_at)?;
         Ok(CreatedProposal {
             subcluster: targets.join(" and "),
             name,
             approvals,
             is_restorable: true,
+            force_invalid: self.options.deploy.force_invalid.clone(),
         })
+    }
+
+    /// Saves a copy of the proposal, and then sends it. Unless the server has certainly not stored it, the next
+    /// process that locks the working copy resets the proposed files. Every reload needs that lock.
+    fn send_proposal(&mut self, name: &str, commits: &[UnpushedCommit<'_>]) -> Result<(), Error> {
+        let working_copy = self.session.working_copy()?;
+        let halves: Vec<_> = commits.iter().map(|half| (half.checkout, half.commit)).collect();
+        let saved = SavedProposal::save(&working_copy, name, &halves)?;
+
+        let response = match commits.try_into() {
+            Ok(both) => {
+                propose_both(self.session, &mut self.remote, name, both, &mut self.messages)
+            }
+            Err(_) => self.push_one(&format!("proposals/{name}"), commits[0]).map(drop),
+        };
+        let sent = match response {
+            // Running the same command twice within a second produces the same commits.
+            Err(client::Error::Stale { .. }) => Ok(()),
+            other => other,
+        };
+        match &sent {
+            Err(error) if !error.is_outcome_unknown() => saved.discard(&working_copy.paths)?,
+            _ => self.submission.sent_proposal = Some(saved),
+        }
+        Ok(sent?)
     }
 }
 
@@ -192,6 +217,7 @@ pub(super) fn revision_number(
 /// Shows the progress of a push, and then the server's messages.
 pub(super) fn with_progress<T>(
     session: &Session,
+    messages: &mut ServerMessages,
     push: impl FnOnce(&mut dyn FnMut(TransferProgress<'_>)) -> Result<T, client::Error>,
 ) -> Result<T, client::Error> {
     let mut display = session.output.progress();
@@ -204,7 +230,7 @@ pub(super) fn with_progress<T>(
     };
     let pushed = push(progress);
     drop(display);
-    print_server_messages(session, &server_output, &pushed);
+    print_server_messages(session, &server_output, &pushed, messages);
     pushed
 }
 
@@ -214,13 +240,14 @@ fn create_commit(
     parent: Option<Oid>,
     files: &TreeFiles,
     message: &str,
+    signer: Option<&mut Signer>,
 ) -> Result<Oid, Error> {
     let repository = &checkout.repository;
     let tree = repository.find_tree(write_tree(repository, files)?)?;
     let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
     let author = signature(session.author())?;
     let parents: Vec<_> = parent.iter().collect();
-    let Some(signer) = &mut *session.signer.borrow_mut() else {
+    let Some(signer) = signer else {
         return Ok(repository.commit(None, &author, &author, message, &tree, &parents)?);
     };
     let commit = repository.commit_create_buffer(&author, &author, message, &tree, &parents)?;

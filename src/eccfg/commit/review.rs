@@ -1,7 +1,7 @@
 //! Shows a drafted change and what else would go out with it, and asks for the user's consent.
 
+use ecconfigd_api::output::CommitResult;
 use ecconfigd_api::{IncludedRevision, RolloutStatus};
-use ecconfigd_base::json;
 use ecconfigd_git::protocol::INCLUDE;
 use ecconfigd_validation::counted;
 use ecconfigd_worktree::{GLOBAL, WorkingCopy};
@@ -68,7 +68,7 @@ impl Submitter<'_> {
             self.show(draft, is_optional)?;
             self.validate(draft, request)?;
             if !(is_optional && session.output.is_quiet) {
-                waiting.print(session, &options.deploy);
+                waiting.print(session, &options.deploy, &mut self.submission.result);
             }
         }
         if options.dry_run {
@@ -89,21 +89,34 @@ impl Submitter<'_> {
     /// Shows the draft, and asks a question that `--yes` does not answer.
     pub fn offer(&mut self, draft: &DraftChange<'_>, question: &str) -> Result<bool, Error> {
         self.show(draft, false)?;
-        self.waiting_changes(draft)?.print(self.session, &self.options.deploy);
+        self.waiting_changes(draft)?.print(
+            self.session,
+            &self.options.deploy,
+            &mut self.submission.result,
+        );
         self.lock = None;
         Ok(self.session.output.confirm(question) == Some(true))
     }
 
-    fn show(&self, draft: &DraftChange<'_>, is_optional: bool) -> Result<(), Error> {
+    fn show(&mut self, draft: &DraftChange<'_>, is_optional: bool) -> Result<(), Error> {
         for part in &draft.parts {
             let changes =
                 FileChanges { checkout: part.checkout, before: &part.before, after: &part.after };
-            changes.preview(self.session, &part.checkout.subcluster, is_optional)?;
+            changes.preview(
+                self.session,
+                &part.checkout.subcluster,
+                is_optional,
+                &mut self.submission.result.local,
+            )?;
         }
         Ok(())
     }
 
-    fn validate(&self, draft: &DraftChange<'_>, request: &ReviewRequest<'_>) -> Result<(), Error> {
+    fn validate(
+        &mut self,
+        draft: &DraftChange<'_>,
+        request: &ReviewRequest<'_>,
+    ) -> Result<(), Error> {
         if request.validation == DraftValidation::Skip {
             return Ok(());
         }
@@ -116,7 +129,9 @@ impl Submitter<'_> {
         let comparison = Comparison::of_files(request.working_copy, differences)?;
         let is_enforced = request.validation == DraftValidation::Enforce
             && self.options.deploy.force_invalid.is_none();
-        validate_and_print(self.session, &comparison, is_enforced)
+        self.messages.shown_diagnostics +=
+            &validate_and_print(self.session, &comparison, is_enforced)?;
+        Ok(())
     }
 
     fn waiting_changes(&mut self, draft: &DraftChange<'_>) -> Result<WaitingChanges, Error> {
@@ -136,19 +151,19 @@ impl Submitter<'_> {
 }
 
 /// Prints the diagnostics of a change, and then its effective diff as a note, which keeps that out of the original's
-/// output. With `is_enforced`, errors end the command with [`Error::InvalidCommit`].
+/// output. With `is_enforced`, errors end the command with [`Error::InvalidCommit`]. Returns the diagnostics.
 pub fn validate_and_print(
     session: &Session,
     comparison: &Comparison<'_>,
     is_enforced: bool,
-) -> Result<(), Error> {
+) -> Result<String, Error> {
     let report = comparison.validate_change()?;
-    print_diagnostics(session, comparison, &report);
+    let shown = print_diagnostics(session, comparison, &report);
     if is_enforced && report.has_errors() {
         return Err(Error::InvalidCommit);
     }
     if session.output.is_quiet {
-        return Ok(());
+        return Ok(shown);
     }
     match comparison.effective_diff(&[], None).map(|diff| diff.summary()) {
         Ok(lines) if lines.is_empty() => {}
@@ -157,7 +172,7 @@ pub fn validate_and_print(
             .note(format_args!("effective changes include:\n  {}", lines.join("\n  "))),
         Err(error) => tracing::debug!("cannot compute the effective changes: {error}"),
     }
-    Ok(())
+    Ok(shown)
 }
 
 impl WaitingChanges {
@@ -180,15 +195,15 @@ impl WaitingChanges {
         self.newest.is_some() && !self.revisions.is_empty()
     }
 
-    pub fn print(&self, session: &Session, options: &DeployOptions) {
+    pub fn print(&self, session: &Session, options: &DeployOptions, result: &mut CommitResult) {
         if self.is_frozen && !options.now {
             session.output.note("rollouts are frozen, which holds back a change without --now");
         }
         if self.revisions.is_empty() {
             return;
         }
-        json::set("includes", &self.revisions);
-        json::set("newest_waiting", &self.newest);
+        result.includes.clone_from(&self.revisions);
+        result.newest_waiting = Some(self.newest.clone());
         session.output.print("Earlier changes that would go out with this one:");
         for included in &self.revisions {
             session.output.print(format_args!("    {}", included_line(included, "")));

@@ -1,39 +1,17 @@
 //! Takes proposed changes out of the working copy, so that the mail server cannot load them before they are approved.
 
 use ecconfigd_agent::expire_scan;
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
-use ecconfigd_client as client;
 use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock};
 
-use super::push::UnpushedCommit;
 use crate::Error;
+use crate::host::CommandHost;
 use crate::session::Session;
 
 const MAX_LISTED: usize = 10;
 
-/// Saves a copy of the proposal `name`, and calls `push` to send it. Unless the server has certainly not stored it,
-/// the next process that locks the working copy resets the proposed files. Every reload needs that lock.
-///
-/// # Errors
-/// The error from `push`, or [`Error::Worktree`] if the copy cannot be saved. Nothing is sent in that case.
-pub fn with_saved_copy<T>(
-    session: &Session,
-    name: &str,
-    commits: &[UnpushedCommit<'_>],
-    push: impl FnOnce() -> Result<T, client::Error>,
-) -> Result<T, Error> {
-    let working_copy = session.working_copy()?;
-    let commits: Vec<_> = commits.iter().map(|half| (half.checkout, half.commit)).collect();
-    let saved = SavedProposal::save(&working_copy, name, &commits)?;
-    let pushed = push();
-    match &pushed {
-        Err(error) if !error.is_outcome_unknown() => saved.discard(&working_copy.paths)?,
-        _ => session.saved_proposals.borrow_mut().push(saved),
-    }
-    Ok(pushed?)
-}
-
-/// Resets the files of all proposals that are still in the working copy, and reports those of other processes.
+/// Resets the files of all proposals that are still in the working copy, and reports all but `own_proposal`.
 ///
 /// # Errors
 /// [`Error::Worktree`] if a file cannot be reset.
@@ -41,26 +19,32 @@ pub fn reset_proposed(
     session: &Session,
     lock: &WorkingCopyLock,
     working_copy: &WorkingCopy,
+    own_proposal: Option<&str>,
 ) -> Result<(), Error> {
     for saved in working_copy.editor(lock).reset_proposed()? {
         expire_scan(working_copy);
-        if !session.saved_proposals.borrow().iter().any(|own| own.name == saved.name) {
+        if own_proposal != Some(saved.name.as_str()) {
             report(session, working_copy, &saved, false)?;
         }
     }
     Ok(())
 }
 
-/// Resets the files of the proposals that this command has sent, and reports the result. `is_confirmed` is whether the
-/// server has confirmed the proposals. The working copy must not be locked.
-pub fn finish(session: &Session, is_confirmed: bool) {
-    if session.saved_proposals.borrow().is_empty() {
-        return;
-    }
-    let finished = session.lock_working_copy().and_then(|(_lock, working_copy)| {
-        let mut all = session.saved_proposals.take().into_iter();
-        all.try_for_each(|saved| report(session, &working_copy, &saved, is_confirmed))
-    });
+/// Resets the files of the proposal that this command has sent, and reports the result. `is_confirmed` is whether the
+/// server has confirmed it. The working copy must not be locked.
+pub fn finish(
+    session: &Session,
+    saved: &SavedProposal,
+    is_confirmed: bool,
+    result: &mut FilesResult,
+) {
+    let mut host = CommandHost::new(session, result);
+    host.own_proposal = Some(&saved.name);
+    // Taking the lock resets the files.
+    let finished = match ecconfigd_agent::lock::acquire(host.agent()) {
+        Ok((_lock, working_copy)) => report(session, &working_copy, saved, is_confirmed),
+        Err(error) => Err(error.into()),
+    };
     if let Err(error) = finished {
         session.output.error(format_args!(
             "cannot remove the proposed changes from the working copy\n  {error}\n\

@@ -1,7 +1,6 @@
 //! `--at`: sends a commit as a proposal that the server deploys at a set time.
 
 use ecconfigd_api::ProposalStatus;
-use ecconfigd_base::json;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
@@ -9,13 +8,13 @@ use ecconfigd_git::protocol::AT;
 
 use crate::Error;
 use crate::cli::time::due_time;
+use crate::completion::CreatedProposal;
 use crate::connection::best_effort::try_proposal;
-use crate::error::CreatedProposal;
 use crate::session::Session;
 
 /// With `--at`, adds the push option for the next proposal.
-pub fn prepare(session: &Session, remote: &mut Remote) {
-    if let Some(at) = session.scheduled_at.get() {
+pub fn prepare(remote: &mut Remote, scheduled_at: Option<i64>) {
+    if let Some(at) = scheduled_at {
         remote.push_options.push(format!("{AT}={}", format_utc("%FT%TZ", at)));
     }
 }
@@ -27,10 +26,12 @@ pub fn prepare(session: &Session, remote: &mut Remote) {
 pub fn approvals(
     session: &Session,
     remote: &mut Remote,
-    (subcluster, name): (&str, &str),
+    subcluster: &str,
+    name: &str,
+    scheduled_at: Option<i64>,
 ) -> Result<Option<(usize, usize)>, Error> {
     let count = |status: ProposalStatus| (status.approved_by.len(), status.required);
-    let Some(at) = session.scheduled_at.get() else {
+    let Some(at) = scheduled_at else {
         return Ok(try_proposal(session, subcluster, name).map(count));
     };
     let path = format!("/subclusters/{}/proposals/{name}", percent_encode(subcluster));
@@ -52,21 +53,12 @@ pub fn approvals(
     }
 }
 
-/// Reports the proposal of a command with `--at`. It is a success, unless it still needs approval.
-pub fn report(session: &Session, result: Result<(), Error>) -> Result<(), Error> {
-    let Some(at) = session.scheduled_at.get() else { return result };
-    let Err(Error::Proposed { proposal, .. }) = &result else { return result };
-    let CreatedProposal { subcluster, name, approvals, .. } = proposal;
-    json::changed(true);
-    json::push("scheduled", serde_json::json!({ "name": name, "at": at }));
+/// Reports the proposal of a command with `--at`.
+pub fn report(session: &Session, proposal: &CreatedProposal, at: i64) {
+    let CreatedProposal { subcluster, name, .. } = proposal;
     session.output.info(format_args!(
         "Scheduled change {name} to {subcluster} for {}.\n\
          To cancel it, run `eccfg changes cancel {name}`.",
         due_time(at)
     ));
-    if approvals.is_none_or(|(given, required)| given >= required) {
-        return Ok(());
-    }
-    session.output.warn("the change will be cancelled unless it is approved before that time");
-    result
 }

@@ -4,6 +4,8 @@ pub mod best_effort;
 mod failover;
 pub mod trust;
 
+use std::cell::Cell;
+
 use ecconfigd_agent::NodeIdentity;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::time::timed;
@@ -13,7 +15,6 @@ use ecconfigd_client::{
     ConnectOptions, ConnectionError, Credentials, PasswordSource, Remote, SubclusterHead,
 };
 use ecconfigd_momentum::Address;
-use ecconfigd_tls::NodePrivateKey;
 use ecconfigd_worktree::{BOOT, Checkout, WorkingCopy};
 use rustls::ClientConfig;
 
@@ -21,8 +22,27 @@ use self::failover::Learned;
 use crate::Error;
 use crate::login::password::load_service_credentials;
 use crate::login::{LoginAs, api_token};
+use crate::output::Output;
 use crate::session::Session;
 use crate::user::{BOOTSTRAP_HINT, LOGIN_HINT, is_node};
+
+/// Warns once per outage, because `eccfg watch` looks for a healthy server repeatedly.
+#[derive(Default)]
+pub struct ImpairmentWarning {
+    is_printed: Cell<bool>,
+}
+
+impl ImpairmentWarning {
+    fn print(&self, output: Output, server: &Address, reason: &str) {
+        if !self.is_printed.replace(true) {
+            output.warn(format!("no healthy server is reachable; trying {server}\n{reason}"));
+        }
+    }
+
+    fn reset(&self) {
+        self.is_printed.set(false);
+    }
+}
 
 impl Session {
     /// Connects to a server that can serve the subcluster of this checkout.
@@ -124,7 +144,7 @@ impl Session {
 
             match run_request(self, &mut remote, &mut request) {
                 Ok(result) => {
-                    self.has_reported_impairment.set(false);
+                    self.impairment_warning.reset();
                     return Ok((remote, result));
                 }
                 Err(error) if !error.is_server_specific() => return Err(error),
@@ -143,11 +163,7 @@ impl Session {
             return Err(combined(failures));
         }
         for (server, reason) in impaired {
-            let warning = format!("no healthy server is reachable; trying {server}\n{reason}");
-            // `eccfg watch` looks for a healthy server repeatedly.
-            if !self.has_reported_impairment.replace(true) {
-                self.output.warn(warning);
-            }
+            self.impairment_warning.print(self.output, &server, &reason);
             let attempt = self.connect_to(&[server], login).and_then(|mut remote| {
                 let result = run_request(self, &mut remote, &mut request)?;
                 Ok((remote, result))
@@ -176,15 +192,10 @@ impl Session {
             PasswordSource::NodeKey => NodeIdentity::load(&self.layout)?.map(|own| own.key),
             _ => None,
         };
-        if let Some(key) = self.presented_key.get().or(own.as_ref()) {
+        if let Some(key) = self.presented_key.as_ref().or(own.as_ref()) {
             key.configure_client(&mut tls).map_err(|error| Error::refused(error, []))?;
         }
         Ok(tls)
-    }
-
-    /// Presents this key on all later connections, regardless of who logs in.
-    pub fn present_key(&self, key: NodePrivateKey) {
-        let _ = self.presented_key.set(key);
     }
 }
 

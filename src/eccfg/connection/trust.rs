@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use ecconfigd_base::json;
+use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client as client;
 use ecconfigd_client::trust::{FINGERPRINT_COMMAND, KnownMembers, ServerVerification, TrustStore};
@@ -28,6 +28,7 @@ pub fn trust_server(
     server: &Address,
     options: &VerificationOptions,
     files: CallerFiles,
+    changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
     let mut trust = TrustStore::load(&session.layout)?;
     let machine = session.user.as_ref().map_or(&session.layout, |user| &user.machine);
@@ -70,7 +71,7 @@ pub fn trust_server(
         members.save(&session.layout)?;
     }
     trust.save(&session.layout)?;
-    json::changed(trust != before);
+    changed.mark_if(trust != before);
     Ok(())
 }
 

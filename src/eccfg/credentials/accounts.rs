@@ -1,11 +1,12 @@
 //! Lists, creates, changes and removes accounts.
 
 use ecconfigd_accounts::{self as accounts, Role, check_name, check_new_name, read_new_password};
+use ecconfigd_api::output::{AccountResult, ChangedAccount};
 use ecconfigd_api::{
     AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest, PasswordResetRequest,
 };
-use ecconfigd_base::json;
 use ecconfigd_base::time::format_utc;
+use serde::Serialize;
 
 use super::{
     CredentialService, clean, confirm_revocation, print_aftermath, print_facts, print_table,
@@ -14,6 +15,7 @@ use super::{
 use crate::Error;
 use crate::cli::args::{AccountCommand, NewAccountOptions, PasswordOptions, RevocationOptions};
 use crate::output::Output;
+use crate::output::printer::{CommandReport, Printer};
 
 impl AccountCommand {
     /// Runs the command and prints its result.
@@ -24,10 +26,11 @@ impl AccountCommand {
         self,
         service: &mut S,
         is_quiet: bool,
+        printer: &mut Printer,
     ) -> Result<(), S::Error> {
         let output = Output::new(is_quiet);
-        match self {
-            Self::List => list(service, output),
+        let result = match self {
+            Self::List => return Ok(printer.report(output, service.accounts()?)?),
             Self::Add(options) => add(service, output, options),
             Self::Role { name, role, subclusters, all_subclusters } => {
                 let request =
@@ -36,43 +39,48 @@ impl AccountCommand {
             }
             Self::Password(options) => set_password(service, output, options),
             Self::Remove { name, options } => remove(service, output, &name, options),
-        }
+        };
+        printer.set_result(result?);
+        Ok(())
     }
 }
 
-fn list<S: CredentialService>(service: &mut S, output: Output) -> Result<(), S::Error> {
-    let accounts = service.accounts()?;
-    let row = |account: &AccountStatus| {
-        vec![
-            account.name.clone(),
-            account.describe_role(),
-            account
-                .last_login
-                .map_or("never".into(), |time| format_utc("%F %R", time.cast_signed())),
-            account.last_login_from.map_or("-".into(), |address| address.to_string()),
-        ]
-    };
-    let heading = ["NAME", "ROLE", "LAST LOGIN (UTC)", "FROM"];
-    print_table(output, &accounts, &heading, row, "There are no accounts.");
-    let administrators =
-        accounts.iter().filter(|account| account.role == Role::Administrator.as_str());
-    for account in administrators
-        .filter(|account| !account.password_known_to.is_empty() && !json::is_requested())
-    {
-        output.note(format_args!(
-            "{} may know the password of {}, so they count as one person for approvals",
-            clean(&account.password_known_to.join(" and ")),
-            clean(&account.name),
-        ));
+impl CommandReport for Vec<AccountStatus> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
     }
-    Ok(())
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let row = |account: &AccountStatus| {
+            vec![
+                account.name.clone(),
+                account.describe_role(),
+                account
+                    .last_login
+                    .map_or("never".into(), |time| format_utc("%F %R", time.cast_signed())),
+                account.last_login_from.map_or("-".into(), |address| address.to_string()),
+            ]
+        };
+        let heading = ["NAME", "ROLE", "LAST LOGIN (UTC)", "FROM"];
+        print_table(output, self, &heading, row, "There are no accounts.");
+        let administrators =
+            self.iter().filter(|account| account.role == Role::Administrator.as_str());
+        for account in administrators.filter(|account| !account.password_known_to.is_empty()) {
+            output.note(format_args!(
+                "{} may know the password of {}, so they count as one person for approvals",
+                clean(&account.password_known_to.join(" and ")),
+                clean(&account.name),
+            ));
+        }
+        Ok(())
+    }
 }
 
 fn add<S: CredentialService>(
     service: &mut S,
     output: Output,
     options: NewAccountOptions,
-) -> Result<(), S::Error> {
+) -> Result<AccountResult, S::Error> {
     let name = &options.name;
     check_new_name(name).map_err(usage)?;
     // Nobody should type a password for nothing.
@@ -81,7 +89,7 @@ fn add<S: CredentialService>(
     {
         check_existing(existing, &options)?;
         output.info(format_args!("Account {name} already exists."));
-        return Ok(());
+        return Ok(AccountResult::default());
     }
     let request = NewAccountRequest {
         name: name.clone(),
@@ -91,7 +99,6 @@ fn add<S: CredentialService>(
         no_password: options.no_password,
     };
     let update = service.create_account(request, options.force)?;
-    record(&update);
     output.info(format_args!(
         "Created account {name} with the role {}.",
         clean(&update.describe_role())
@@ -104,7 +111,7 @@ fn add<S: CredentialService>(
         output
             .info(format_args!("To let it commit, run `eccfg account role {name} administrator`."));
     }
-    Ok(())
+    Ok(result_of(&update))
 }
 
 /// Accepts an existing account only with `--if-missing`, and only if it has the requested rights.
@@ -137,10 +144,9 @@ fn set_role<S: CredentialService>(
     output: Output,
     name: &str,
     request: AccountRoleRequest,
-) -> Result<(), S::Error> {
+) -> Result<AccountResult, S::Error> {
     check_name(name).map_err(usage)?;
     let update = service.set_role(name, request)?;
-    record(&update);
     let role = clean(&update.describe_role());
     match &update.previous_role {
         _ if !update.changed => {
@@ -158,14 +164,14 @@ fn set_role<S: CredentialService>(
         _ => output.info(format_args!("Account {name} is now {role}.")),
     }
     warn_about_missed(output, &update);
-    Ok(())
+    Ok(AccountResult { missed: Some(update.missed.clone()), ..result_of(&update) })
 }
 
 fn set_password<S: CredentialService>(
     service: &mut S,
     output: Output,
     options: PasswordOptions,
-) -> Result<(), S::Error> {
+) -> Result<AccountResult, S::Error> {
     let PasswordOptions { name, role, force } = options;
     check_name(&name).map_err(usage)?;
     let request = PasswordResetRequest {
@@ -173,18 +179,16 @@ fn set_password<S: CredentialService>(
         role: role.map(|role| role.to_string()),
     };
     let update = service.set_password(&name, request, force)?;
-    record(&update);
     let role = role.map(|role| format!(" and its role to {role}")).unwrap_or_default();
     output.info(format_args!("Set the password of account {name}{role}."));
-    let impact = update.impact.unwrap_or_default();
-    json::set("impact", &impact);
+    let impact = update.impact.clone().unwrap_or_default();
     print_facts(output, &[impact.ended(), impact.remaining()].concat());
     if !impact.nodes.is_empty() || !impact.accounts.is_empty() {
         output.info(
             "If the old password was stolen, remove the nodes and accounts that you do not know.",
         );
     }
-    Ok(())
+    Ok(AccountResult { impact: Some(impact), ..result_of(&update) })
 }
 
 fn remove<S: CredentialService>(
@@ -192,7 +196,7 @@ fn remove<S: CredentialService>(
     output: Output,
     name: &str,
     options: RevocationOptions,
-) -> Result<(), S::Error> {
+) -> Result<AccountResult, S::Error> {
     check_name(name).map_err(usage)?;
     confirm_revocation(
         output,
@@ -201,14 +205,18 @@ fn remove<S: CredentialService>(
         options,
     )?;
     let update = service.remove_account(name, options.revoke_nodes)?;
-    record(&update);
     match update.previous_role {
         Some(_) => output.info(format_args!("Removed account {name}.")),
         None => output.info(format_args!("Account {name} was already removed.")),
     }
     warn_about_missed(output, &update);
-    print_aftermath(output, &update.impact.unwrap_or_default(), options);
-    Ok(())
+    let impact = update.impact.clone().unwrap_or_default();
+    print_aftermath(output, &impact, options);
+    Ok(AccountResult {
+        impact: Some(impact),
+        missed: Some(update.missed.clone()),
+        ..result_of(&update)
+    })
 }
 
 fn warn_about_missed(output: Output, update: &AccountUpdate) {
@@ -220,13 +228,14 @@ fn warn_about_missed(output: Output, update: &AccountUpdate) {
     }
 }
 
-/// Adds the result to the JSON document.
-fn record(update: &AccountUpdate) {
-    json::changed(update.changed);
-    json::set("name", &update.name);
-    json::set("role", &update.role);
-    json::set("previous_role", &update.previous_role);
-    json::set("subclusters", &update.subclusters);
+fn result_of(update: &AccountUpdate) -> AccountResult {
+    let account = ChangedAccount {
+        name: update.name.clone(),
+        role: update.role.clone(),
+        previous_role: update.previous_role.clone(),
+        subclusters: update.subclusters.clone(),
+    };
+    AccountResult { changed: update.changed, account: Some(account), impact: None, missed: None }
 }
 
 fn usage(error: accounts::Error) -> Error {

@@ -9,12 +9,12 @@ use std::{env, fs, process};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
-use ecconfigd_base::json;
 use nix::unistd::geteuid;
 
 use crate::Error;
 use crate::login::api_token::given_token;
 use crate::login::password::is_account_given;
+use crate::output::printer::Printer;
 use crate::session::Session;
 
 /// Replaces this process with `ecconfigd` if the command manages credentials, the caller owns a server's files, and has
@@ -22,7 +22,11 @@ use crate::session::Session;
 ///
 /// # Errors
 /// If `ecconfigd` cannot be executed.
-pub fn run_on_host_if_root(session: &Session, matches: &ArgMatches) -> Result<(), Error> {
+pub fn run_on_host_if_root(
+    session: &Session,
+    matches: &ArgMatches,
+    printer: &mut Printer,
+) -> Result<(), Error> {
     let Some((name, group)) = matches.subcommand() else { return Ok(()) };
     let host_name = match name {
         "account" => "users",
@@ -49,7 +53,7 @@ pub fn run_on_host_if_root(session: &Session, matches: &ArgMatches) -> Result<()
     command
         .args([host_name, action])
         .args(definition.into_iter().flat_map(|own| arguments(own, given)));
-    json::cancel().map_err(Error::file("standard output".as_ref()))?;
+    printer.cancel().map_err(Error::file("standard output".as_ref()))?;
     Err(Error::file(&program)(command.exec()))
 }
 

@@ -11,7 +11,6 @@ use ecconfigd_api::{
     JoinTokenRequest, JoinTokenStatus, NewAccountRequest, PasswordResetRequest, RevocationImpact,
     TokenRequest, TokenRevocation, TokenStatus,
 };
-use ecconfigd_base::json;
 use ecconfigd_client::sanitize;
 
 pub use self::host_command::run_on_host_if_root;
@@ -127,7 +126,6 @@ fn confirm_revocation(
 
 /// Reports what a revocation has left to do.
 fn print_aftermath(output: Output, impact: &RevocationImpact, options: RevocationOptions) {
-    json::set("impact", impact);
     let nodes = clean(&impact.node_names());
     if !impact.nodes.is_empty() && options.revoke_nodes {
         output.info(format_args!(
@@ -157,7 +155,6 @@ fn print_facts(output: Output, facts: &[(&str, String)]) {
 
 /// Fails if a member has not confirmed that `what` has happened, such as `token ci was revoked`.
 fn require_confirmed(what: &str, missed: &[String]) -> Result<(), Error> {
-    json::set("missed", missed);
     if missed.is_empty() {
         return Ok(());
     }
@@ -171,16 +168,13 @@ fn require_confirmed(what: &str, missed: &[String]) -> Result<(), Error> {
     ))
 }
 
-fn print_table<T: serde::Serialize>(
+fn print_table<T>(
     output: Output,
     items: &[T],
     heading: &[&str],
     row: impl Fn(&T) -> Vec<String>,
     if_empty: &str,
 ) {
-    if json::is_requested() {
-        return json::print(&items);
-    }
     if items.is_empty() {
         return output.info(if_empty);
     }

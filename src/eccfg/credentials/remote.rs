@@ -15,6 +15,7 @@ use crate::cli::args::{
     AccountCommand, NewAccountOptions, PasswordOptions, TokenCreateOptions, TokensCommand,
 };
 use crate::login::LoginAs;
+use crate::output::printer::Printer;
 use crate::session::Session;
 
 /// A server, and the account that is logged in to it.
@@ -23,7 +24,11 @@ struct RemoteService<'a> {
     account: &'a str,
 }
 
-pub fn run_account_command(session: &Session, command: AccountCommand) -> Result<(), Error> {
+pub fn run_account_command(
+    session: &Session,
+    command: AccountCommand,
+    printer: &mut Printer,
+) -> Result<(), Error> {
     let login = match &command {
         AccountCommand::List => LoginAs::Caller,
         AccountCommand::Add(NewAccountOptions { force: true, .. })
@@ -35,16 +40,20 @@ pub fn run_account_command(session: &Session, command: AccountCommand) -> Result
         }
         _ => LoginAs::Password,
     };
-    command.run(&mut RemoteService::connect(session, login)?, session.output.is_quiet)
+    command.run(&mut RemoteService::connect(session, login)?, session.output.is_quiet, printer)
 }
 
-pub fn run_token_command(session: &Session, command: TokensCommand) -> Result<(), Error> {
+pub fn run_token_command(
+    session: &Session,
+    command: TokensCommand,
+    printer: &mut Printer,
+) -> Result<(), Error> {
     let login = match &command {
         TokensCommand::Create(TokenCreateOptions { node: None, .. })
         | TokensCommand::Revoke { node: None, .. } => LoginAs::Password,
         _ => LoginAs::Caller,
     };
-    command.run(&mut RemoteService::connect(session, login)?, session.output.is_quiet)
+    command.run(&mut RemoteService::connect(session, login)?, session.output.is_quiet, printer)
 }
 
 impl<'a> RemoteService<'a> {

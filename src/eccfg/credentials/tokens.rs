@@ -1,11 +1,12 @@
 //! Creates, lists and revokes API tokens, and the join tokens of new nodes.
 
+use ecconfigd_api::output::{NewJoinTokenResult, NewTokenResult, RevokedTokenResult};
 use ecconfigd_api::{
     CreatedToken, JoinTokenRequest, JoinTokenStatus, TokenRequest, TokenRevocation, TokenStatus,
 };
-use ecconfigd_base::json;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_momentum::masking::mask;
+use serde::Serialize;
 
 use super::{
     CredentialService, ServerIdentity, clean, confirm_revocation, print_aftermath, print_table,
@@ -14,6 +15,7 @@ use super::{
 use crate::Error;
 use crate::cli::args::{RevocationOptions, TokenCreateOptions, TokensCommand};
 use crate::output::Output;
+use crate::output::printer::{CommandReport, Printer};
 
 impl TokensCommand {
     /// Runs the command and prints its result.
@@ -24,30 +26,34 @@ impl TokensCommand {
         self,
         service: &mut S,
         is_quiet: bool,
+        printer: &mut Printer,
     ) -> Result<(), S::Error> {
         let output = Output::new(is_quiet);
         match self {
             Self::Create(options) => match options.node.clone() {
-                Some(node) => create_for_node(service, output, node, options),
-                None => create(service, output, options),
+                Some(node) => printer.report(output, create_for_node(service, node, options)?)?,
+                None => printer.report(output, create(service, options)?)?,
             },
-            Self::List { nodes: false } => list(service, output),
-            Self::List { nodes: true } => {
-                service.join_tokens().map(|tokens| print_join_tokens(output, &tokens))
+            Self::List { nodes: false } => {
+                printer.report(output, TokenReport { tokens: service.tokens()?, service })?
             }
-            Self::Revoke { node: Some(node), .. } => revoke_for_node(service, output, &node),
+            Self::List { nodes: true } => printer.report(output, service.join_tokens()?)?,
+            Self::Revoke { node: Some(node), .. } => {
+                printer.record(|result| revoke_for_node(service, output, &node, result))?
+            }
             Self::Revoke { name, options, .. } => {
-                revoke(service, output, &name.unwrap_or_default(), options)
+                let name = name.unwrap_or_default();
+                printer.record(|result| revoke(service, output, &name, options, result))?;
             }
         }
+        Ok(())
     }
 }
 
 fn create<S: CredentialService>(
     service: &mut S,
-    output: Output,
     options: TokenCreateOptions,
-) -> Result<(), S::Error> {
+) -> Result<NewTokenReport, S::Error> {
     let ServerIdentity { address, fingerprint, key } = service.server()?;
     let fingerprint = key.unwrap_or(fingerprint);
     let created = service.create_token(TokenRequest {
@@ -59,40 +65,54 @@ fn create<S: CredentialService>(
         subclusters: options.subclusters,
         expires_in: options.expires,
     })?;
-    if json::is_requested() {
-        print_change(&created, [("server", address), ("fingerprint", fingerprint)]);
-        return Ok(());
+    let short_name = name_for(service, &created.status);
+    let result = NewTokenResult { changed: true, created, server: address, fingerprint };
+    Ok(NewTokenReport { result, short_name })
+}
+
+/// New tokens are reports, whose text is not printed with JSON: it would go to standard error, which scripts log.
+struct NewTokenReport {
+    result: NewTokenResult,
+    short_name: String,
+}
+
+impl CommandReport for NewTokenReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.result)
     }
-    let CreatedToken { token, status } = &created;
-    output.print(clean(token));
-    let mut rights = match status.subclusters.len() {
-        0 => format!("{} of all subclusters", status.role),
-        _ => format!("{} of {}", status.role, status.subclusters.join(", ")),
-    };
-    rights.extend(status.permissions.iter().map(|permission| format!(", {permission}")));
-    let text = format!(
-        "Created token {} for {} ({}), valid until {} UTC.\n\
-         It cannot be shown again. To use it, set these variables for eccfg:\n    \
-         ECCFG_SERVER={address}\n    \
-         ECCFG_FINGERPRINT={fingerprint}\n    \
-         ECCFG_TOKEN=(the token; store it as a secret)\n\
-         git accepts it as the password. To revoke it, run `eccfg token revoke {}`.",
-        clean(&status.name),
-        clean(&status.account),
-        clean(&rights),
-        format_utc("%F %R", status.expires),
-        clean(&name_for(service, status)),
-    );
-    explain(output, &text);
-    Ok(())
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let NewTokenResult { created, server: address, fingerprint, .. } = &self.result;
+        let CreatedToken { token, status } = created;
+        output.print(clean(token));
+        let mut rights = match status.subclusters.len() {
+            0 => format!("{} of all subclusters", status.role),
+            _ => format!("{} of {}", status.role, status.subclusters.join(", ")),
+        };
+        rights.extend(status.permissions.iter().map(|permission| format!(", {permission}")));
+        let text = format!(
+            "Created token {} for {} ({}), valid until {} UTC.\n\
+             It cannot be shown again. To use it, set these variables for eccfg:\n    \
+             ECCFG_SERVER={address}\n    \
+             ECCFG_FINGERPRINT={fingerprint}\n    \
+             ECCFG_TOKEN=(the token; store it as a secret)\n\
+             git accepts it as the password. To revoke it, run `eccfg token revoke {}`.",
+            clean(&status.name),
+            clean(&status.account),
+            clean(&rights),
+            format_utc("%F %R", status.expires),
+            clean(&self.short_name),
+        );
+        explain(output, &text);
+        Ok(())
+    }
 }
 
 fn create_for_node<S: CredentialService>(
     service: &mut S,
-    output: Output,
     node: String,
     mut options: TokenCreateOptions,
-) -> Result<(), S::Error> {
+) -> Result<NewJoinTokenResult, S::Error> {
     if options.subclusters.len() > 1 {
         return Err(
             Error::usage("a node joins only one subcluster", ["pass `--subcluster` once"]).into()
@@ -105,18 +125,20 @@ fn create_for_node<S: CredentialService>(
     };
     let created = service.create_join_token(request)?;
     let ServerIdentity { address, fingerprint, .. } = service.server()?;
-    // Scripts log standard error, so the token must appear only in the document.
-    if json::is_requested() {
-        let command = created.bootstrap_command(&address, &fingerprint);
-        print_change(
-            &created,
-            [("server", address), ("fingerprint", fingerprint), ("command", command)],
-        );
-        return Ok(());
+    let command = created.bootstrap_command(&address, &fingerprint);
+    Ok(NewJoinTokenResult { changed: true, created, server: address, fingerprint, command })
+}
+
+impl CommandReport for NewJoinTokenResult {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
     }
-    output.print(clean(&created.token));
-    explain(output, &created.instructions(&address, &fingerprint));
-    Ok(())
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        output.print(clean(&self.created.token));
+        explain(output, &self.created.instructions(&self.server, &self.fingerprint));
+        Ok(())
+    }
 }
 
 /// Prints instructions on standard error, so that a script can capture the token alone.
@@ -126,47 +148,64 @@ fn explain(output: Output, text: &str) {
     }
 }
 
-fn print_change<const N: usize>(response: &impl serde::Serialize, fields: [(&str, String); N]) {
-    let mut document = serde_json::json!(response);
-    document["changed"] = true.into();
-    fields.into_iter().for_each(|(name, value)| document[name] = value.into());
-    json::print(&document);
+struct TokenReport<'a, S> {
+    tokens: Vec<TokenStatus>,
+    service: &'a mut S,
 }
 
-fn list<S: CredentialService>(service: &mut S, output: Output) -> Result<(), S::Error> {
-    let tokens = service.tokens()?;
-    let row = |token: &TokenStatus| {
-        vec![
-            name_for(service, token),
-            token.role.clone(),
-            if token.subclusters.is_empty() { "(all)".into() } else { token.subclusters.join(",") },
-            if token.valid { format_utc("%F", token.expires) } else { "ended".into() },
-            token.last_used.map_or("never".into(), |time| format_utc("%F %R", time)),
-        ]
-    };
-    let heading = ["NAME", "ROLE", "SUBCLUSTERS", "EXPIRES", "LAST USED (UTC)"];
-    print_table(output, &tokens, &heading, row, "There are no API tokens.");
-    if json::is_requested() {
-        return Ok(());
+impl<S: CredentialService> CommandReport for TokenReport<'_, S> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.tokens)
     }
-    for token in tokens.iter().filter(|token| !token.login && !token.permissions.is_empty()) {
-        let permissions =
-            Vec::from_iter(token.permissions.iter().map(|permission| permission.as_str()));
-        output.print(format_args!(
-            "{} may also {}.",
-            clean(&name_for(service, token)),
-            permissions.join(" and ")
-        ));
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let tokens = &self.tokens;
+        let service = &mut *self.service;
+        let row = |token: &TokenStatus| {
+            vec![
+                name_for(service, token),
+                token.role.clone(),
+                if token.subclusters.is_empty() {
+                    "(all)".into()
+                } else {
+                    token.subclusters.join(",")
+                },
+                if token.valid { format_utc("%F", token.expires) } else { "ended".into() },
+                token.last_used.map_or("never".into(), |time| format_utc("%F %R", time)),
+            ]
+        };
+        let heading = ["NAME", "ROLE", "SUBCLUSTERS", "EXPIRES", "LAST USED (UTC)"];
+        print_table(output, tokens, &heading, row, "There are no API tokens.");
+        for token in tokens.iter().filter(|token| !token.login && !token.permissions.is_empty()) {
+            let permissions =
+                Vec::from_iter(token.permissions.iter().map(|permission| permission.as_str()));
+            output.print(format_args!(
+                "{} may also {}.",
+                clean(&name_for(service, token)),
+                permissions.join(" and ")
+            ));
+        }
+        if tokens.iter().any(|token| !token.valid) {
+            output.print("An ended token is listed while nodes, join tokens or changes that it has created exist.");
+        }
+        // Not everybody may list them.
+        if let Some(for_nodes) = service.join_tokens().ok().filter(|tokens| !tokens.is_empty()) {
+            output.print("");
+            print_join_tokens(output, &for_nodes);
+        }
+        Ok(())
     }
-    if tokens.iter().any(|token| !token.valid) {
-        output.print("An ended token is listed while nodes, join tokens or changes that it has created exist.");
+}
+
+impl CommandReport for Vec<JoinTokenStatus> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
     }
-    // Not everybody may list them.
-    if let Some(for_nodes) = service.join_tokens().ok().filter(|tokens| !tokens.is_empty()) {
-        output.print("");
-        print_join_tokens(output, &for_nodes);
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        print_join_tokens(output, self);
+        Ok(())
     }
-    Ok(())
 }
 
 fn print_join_tokens(output: Output, tokens: &[JoinTokenStatus]) {
@@ -195,6 +234,7 @@ fn revoke<S: CredentialService>(
     output: Output,
     name: &str,
     options: RevocationOptions,
+    result: &mut RevokedTokenResult,
 ) -> Result<(), S::Error> {
     let tokens = service.tokens()?;
     let is_meant = |token: &&TokenStatus| {
@@ -206,7 +246,7 @@ fn revoke<S: CredentialService>(
         if is_unambiguous
             && service.join_tokens().is_ok_and(|tokens| tokens.iter().any(is_for_node))
         {
-            return revoke_for_node(service, output, name);
+            return revoke_for_node(service, output, name, result);
         }
         return Err(no_such_token(&tokens, name).into());
     };
@@ -219,8 +259,10 @@ fn revoke<S: CredentialService>(
     )?;
     let TokenRevocation { status, impact, missed } =
         service.revoke_token(&token.id, options.revoke_nodes)?;
-    json::changed(true);
-    json::set("token", &status);
+    result.changed.mark();
+    result.token = Some(status);
+    result.impact = Some(impact.clone());
+    result.missed = Some(missed.clone());
     if missed.is_empty() {
         output.info(format_args!("Revoked token {name} on all servers."));
     }
@@ -232,9 +274,10 @@ fn revoke_for_node<S: CredentialService>(
     service: &mut S,
     output: Output,
     node: &str,
+    result: &mut RevokedTokenResult,
 ) -> Result<(), S::Error> {
     service.revoke_join_tokens(node)?;
-    json::changed(true);
+    result.changed.mark();
     output.info(format_args!("Revoked the unused tokens for node {node}."));
     Ok(())
 }

@@ -52,10 +52,10 @@ pub fn is_token(credentials: &Credentials) -> bool {
 pub fn identify(session: &Session, remote: &mut Remote) -> Result<(), Error> {
     let source = session.known_credentials().map(|credentials| &credentials.source);
     if source == Some(&PasswordSource::ApiToken { login: None })
-        && session.token_account.get().is_none()
+        && session.login.token_account.get().is_none()
     {
         let status = remote.tokens().own()?;
-        let _ = session.token_account.set(status.account);
+        let _ = session.login.token_account.set(status.account);
     }
     Ok(())
 }

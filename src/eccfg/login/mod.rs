@@ -5,6 +5,7 @@ pub mod password;
 pub mod privileges;
 pub mod registration;
 
+use std::cell::OnceCell;
 use std::fs;
 
 use ecconfigd_accounts::SERVICE;
@@ -28,6 +29,17 @@ pub enum LoginAs {
     Service,
 }
 
+/// What is looked up or prompted for on first use, and at most once.
+#[derive(Default)]
+pub struct LoginCache {
+    caller: OnceCell<CallingUser>,
+    credentials: OnceCell<Credentials>,
+    /// The password that replaces a token in `credentials`, for a request that no token may make.
+    retry_credentials: OnceCell<Credentials>,
+    /// The account of `ECCFG_TOKEN`, once a server has named it.
+    token_account: OnceCell<String>,
+}
+
 impl Session {
     /// The credentials to log in with. Prompts for a password at most once.
     pub fn credentials(&self, login: LoginAs) -> Result<&Credentials, Error> {
@@ -48,10 +60,10 @@ impl Session {
             (LoginAs::Reader, None) => self.node_credentials().or_else(|_| caller_credentials())?,
             (LoginAs::Service, _) => self.node_credentials()?,
         };
-        let cell = if self.credentials.get().is_some() {
-            &self.retry_credentials
+        let cell = if self.login.credentials.get().is_some() {
+            &self.login.retry_credentials
         } else {
-            &self.credentials
+            &self.login.credentials
         };
         Ok(cell.get_or_init(|| credentials))
     }
@@ -66,24 +78,24 @@ impl Session {
 
     /// The credentials in use, if any.
     pub fn known_credentials(&self) -> Option<&Credentials> {
-        self.retry_credentials.get().or_else(|| self.credentials.get())
+        self.login.retry_credentials.get().or_else(|| self.login.credentials.get())
     }
 
     /// Sets the credentials, unless some are already in use.
     pub fn log_in_as(&self, credentials: Credentials) {
-        let _ = self.credentials.set(credentials);
+        let _ = self.login.credentials.set(credentials);
     }
 
     /// The user who ran eccfg, even after root has dropped privileges.
     pub fn caller(&self) -> &CallingUser {
         let login = self.user.as_ref().and_then(|user| user.login.as_ref());
         let account = login.map(|login| login.account.as_str());
-        self.caller.get_or_init(|| CallingUser::find(&self.layout, &self.options, account))
+        self.login.caller.get_or_init(|| CallingUser::find(&self.layout, &self.options, account))
     }
 
     /// The author name for commits, which is the logged-in account.
     pub fn author(&self) -> &str {
-        match (self.known_credentials(), self.token_account.get()) {
+        match (self.known_credentials(), self.login.token_account.get()) {
             (Some(credentials), Some(account)) if api_token::is_token(credentials) => account,
             (credentials, _) => credentials.map_or(SERVICE, |credentials| &credentials.name),
         }

@@ -17,8 +17,7 @@ const ANY_KEY: &str = "any";
 const STANDARD_INPUT: &str = "-";
 
 /// A registration that is ready to submit.
-pub struct Registration<'a> {
-    session: &'a Session,
+pub struct Registration {
     /// The name to register.
     pub name: String,
     /// The subcluster to register for, instead of the one in cluster.boot.
@@ -29,14 +28,14 @@ pub struct Registration<'a> {
     pub former_name: Option<String>,
 }
 
-impl<'a> Registration<'a> {
+impl Registration {
     /// Creates a key, which the session presents on all later connections. `name` defaults to the name in cluster.boot,
     /// then the host name. With `replaces_any`, the name is taken over even if another machine has it.
     ///
     /// # Errors
     /// [`Error::InvalidNodeName`] if the node has no valid name, [`Error::File`] if the key cannot be written.
     pub fn prepare(
-        session: &'a Session,
+        session: &mut Session,
         name: Option<&str>,
         replaces_any: bool,
     ) -> Result<Self, Error> {
@@ -53,16 +52,16 @@ impl<'a> Registration<'a> {
         let own = own.first().and_then(|own| own.key.id().ok()).map(|id| id.to_string());
         let replaces = if replaces_any { Some(ANY_KEY.to_owned()) } else { own };
         let former_name = other.into_iter().next().map(|other| other.name);
-        session.present_key(NodeIdentity::prepare(&session.layout, &name)?.key);
-        Ok(Self { session, name, subcluster: None, replaces, former_name })
+        session.presented_key = Some(NodeIdentity::prepare(&session.layout, &name)?.key);
+        Ok(Self { name, subcluster: None, replaces, former_name })
     }
 
     /// Registers the key using this connection's credentials, and makes it the node's identity.
     ///
     /// # Errors
     /// [`client::Error::Conflict`] if the name is already registered, or any other request error.
-    pub fn submit(&self, remote: &mut Remote) -> Result<(), Error> {
-        let boot = self.session.cluster_boot()?;
+    pub fn submit(&self, session: &Session, remote: &mut Remote) -> Result<(), Error> {
+        let boot = session.cluster_boot()?;
         let subcluster = self.subcluster.clone().or(boot.map(|boot| boot.cluster_name));
         let subcluster = subcluster.map(|name| format!("subcluster={}", percent_encode(&name)));
         let replaces = self.replaces.as_ref().map(|id| format!("replaces={}", percent_encode(id)));
@@ -73,19 +72,23 @@ impl<'a> Registration<'a> {
             && self.replaces.as_deref() == Some(ANY_KEY)
         {
             // The only possible conflict is that the key itself was revoked, so have the next attempt create a new one.
-            NodeIdentity::discard(&self.session.layout);
+            NodeIdentity::discard(&session.layout);
         }
         response?;
-        Ok(NodeIdentity::confirm(&self.session.layout)?)
+        Ok(NodeIdentity::confirm(&session.layout)?)
     }
 
     /// Like [`Self::submit`], but replaces any key that is registered under the name.
     ///
     /// # Errors
     /// Same as [`Self::submit`].
-    pub fn submit_replacing(&mut self, remote: &mut Remote) -> Result<(), Error> {
+    pub fn submit_replacing(
+        &mut self,
+        session: &Session,
+        remote: &mut Remote,
+    ) -> Result<(), Error> {
         self.replaces = Some(ANY_KEY.to_owned());
-        self.submit(remote)
+        self.submit(session, remote)
     }
 }
 

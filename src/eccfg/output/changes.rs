@@ -1,11 +1,11 @@
 //! Prints the result of an update.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use ecconfigd_base::json;
+use ecconfigd_api::output::{AffectedFile, FilesResult};
 use ecconfigd_base::print::printable;
 use ecconfigd_client::SubclusterHead;
 use ecconfigd_worktree::{
@@ -25,37 +25,32 @@ pub fn print_set_aside(output: Output, paths: &[Vec<u8>]) {
 }
 
 /// Prints the status of a file that the command has changed, and records it.
-pub fn print_file(output: Output, status: FileStatus, path: &[u8]) {
+pub fn print_file(output: Output, status: FileStatus, path: &[u8], result: &mut FilesResult) {
     output.info(format_args!("{status}    {}", printable(path)));
-    record_file(status.word(), path);
+    result.record(status.word(), path);
 }
 
-pub fn print_reverted(output: Output, path: &[u8]) {
+pub fn print_reverted(output: Output, path: &[u8], result: &mut FilesResult) {
     output.info(format_args!("Reverted {}", printable(path)));
-    record_file("reverted", path);
-}
-
-/// Records a file that the command has changed, for `--format json`.
-pub fn record_file(status: &str, path: &[u8]) {
-    json::changed(true);
-    json::push("files", file_json(status, path));
-}
-
-pub fn file_json(status: &str, path: &[u8]) -> serde_json::Value {
-    serde_json::json!({ "path": String::from_utf8_lossy(path), "status": status })
+    result.record("reverted", path);
 }
 
 /// Prints one line per updated file. Conflicts are left to [`print_conflicts`].
-pub fn print_files(output: Output, updated: &UpdatedFiles) {
+pub fn print_files(output: Output, updated: &UpdatedFiles, result: &mut FilesResult) {
     let settled = updated.files.iter().filter(|(status, _)| *status != FileStatus::Conflict);
     for (status, path) in settled {
-        print_file(output, *status, path);
+        print_file(output, *status, path, result);
     }
     print_set_aside(output, &updated.set_aside);
 }
 
 /// Prints the absolute path of each directory and file in the first checkout, as the original does.
-pub fn print_checkout(output: Output, tree: &Path, created: &UpdatedFiles) {
+pub fn print_checkout(
+    output: Output,
+    tree: &Path,
+    created: &UpdatedFiles,
+    result: &mut FilesResult,
+) {
     let mut directories = BTreeSet::new();
     let print = |path: &[u8]| {
         let path = tree.join(OsStr::from_bytes(path));
@@ -64,23 +59,23 @@ pub fn print_checkout(output: Output, tree: &Path, created: &UpdatedFiles) {
     for (_, path) in &created.files {
         parent_directories(path).filter(|parent| directories.insert(*parent)).for_each(print);
         print(path);
-        record_file(FileStatus::Added.word(), path);
+        result.record(FileStatus::Added.word(), path);
     }
     print_set_aside(output, &created.set_aside);
 }
 
-pub fn print_conflicts(output: Output, conflicts: &[MergeConflict]) {
+pub fn print_conflicts(output: Output, conflicts: &[MergeConflict], result: &mut FilesResult) {
     for conflict in conflicts {
         let path = printable(conflict.path());
         output.print(format_args!("C    {path}  ({})", conflict.reason()));
-        json::push("files", file_json(FileStatus::Conflict.word(), conflict.path()));
+        result.files.push(AffectedFile::new(FileStatus::Conflict.word(), conflict.path()));
     }
 }
 
-pub fn print_revisions(output: Output, heads: &[SubclusterHead]) {
+pub fn print_revisions(output: Output, heads: &[SubclusterHead], result: &mut FilesResult) {
     output.info(format_args!("OK: {}.", revisions(heads)));
-    let numbers = heads.iter().map(|head| (&head.name, head.revision));
-    json::set("checked_out", numbers.collect::<BTreeMap<_, _>>());
+    let numbers = heads.iter().map(|head| (head.name.clone(), head.revision));
+    result.checked_out = Some(numbers.collect());
 }
 
 /// Formats revisions as `default at revision 5, global at revision 1`.

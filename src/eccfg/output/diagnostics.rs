@@ -9,22 +9,28 @@ use ecconfigd_momentum::config::Severity;
 use ecconfigd_validation::{Report, human, human_styled};
 
 use super::color::Colors;
-use crate::commit::next_step::take_notice;
+use crate::commit::next_step::ServerMessages;
 use crate::session::Session;
 use crate::validate::Comparison;
 
-/// Prints the diagnostics for a change. With `--quiet`, prints only errors.
-pub fn print_diagnostics(session: &Session, comparison: &Comparison<'_>, report: &Report) {
+/// Prints the diagnostics for a change. With `--quiet`, prints only errors. Returns them without colors, so that
+/// the server's copies can be left out.
+pub fn print_diagnostics(
+    session: &Session,
+    comparison: &Comparison<'_>,
+    report: &Report,
+) -> String {
     let mut report = report.clone();
     if session.output.is_quiet {
         report.diagnostics.retain(|found| found.diagnostic.severity == Severity::Error);
     }
     let content = |path: &str| comparison.content(path);
-    session.shown.borrow_mut().push_str(&human(&report, &content));
+    let shown = human(&report, &content);
     let text = human_styled(&report, &content, Colors::text_style(&stderr()));
     if !text.is_empty() {
         print::styled_stderr_line(text.trim_end_matches('\n'));
     }
+    shown
 }
 
 /// Prints the server's messages about a push, except those already shown. Prints nothing for a push that will be
@@ -33,14 +39,15 @@ pub fn print_server_messages<T>(
     session: &Session,
     server_output: &str,
     result: &Result<T, client::Error>,
+    messages: &mut ServerMessages,
 ) {
-    let server_output = take_notice(session, server_output);
+    let server_output = messages.take_notice(server_output);
     let wanted = match result {
         Ok(_) if session.output.is_quiet => blocking_warnings(server_output),
         Err(client::Error::Stale { .. }) => "",
         _ => server_output,
     };
-    session.output.error_text(&unseen_paragraphs(wanted, &session.shown.borrow()));
+    session.output.error_text(&unseen_paragraphs(wanted, &messages.shown_diagnostics));
 }
 
 /// The warnings about changes that will not be deployed, which follow the diagnostics. `--quiet` does not hide them.

@@ -1,7 +1,7 @@
 //! Prints the agent's events.
 
 use ecconfigd_agent::{AgentEvent, quote_details};
-use ecconfigd_base::json;
+use ecconfigd_api::output::{ChangeFlag, FilesResult};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, quote};
 use ecconfigd_base::print::{printable, printable_truncated_list};
@@ -16,7 +16,12 @@ use super::{Output, changes};
 /// Maximum number of repaired files that the warning lists.
 const MAX_LISTED: usize = 3;
 
-pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
+pub fn print_event(
+    output: Output,
+    layout: &Layout,
+    event: AgentEvent<'_>,
+    result: &mut FilesResult,
+) {
     match event {
         AgentEvent::WaitingForLock => output.info("Waiting for another eccfg process to finish."),
         AgentEvent::SkippedWhileLocked => output.info("Skipped: another eccfg process is running."),
@@ -39,14 +44,14 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
              hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
         )),
         AgentEvent::FilesUpdated { updated, is_new_release } => {
-            changes::print_files(output, updated);
-            json::changed(is_new_release);
+            changes::print_files(output, updated, result);
+            result.changed.mark_if(is_new_release);
         }
-        AgentEvent::AtRevisions(heads) => changes::print_revisions(output, heads),
+        AgentEvent::AtRevisions(heads) => changes::print_revisions(output, heads, result),
         AgentEvent::TreeReplaced { working_copy, directory } => {
             changes::print_invalidated_directory(output, working_copy, Some(directory))
         }
-        AgentEvent::Conflicts(conflicts) => changes::print_conflicts(output, conflicts),
+        AgentEvent::Conflicts(conflicts) => changes::print_conflicts(output, conflicts, result),
         AgentEvent::EditsSetAside(paths) => changes::print_set_aside(output, paths),
         AgentEvent::UntestedEditsSetAside(saved) => warn_and_log(
             output,
@@ -166,9 +171,9 @@ pub fn print_event(output: Output, layout: &Layout, event: AgentEvent<'_>) {
             log_to_journal(&format!("{message}; {}", error.hints().join("; ")));
         }
         AgentEvent::WouldUpdate { files, conflicts } => {
-            changes::print_files(output, files);
-            json::set("changed", false);
-            changes::print_conflicts(output, conflicts);
+            changes::print_files(output, files, result);
+            result.changed = ChangeFlag::new(false);
+            changes::print_conflicts(output, conflicts, result);
         }
         AgentEvent::WouldPassCheck => output.info("The configuration check passed."),
         AgentEvent::CheckNeedsInstalledFiles => output.info(

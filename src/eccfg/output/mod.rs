@@ -5,17 +5,16 @@ pub mod color;
 pub mod diagnostics;
 pub mod events;
 pub mod logging;
-pub mod pager;
+mod pager;
 pub mod patch;
+pub mod printer;
 mod progress;
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
-use ecconfigd_base::json;
 use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print::{self, for_terminal};
-use serde::Serialize;
 
 use self::color::{Colors, PaintedText};
 pub use self::progress::ProgressDisplay;
@@ -102,10 +101,6 @@ impl Output {
             }
             (_, false) => print::message(Label::Note, text),
         }
-    }
-
-    pub fn print_json(&self, value: &impl Serialize) {
-        json::print(value);
     }
 
     /// Prints a status line, unless `--quiet` is set.

@@ -5,7 +5,6 @@ use std::io::{self, IsTerminal, Write, stdout};
 use std::os::fd::OwnedFd;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
-use ecconfigd_base::json;
 use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use nix::sys::signal::{SIGINT, SigSet};
 use nix::unistd::{dup, dup2_stdout};
@@ -29,7 +28,7 @@ impl Pager {
     pub fn start() -> Option<Self> {
         let pager = env::var("PAGER").unwrap_or_else(|_| DEFAULT.to_owned());
         let is_interactive = io::stdin().is_terminal() && stdout().is_terminal();
-        if !is_interactive || json::is_requested() || ["", "cat"].contains(&pager.trim()) {
+        if !is_interactive || ["", "cat"].contains(&pager.trim()) {
             return None;
         }
         // The pager starts after the first line, because a prompt may need the terminal until then. If the pager is

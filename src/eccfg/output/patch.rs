@@ -1,6 +1,6 @@
 //! Formats the differences between two trees as git does.
 
-use ecconfigd_base::json;
+use ecconfigd_api::output::AffectedFile;
 use ecconfigd_base::print::{self, for_terminal, printable};
 use ecconfigd_git::diff::{Diff, PatchPart};
 use ecconfigd_git::lines::read_comparable;
@@ -8,9 +8,7 @@ use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
 use git2::{
     Delta, DiffDelta, DiffFindOptions, DiffOptions, DiffStatsFormat, Patch, Repository, Tree,
 };
-use serde_json::Value;
 
-use super::changes::file_json;
 use super::color::{Highlight, PaintedText};
 use crate::Error;
 use crate::history::reversal;
@@ -176,20 +174,11 @@ pub fn painted(diff: &Diff) -> PaintedText {
 }
 
 /// The `files` of `eccfg diff --format json`. `prefix` is their directory in the working copy.
-pub fn changed_files(prefix: &str, before: &TreeFiles, after: &TreeFiles) -> Vec<Value> {
+pub fn changed_files(prefix: &str, before: &TreeFiles, after: &TreeFiles) -> Vec<AffectedFile> {
     let changed = reversal::changed_files(before, after).into_iter();
     changed
-        .map(|(status, path)| file_json(status.word(), &[prefix.as_bytes(), path].concat()))
+        .map(|(status, path)| AffectedFile::new(status.word(), &[prefix.as_bytes(), path].concat()))
         .collect()
-}
-
-/// Prints the document of `eccfg diff` if JSON was requested, and returns the text that is left to print.
-pub fn patch_or_json(patch: PaintedText, files: &[Value]) -> PaintedText {
-    if !json::is_requested() {
-        return patch;
-    }
-    json::print(&serde_json::json!({ "files": files, "patch": String::from_utf8_lossy(&patch) }));
-    PaintedText::default()
 }
 
 /// Highlights a patch received from another machine, and escapes its control characters even for a pipe.

@@ -7,9 +7,10 @@ mod undo;
 use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 
+use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::package_switch::{self, SwitchStep};
-use ecconfigd_base::{json, print};
+use ecconfigd_base::print;
 use ecconfigd_subversion::takeover::TakeoverRecord;
 use nix::unistd::geteuid;
 
@@ -21,7 +22,7 @@ use crate::daemon::start::system_limits;
 ///
 /// # Errors
 /// If a step fails. The message says which of the two servers is in place.
-pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<ChangeFlag, Failure> {
     system_limits::set_umask();
     system_limits::raise_descriptors();
     let layout = args.layout();
@@ -36,7 +37,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
             let export = options.export.as_deref();
             let options =
                 undo::LaterCommits { export, secrets: options.secrets, force: options.force };
-            undo::undo(&layout, record, &options).map(|()| json::changed(true))
+            undo::undo(&layout, record, &options).map(|()| ChangeFlag::new(true))
         }
         Some(record) if !record.is_complete || package_switch::is_waiting(&layout) => {
             Err(Failure::usage(
@@ -44,13 +45,13 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
                  hint: run `ecconfigd takeover --undo`, then start again",
             ))
         }
-        Some(record) if options.finish => finish(&layout, record).map(|()| json::changed(true)),
+        Some(record) if options.finish => finish(&layout, record).map(|()| ChangeFlag::new(true)),
         Some(_) => {
             print::line(
                 "This host has already been taken over. Next, run `ecconfigd takeover --finish` or \
                  `ecconfigd takeover --undo`.",
             );
-            Ok(())
+            Ok(ChangeFlag::new(false))
         }
         None if options.undo || options.finish => Err(Failure::usage(
             "this host has not been taken over, or the takeover is already finished",
@@ -59,10 +60,11 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
             let plan = plan::TakeoverPlan::new(&layout, options)?;
             if options.dry_run {
                 plan.print();
-                return forward::dry_run(args, &plan, &options.conversion);
+                forward::dry_run(args, &plan, &options.conversion)?;
+                return Ok(ChangeFlag::new(false));
             }
             Failure::from_all(plan.obstacles())?;
-            forward::take_over(args, &plan, &options.conversion).map(|()| json::changed(true))
+            forward::take_over(args, &plan, &options.conversion).map(|()| ChangeFlag::new(true))
         }
     }
 }

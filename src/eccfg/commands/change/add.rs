@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_worktree::{FileStatus, LocalChange};
 
 use crate::Error;
@@ -11,7 +12,7 @@ use crate::cli::selection::selected_changes;
 use crate::output::changes::print_file;
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
+pub fn run(session: &Session, options: &AddOptions, result: &mut FilesResult) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let mut changes = selected_changes(&working_copy, &options.files)?;
     let resolve = |file: &PathBuf| resolve(&working_copy, file);
@@ -23,7 +24,7 @@ pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
     for change in &changes {
         working_copy.editor(&lock).add(change)?;
         let path = working_copy.path_of(change);
-        print_file(session.output, FileStatus::Added, &path);
+        print_file(session.output, FileStatus::Added, &path, result);
     }
     session.output.info(if changes.is_empty() {
         "Nothing to add. `eccfg commit` always includes changes to tracked files."

@@ -20,15 +20,21 @@ use crate::commands::secret::ensure_no_edited_plaintext;
 use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::follow_up::EarlierChange;
 use crate::commit::message::message_or_prompt;
-use crate::commit::next_step::print_next_steps;
 use crate::commit::review::{DraftValidation, ReviewRequest, validate_and_print};
-use crate::commit::{PushedCommit, Submitter, finish, revisions_of};
+use crate::commit::submission::CommitSubmission;
+use crate::commit::{NewRevisions, PushOutcome, PushedCommit, Submitter, finish, revisions_of};
+use crate::completion::Completion;
+use crate::host::CommandHost;
 use crate::login::LoginAs;
 use crate::output::diagnostics::print_diagnostics;
 use crate::session::{Session, only_on_node};
 use crate::validate::Comparison;
 
-pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &CommitOptions,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
     ensure_no_edited_plaintext(&working_copy)?;
@@ -36,9 +42,9 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     if changes.is_empty() && options.after.is_none() {
         session.output.info("Nothing to commit");
         drop(lock);
-        return finish(session, &options.submit.wait, &[]);
+        return finish(session, &options.submit.wait, &NewRevisions::default());
     }
-    validate_changes(session, options, &working_copy, &changes)?;
+    let shown_diagnostics = validate_changes(session, options, &working_copy, &changes)?;
     let default = match &options.after {
         Some(earlier) if changes.is_empty() => format!("Undo change {earlier}"),
         _ => default_message(&working_copy, &changes),
@@ -56,10 +62,11 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         }
         message => message_or_prompt(session, message.as_deref(), default, &summary)?,
     };
-    session.proposes.set(options.propose);
     let first = edits.first().map_or(&working_copy.checkouts[0], |local| local.checkout);
     let remote = session.connect(&working_copy, first, LoginAs::Caller)?;
-    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
+    submitter.proposes = options.propose;
+    submitter.messages.shown_diagnostics = shown_diagnostics;
     let earlier = options.after.as_deref().map(|name| {
         let named = named_paths(options, &working_copy)?;
         EarlierChange::fetch(&mut submitter, &working_copy, name, named)
@@ -77,30 +84,40 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let checkouts = edits.iter().map(|local| local.checkout).collect();
     let recipe = ChangeRecipe { checkouts, undo: None, edit: &edit };
     let stopped = replace_stopped::find(&mut submitter, &working_copy);
+    if earlier.is_none()
+        && let Some(undo) = &stopped
+        && let Some(proposal) =
+            replace_stopped::offer_revert(&mut submitter, &working_copy, &recipe, undo)?
+    {
+        return Ok(Completion::Proposed(proposal));
+    }
     let draft = match &earlier {
         Some(earlier) => {
             let checkouts = working_copy.checkouts.iter().collect();
             earlier.draft(&mut submitter, ChangeRecipe { checkouts, ..recipe })?
         }
-        None => replace_stopped::draft(&mut submitter, &working_copy, recipe, stopped.as_ref())?,
+        None => replace_stopped::draft(&mut submitter, &working_copy, recipe)?,
     };
     let validation = DraftValidation::Skip;
     let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
     if !submitter.review(&draft, &review)? {
-        return Ok(());
+        return Ok(Completion::Done);
     }
     submitter.lock()?;
     let current = session.working_copy()?;
     ensure_not_updated(&heads, &current)?;
     print_changes(session, &working_copy, &changes, &draft);
-    let pushed = submitter.push(draft, &message)?;
-    let lock = submitter.lock()?;
-    record_commits(session, lock, &current, &edits, &pushed)?;
-    update_plaintexts(session, lock, &current);
+    let pushed = match submitter.push(draft, &message)? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+    };
+    record_commits(&mut submitter, &current, &edits, &pushed)?;
+    update_plaintexts(session, submitter.lock()?, &current);
+    let mut messages = std::mem::take(&mut submitter.messages);
     drop(submitter);
     let revisions = revisions_of(&pushed);
     let has_committed = !revisions.is_empty();
-    let is_in_rollout = print_next_steps(session);
+    let is_in_rollout = messages.print_next_steps(session.output);
     if has_committed && !is_in_rollout {
         let nodes = only_on_node(session, "Other nodes").unwrap_or("The nodes");
         session.output.info(format_args!(
@@ -114,7 +131,8 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         && is_reload_enabled(session.agent())?
         && reload_command(session.agent())?.is_some()
     {
-        pull(session.agent(), UpdateMode::default())?;
+        let host = CommandHost::new(session, &mut submission.result.local);
+        pull(host.agent(), UpdateMode::default())?;
     } else if has_committed && let Err(error) = print_reload_hint(session, &current, is_in_rollout)
     {
         // The commit has succeeded, so this must not change the exit code.
@@ -124,10 +142,11 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     if awaits_this_node {
         report_status(session.agent(), &session.working_copy()?)?;
     }
-    finish(session, &options.submit.wait, &revisions)
+    let committed = NewRevisions { revisions, is_held_back: messages.is_held_back };
+    finish(session, &options.submit.wait, &committed)
 }
 
-/// Validates the changes and prints the diagnostics.
+/// Validates the changes, and prints and returns the diagnostics.
 ///
 /// # Errors
 /// [`Error::InvalidCommit`] if there are errors and `--force-invalid` was not given.
@@ -136,7 +155,7 @@ fn validate_changes(
     options: &CommitOptions,
     working_copy: &WorkingCopy,
     changes: &[LocalChange],
-) -> Result<(), Error> {
+) -> Result<String, Error> {
     let comparison = Comparison::of_changes(working_copy, changes)?;
     // Not even `--force-invalid` commits invalid settings.
     if let Some(report) = comparison.settings_errors()? {
@@ -221,12 +240,12 @@ fn edits_of<'a>(all: &'a [LocalEdits<'a>], checkout: &Checkout) -> Option<&'a Lo
 
 /// Marks the edits as committed in the working copy, and prints the new revisions.
 fn record_commits(
-    session: &Session,
-    lock: &WorkingCopyLock,
+    submitter: &mut Submitter<'_>,
     working_copy: &WorkingCopy,
     edits: &[LocalEdits<'_>],
     pushed: &[PushedCommit<'_>],
 ) -> Result<(), Error> {
+    let session = submitter.session;
     let mut is_behind = false;
     for checkout in &working_copy.checkouts {
         let pushed = pushed.iter().find(|pushed| pushed.checkout.subcluster == checkout.subcluster);
@@ -234,29 +253,23 @@ fn record_commits(
             // If others have committed since, the new commit contains files that this node has not pulled.
             let head =
                 pushed.filter(|pushed| pushed.base == local.base).map(|pushed| pushed.commit);
-            working_copy.editor(lock).record_commit(checkout, &local.edits, head)?;
+            working_copy.editor(submitter.lock()?).record_commit(checkout, &local.edits, head)?;
             is_behind |= pushed.is_some() && head.is_none();
             if pushed.is_none() {
                 session.output.info("Nothing to commit: the server already has these changes");
             }
         }
         if let Some(pushed) = pushed {
-            pushed.print(session.output);
+            pushed.print(session.output, &mut submitter.submission.result);
         }
     }
-    if is_behind {
-        print_behind(session);
-    }
-    Ok(())
-}
-
-/// Says nothing during a rollout, when a pull would not get the other changes yet.
-fn print_behind(session: &Session) {
-    if session.next_steps.borrow().is_empty() {
+    // During a rollout, a pull would not get the other changes yet.
+    if is_behind && submitter.messages.next_steps.is_empty() {
         session
             .output
             .info("The server also has changes from others. To get them, run `eccfg pull`.");
     }
+    Ok(())
 }
 
 fn print_changes(

@@ -9,7 +9,9 @@ use crate::cli::args::CopyDirectoryOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::commit::draft::ChangeRecipe;
 use crate::commit::review::{DraftValidation, ReviewRequest};
-use crate::commit::{PushedCommit, Submitter, finish, revisions_of};
+use crate::commit::submission::CommitSubmission;
+use crate::commit::{PushOutcome, PushedCommit, Submitter, finish};
+use crate::completion::Completion;
 use crate::login::LoginAs;
 use crate::session::Session;
 
@@ -26,7 +28,8 @@ pub fn run(
     session: &Session,
     options: &CopyDirectoryOptions,
     extra: ExtraFiles,
-) -> Result<(), Error> {
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let source = resolve(&working_copy, &options.source)?;
     let destination = resolve(&working_copy, &options.destination)?;
@@ -57,7 +60,7 @@ pub fn run(
     let action = if extra == ExtraFiles::Delete { "Clone" } else { "Overlay" };
     let default = format!("{action} {} to {}", printable(&source), printable(&destination));
     let remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     let edit = |_: &Checkout, files: &TreeFiles| copy_directory(files, from, to, extra);
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
     let mut existing = draft.parts.iter().flat_map(|part| part.before.keys());
@@ -79,10 +82,14 @@ pub fn run(
         validation: DraftValidation::Enforce,
     };
     if !submitter.review(&draft, &review)? {
-        return Ok(());
+        return Ok(Completion::Done);
     }
-    let pushed = submitter.push(draft, options.submit.message.as_deref().unwrap_or(&default))?;
-    submitter.report(&pushed);
+    let message = options.submit.message.as_deref().unwrap_or(&default);
+    let pushed = match submitter.push(draft, message)? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+    };
+    let committed = submitter.report(&pushed);
     if let [PushedCommit { revision: Some(revision), .. }] = pushed[..] {
         let destination = printable(&destination);
         let global = if checkout.prefix.is_empty() { "" } else { "--global " };
@@ -94,7 +101,7 @@ pub fn run(
             format!("Created {destination}. To get it on this node, run `eccfg pull`.")
         });
     }
-    finish(session, &options.submit.wait, &revisions_of(&pushed))
+    finish(session, &options.submit.wait, &committed)
 }
 
 /// Returns `files` with the directory `from` copied to `to`.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy};
 
@@ -11,7 +12,7 @@ use crate::cli::paths::{is_within, resolve_unambiguous, versioned_path};
 use crate::output::changes::print_file;
 use crate::session::Session;
 
-pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
+pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let mut paths = BTreeSet::new();
     for file in files {
@@ -21,7 +22,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     let paths: Vec<Vec<u8>> = paths.into_iter().collect();
     working_copy.editor(&lock).delete(&paths)?;
     for path in paths {
-        print_file(session.output, FileStatus::Deleted, &path);
+        print_file(session.output, FileStatus::Deleted, &path, result);
     }
     Ok(())
 }

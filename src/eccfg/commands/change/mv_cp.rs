@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use ecconfigd_base::json;
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, GLOBAL, WorkingCopy};
 
@@ -91,7 +91,12 @@ fn has_link_above(working_copy: &WorkingCopy, path: &[u8]) -> bool {
     above.into_iter().any(|directory| working_copy.paths.tree.join(directory).is_symlink())
 }
 
-pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Error> {
+pub fn mv(
+    session: &Session,
+    source: &Path,
+    destination: &Path,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let Transfer { from, to, tracked } = Transfer::check(&working_copy, source, destination)?;
     let on_disk = |path: &[u8]| working_copy.paths.tree.join(OsStr::from_bytes(path));
@@ -99,10 +104,10 @@ pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     let parent = target.parent().unwrap_or(&target);
     fs::create_dir_all(parent).map_err(Error::file(parent))?;
     fs::rename(on_disk(&from), &target).map_err(Error::file(&target))?;
-    json::changed(true);
+    result.changed.mark();
     working_copy.editor(&lock).delete(&tracked)?;
     for path in &tracked {
-        print_file(session.output, FileStatus::Deleted, path);
+        print_file(session.output, FileStatus::Deleted, path, result);
     }
     // Untracked files move too, but remain untracked.
     let moved = |file: &Vec<u8>| [&to[..], &file[from.len()..]].concat();
@@ -112,13 +117,18 @@ pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
         let is_new = matches!(change.status, FileStatus::Unknown | FileStatus::Ignored);
         if is_new && moved.contains(&path) {
             working_copy.editor(&lock).add(&change)?;
-            print_file(session.output, FileStatus::Added, &path);
+            print_file(session.output, FileStatus::Added, &path, result);
         }
     }
     Ok(())
 }
 
-pub fn cp(session: &Session, source: &Path, destination: &Path) -> Result<(), Error> {
+pub fn cp(
+    session: &Session,
+    source: &Path,
+    destination: &Path,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let Transfer { from, to, tracked } = Transfer::check(&working_copy, source, destination)?;
     if tracked.is_empty() {
@@ -130,7 +140,7 @@ pub fn cp(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     for file in tracked {
         let copy = [&to[..], &file[from.len()..]].concat();
         if working_copy.editor(&lock).copy(&file, &copy)? {
-            print_file(session.output, FileStatus::Added, &copy);
+            print_file(session.output, FileStatus::Added, &copy, result);
         }
     }
     Ok(())

@@ -19,7 +19,9 @@ use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
 use crate::commit::draft::ChangeRecipe;
 use crate::commit::review::{DraftValidation, ReviewRequest};
-use crate::commit::{RUNNING, Submitter, finish, print_commit, revisions_of};
+use crate::commit::submission::CommitSubmission;
+use crate::commit::{PushOutcome, RUNNING, Submitter, finish, print_commit};
+use crate::completion::Completion;
 use crate::login::LoginAs;
 use crate::session::Session;
 
@@ -27,9 +29,14 @@ use crate::session::Session;
 const VARIABLE: &str = "ECCFG_RUNNING";
 
 /// `content` holds the data read from the source file.
-pub fn run(session: &Session, options: &PutOptions, content: &[u8]) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &PutOptions,
+    content: &[u8],
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     match &options.destination {
-        None if options.source == Path::new("running") => put_running(session, options),
+        None if options.source == Path::new("running") => put_running(session, options, submission),
         None => Err(Error::usage(
             format!("missing destination for {}", options.source.display()),
             [
@@ -37,7 +44,7 @@ pub fn run(session: &Session, options: &PutOptions, content: &[u8]) -> Result<()
                 "to save the running configuration, run `eccfg put running`",
             ],
         )),
-        Some(destination) => put_file(session, options, destination, content),
+        Some(destination) => put_file(session, options, destination, content, submission),
     }
 }
 
@@ -46,7 +53,8 @@ fn put_file(
     options: &PutOptions,
     destination: &Path,
     content: &[u8],
-) -> Result<(), Error> {
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let tree_path = resolve(&working_copy, destination)?;
     let (checkout, path) = working_copy.locate(&tree_path);
@@ -58,22 +66,30 @@ fn put_file(
     }
     working_copy.secrets().ensure_not_secret(&tree_path, content)?;
     let remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     let edit = |checkout: &Checkout, files: &TreeFiles| with_file(checkout, files, path, content);
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
     let validation = DraftValidation::Enforce;
     let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
     if !submitter.review(&draft, &review)? {
-        return Ok(());
+        return Ok(Completion::Done);
     }
     let default = format!("Put {}", printable(&tree_path));
-    let pushed = submitter.push(draft, options.submit.message.as_deref().unwrap_or(&default))?;
-    submitter.report(&pushed);
-    finish(session, &options.submit.wait, &revisions_of(&pushed))
+    let message = options.submit.message.as_deref().unwrap_or(&default);
+    let pushed = match submitter.push(draft, message)? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+    };
+    let committed = submitter.report(&pushed);
+    finish(session, &options.submit.wait, &committed)
 }
 
 /// Saves the running configuration if it has changed since it was last saved.
-fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
+fn put_running(
+    session: &Session,
+    options: &PutOptions,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     if options.submit.needs_revision() {
         return Err(Error::usage(
             "`put running` creates no revision, so it takes no options for one",
@@ -116,14 +132,16 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         let mut remote = session.connect(&working_copy, checkout, login)?;
         match remote.save_file(&checkout.subcluster, &path, &content)? {
             SaveResult::Unchanged => session.output.info("Nothing to commit"),
-            SaveResult::Committed(commit) => print_commit(session.output, commit),
+            SaveResult::Committed(commit) => {
+                print_commit(session.output, commit, &mut submission.result)
+            }
         }
-        return Ok(());
+        return Ok(Completion::Done);
     };
     let (lock, working_copy) = session.lock_working_copy()?;
     let checkout = &working_copy.checkouts[0];
     let remote = session.connect(&working_copy, checkout, login)?;
-    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     submitter.branch = RUNNING;
     let edit = |checkout: &Checkout, files: &TreeFiles| {
         let mut files = files.clone();
@@ -132,9 +150,12 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         with_file(checkout, &files, path.as_bytes(), content.as_bytes())
     };
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
-    let pushed = submitter.push(draft, message)?;
+    let pushed = match submitter.push(draft, message)? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+    };
     submitter.report(&pushed);
-    Ok(())
+    Ok(Completion::Done)
 }
 
 fn with_file(

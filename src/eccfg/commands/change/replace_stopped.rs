@@ -6,9 +6,10 @@ use ecconfigd_worktree::WorkingCopy;
 
 use crate::Error;
 use crate::commands::rollout::{request_status, revert_command};
-use crate::commit::Submitter;
 use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::undo::Undo;
+use crate::commit::{PushOutcome, Submitter};
+use crate::completion::CreatedProposal;
 use crate::history::History;
 
 const QUESTION: &str = "Revert the stopped changes, and commit your edits in their place?";
@@ -46,28 +47,36 @@ fn try_find<'a>(
     Ok(undo.conflicts().is_empty().then_some(undo))
 }
 
-/// Drafts the commit: in the place of the `stopped` changes if the user agrees, and otherwise on top of them.
+/// Drafts the commit, on top of any stopped changes that were not reverted.
 pub fn draft<'a>(
     submitter: &mut Submitter<'_>,
-    working_copy: &'a WorkingCopy,
+    working_copy: &WorkingCopy,
     recipe: ChangeRecipe<'a>,
-    stopped: Option<&'a Undo<'a>>,
 ) -> Result<DraftChange<'a>, Error> {
-    let Some(undo) = stopped else {
-        return submitter.draft(recipe).map_err(|error| with_hint(submitter, working_copy, error));
-    };
+    submitter.draft(recipe).map_err(|error| with_hint(submitter, working_copy, error))
+}
+
+/// Reverts the stopped changes if the user agrees. If that needs approval, returns the proposal, and the edits in
+/// `recipe` have to wait.
+pub fn offer_revert<'a>(
+    submitter: &mut Submitter<'_>,
+    working_copy: &'a WorkingCopy,
+    recipe: &ChangeRecipe<'a>,
+    undo: &'a Undo<'a>,
+) -> Result<Option<CreatedProposal>, Error> {
     let mut preview = submitter.draft(ChangeRecipe::undoing(working_copy, undo))?;
     // One diff for both would hide an edit that repeats a stopped line.
-    preview.append(&recipe)?;
+    preview.append(recipe)?;
     let output = submitter.session.output;
     output.print("A rollout has stopped, and your working copy does not have the stopped changes.");
     for part in &undo.parts {
         part.description(&[])?.iter().for_each(|line| output.print(line));
     }
     if submitter.offer(&preview, QUESTION)? {
-        revert(submitter, working_copy, undo)?;
+        revert(submitter, working_copy, undo)
+    } else {
+        Ok(None)
     }
-    draft(submitter, working_copy, recipe, None)
 }
 
 /// Commits the undo as a change of its own, so that undoing the edits later does not bring back the stopped changes.
@@ -75,19 +84,26 @@ fn revert<'a>(
     submitter: &mut Submitter<'_>,
     working_copy: &'a WorkingCopy,
     undo: &'a Undo<'a>,
-) -> Result<(), Error> {
+) -> Result<Option<CreatedProposal>, Error> {
     let session = submitter.session;
     // The options on the command line are for the edits.
     let options = std::mem::take(&mut submitter.remote.push_options);
     let draft = submitter.draft(ChangeRecipe::undoing(working_copy, undo))?;
-    let pushed = submitter.push(draft, &undo.selector.undo_message()).inspect_err(|_| {
+    let outcome = submitter.push(draft, &undo.selector.undo_message());
+    if !matches!(outcome, Ok(PushOutcome::Committed(_))) {
         session.output.note("your edits were not committed, because the revert has to come first");
-    })?;
-    pushed.iter().for_each(|commit| commit.print(session.output));
+    }
+    let pushed = match outcome? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Some(proposal)),
+    };
+    for commit in &pushed {
+        commit.print(session.output, &mut submitter.submission.result);
+    }
     submitter.remote.push_options = options;
     // The notice for the edits describes the rollout of both.
-    session.next_steps.take();
-    Ok(())
+    submitter.messages.next_steps.clear();
+    Ok(None)
 }
 
 /// A pull does not help with edits that overlap stopped changes, because it does not get those.

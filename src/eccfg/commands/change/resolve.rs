@@ -1,5 +1,6 @@
 //! `eccfg resolve`: resolves the conflicts left by `eccfg pull --manual`.
 
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{ConflictSide, FileStatus, LocalChange, WorkingCopy};
 
@@ -7,13 +8,16 @@ use crate::Error;
 use crate::cli::args::{AcceptedSide, ResolveOptions};
 use crate::cli::paths::shell_quoted;
 use crate::cli::selection::selected_changes;
-use crate::output::changes::record_file;
 use crate::session::Session;
 
 /// The marker that opens a conflict.
 const MARKER: &[u8] = b"<<<<<<< local";
 
-pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &ResolveOptions,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let mut changes = selected_changes(&working_copy, &options.files)?;
     changes.retain(|change| change.status == FileStatus::Conflict);
@@ -35,7 +39,7 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
         }
         let path = working_copy.path_of(&change);
         session.output.info(format_args!("Resolved conflict in {}", printable(&path)));
-        record_file("resolved", &path);
+        result.record("resolved", &path);
     }
     Ok(())
 }

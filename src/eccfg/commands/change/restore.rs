@@ -1,5 +1,6 @@
 //! `eccfg restore`: restores deleted files and earlier versions as local changes.
 
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
 
@@ -11,7 +12,11 @@ use crate::history::{History, Revision};
 use crate::output::changes::{print_file, print_reverted};
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &RestoreOptions,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
@@ -24,9 +29,9 @@ pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
     for file in &files {
         let path = resolve_unambiguous(&working_copy, file)?;
         let is_reverted =
-            revision.is_none() && revert_changes(session, &lock, &working_copy, &path)?;
+            revision.is_none() && revert_changes(session, &lock, &working_copy, &path, result)?;
         if !is_reverted {
-            restore_version(session, &lock, &working_copy, &path, revision.as_deref())?;
+            restore_version(session, &lock, &working_copy, &path, revision.as_deref(), result)?;
         }
     }
     Ok(())
@@ -39,6 +44,7 @@ fn revert_changes(
     lock: &WorkingCopyLock,
     working_copy: &WorkingCopy,
     path: &[u8],
+    result: &mut FilesResult,
 ) -> Result<bool, Error> {
     let mut changes = working_copy.changes()?;
     changes.retain(|change| {
@@ -51,7 +57,7 @@ fn revert_changes(
     });
     for change in &changes {
         working_copy.editor(lock).revert(change)?;
-        print_reverted(session.output, &working_copy.path_of(change));
+        print_reverted(session.output, &working_copy.path_of(change), result);
     }
     Ok(!changes.is_empty())
 }
@@ -63,6 +69,7 @@ fn restore_version(
     working_copy: &WorkingCopy,
     tree_path: &[u8],
     revision: Option<&str>,
+    result: &mut FilesResult,
 ) -> Result<(), Error> {
     let (number, path) = working_copy.locate_index(tree_path);
     let checkout = &working_copy.checkouts[number];
@@ -103,7 +110,7 @@ fn restore_version(
         let status =
             if current.contains_key(file) { FileStatus::Modified } else { FileStatus::Added };
         let path = checkout.tree_path(file);
-        print_file(session.output, status, &path);
+        print_file(session.output, status, &path, result);
     }
     session.output.info(if files.is_empty() {
         format!("{} already matches revision {found}.", printable(tree_path))

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy};
 
@@ -14,7 +15,7 @@ use crate::history::is_revision;
 use crate::output::changes::print_reverted;
 use crate::session::Session;
 
-pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
+pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let mut files = files.to_vec();
     let mut has_secret = false;
@@ -35,7 +36,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     let plaintexts =
         if has_secret { working_copy.editor(&lock).sync_secrets()? } else { Vec::new() };
     for path in &plaintexts {
-        print_reverted(session.output, path);
+        print_reverted(session.output, path, result);
     }
     if changes.is_empty() && plaintexts.is_empty() {
         session.output.info("Nothing to revert");
@@ -44,7 +45,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     for change in changes {
         working_copy.editor(&lock).revert(&change)?;
         let path = working_copy.path_of(&change);
-        print_reverted(session.output, &path);
+        print_reverted(session.output, &path, result);
     }
     // Scripts that were written for the original expect no further output.
     if session.user.is_none() && session.output.can_prompt() {

@@ -3,7 +3,7 @@
 use ecconfigd_agent as agent;
 use ecconfigd_agent::{UpdateMode, fetch_newest, pull};
 use ecconfigd_api::ChangeSelector;
-use ecconfigd_base::json;
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::print::{self, printable};
 use ecconfigd_client::Remote;
 use ecconfigd_git::merge::revision::tree_of;
@@ -16,10 +16,13 @@ use crate::commands::rollout::request_status;
 use crate::commands::setup::checkout::create_temporary_if_needed;
 use crate::commit::draft::ChangeRecipe;
 use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::submission::CommitSubmission;
 use crate::commit::undo::Undo;
-use crate::commit::{Submitter, finish, revisions_of};
+use crate::commit::{PushOutcome, Submitter, finish};
+use crate::completion::Completion;
 use crate::history::History;
 use crate::history::reversal::unpulled;
+use crate::host::CommandHost;
 use crate::login::LoginAs;
 use crate::output::changes;
 use crate::session::{Session, only_on_node};
@@ -41,29 +44,41 @@ enum UndoTarget<'a> {
     Stop(&'a str),
 }
 
-pub fn roll_back(session: &Session, options: &RollbackOptions) -> Result<(), Error> {
+pub fn roll_back(
+    session: &Session,
+    options: &RollbackOptions,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let RollbackOptions { global, only, submit, revision } = options;
     let target = if *only { UndoTarget::Revision(revision) } else { UndoTarget::After(revision) };
-    run(session, &UndoRequest { target, is_global: *global, is_manual: false, submit })
+    run(session, &UndoRequest { target, is_global: *global, is_manual: false, submit }, submission)
 }
 
-pub fn revert(session: &Session, options: &RevertRevisionOptions) -> Result<(), Error> {
+pub fn revert(
+    session: &mut Session,
+    options: &RevertRevisionOptions,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let RevertRevisionOptions { global, stop, manual, submit, revision } = options;
     let target = match revision {
         Some(revision) => UndoTarget::Revision(revision),
         None => UndoTarget::Stop(stop.as_deref().unwrap_or_default()),
     };
     prepare_checkout(session, *manual)?;
-    run(session, &UndoRequest { target, is_global: *global, is_manual: *manual, submit })
+    run(
+        session,
+        &UndoRequest { target, is_global: *global, is_manual: *manual, submit },
+        submission,
+    )
 }
 
 /// Creates a temporary checkout if `--subcluster` names another one than the working copy's.
 ///
 /// # Errors
 /// [`Error::Usage`] if `is_manual`, because the user could not resolve conflicts there.
-pub fn prepare_checkout(session: &Session, is_manual: bool) -> Result<(), Error> {
-    create_temporary_if_needed(session)?;
-    if is_manual && session.temporary_checkout.get().is_some() {
+pub fn prepare_checkout(session: &mut Session, is_manual: bool) -> Result<(), Error> {
+    session.temporary_checkout = create_temporary_if_needed(session)?;
+    if is_manual && session.temporary_checkout.is_some() {
         let own = session.subcluster_or_own(None)?;
         let hint = format!("run `eccfg checkout {own}`, then repeat the command in that directory");
         return Err(Error::usage(format!("--manual requires a working copy of {own}"), [&hint]));
@@ -71,7 +86,11 @@ pub fn prepare_checkout(session: &Session, is_manual: bool) -> Result<(), Error>
     Ok(())
 }
 
-fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
+fn run(
+    session: &Session,
+    request: &UndoRequest<'_>,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
     // Revision numbers must mean the same as in `eccfg log`, which follows `--wc`.
@@ -96,9 +115,16 @@ fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
         let changes = reversed_trees(&undo)?;
         drop(undo);
         ensure_at_newest(&working_copy, &newest)?;
-        return merge_on_disk(session, &lock, working_copy, &changes, "eccfg commit");
+        return merge_on_disk(
+            session,
+            &lock,
+            working_copy,
+            &changes,
+            "eccfg commit",
+            &mut submission.result.local,
+        );
     }
-    let mut submitter = Submitter::new(session, request.submit, remote, lock);
+    let mut submitter = Submitter::new(session, request.submit, remote, lock, submission);
     let draft = submitter.draft(ChangeRecipe::undoing(&working_copy, &undo))?;
     if undo.parts.iter().any(|part| part.selected.kept.is_some()) {
         session.output.note(
@@ -117,22 +143,31 @@ fn run(session: &Session, request: &UndoRequest<'_>) -> Result<(), Error> {
         validation: DraftValidation::Report,
     };
     if !submitter.review(&draft, &review)? {
-        return Ok(());
+        return Ok(Completion::Done);
     }
     let default = undo.selector.undo_message();
-    let pushed = submitter.push(draft, request.submit.message.as_deref().unwrap_or(&default))?;
-    submitter.report(&pushed);
-    pull_result(session, !pushed.is_empty())?;
-    finish(session, &request.submit.wait, &revisions_of(&pushed))
+    let message = request.submit.message.as_deref().unwrap_or(&default);
+    let pushed = match submitter.push(draft, message)? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+    };
+    let committed = submitter.report(&pushed);
+    pull_result(session, !pushed.is_empty(), &mut submission.result.local)?;
+    finish(session, &request.submit.wait, &committed)
 }
 
 /// Pulls this node's assignment, unless the checkout is temporary.
-pub fn pull_result(session: &Session, has_committed: bool) -> Result<(), Error> {
-    if session.temporary_checkout.get().is_some() {
+pub fn pull_result(
+    session: &Session,
+    has_committed: bool,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
+    if session.temporary_checkout.is_some() {
         return Ok(());
     }
+    let host = CommandHost::new(session, result);
     // Not `pull --now`: the newest release may contain other commits that a freeze or a pause is holding back.
-    pull(session.agent(), UpdateMode::default()).map_err(Error::from).inspect_err(|error| {
+    pull(host.agent(), UpdateMode::default()).map_err(Error::from).inspect_err(|error| {
         if has_committed && !matches!(error, Error::Agent(agent::Error::Reload(_))) {
             // Printed even with `--quiet`, or the error would suggest that nothing was committed.
             print::warning(
@@ -216,7 +251,7 @@ fn rollback_hint(session: &Session, undo: &Undo<'_>) -> Option<String> {
     let option = if part.index == 0 { "" } else { "--global " };
     let place = session
         .temporary_checkout
-        .get()
+        .as_ref()
         .map(|_| format!(" in a working copy of {}", part.checkout.subcluster));
     Some(format!(
         "to undo the later revisions too, run `eccfg rollback {option}{base}`{}",
@@ -252,10 +287,11 @@ pub fn merge_on_disk(
     mut working_copy: WorkingCopy,
     merged: &[TreeChange],
     commit_command: &str,
-) -> Result<(), Error> {
+    result: &mut FilesResult,
+) -> Result<Completion, Error> {
     let updated = working_copy.updater(lock).merge_changes(merged)?;
-    json::changed(true);
-    changes::print_files(session.output, &updated);
+    result.changed.mark();
+    changes::print_files(session.output, &updated, result);
     print_conflicts(session, &updated.conflicts);
     let reload =
         only_on_node(session, ", and the mail server was not reloaded").unwrap_or_default();

@@ -1,52 +1,62 @@
 //! `eccfg changes saved` and `eccfg changes restore`: the local copies of this node's proposals.
 
 use ecconfigd_agent::expire_scan;
-use ecconfigd_base::json;
+use ecconfigd_api::output::{FilesResult, SavedChange};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_worktree::{MergeStrategy, RestoredProposal, SavedProposal};
+use serde::Serialize;
 
 use super::rollback::print_conflicts;
 use crate::Error;
 use crate::commands::nodes::fitted_lines;
-use crate::output::changes;
+use crate::output::printer::CommandReport;
+use crate::output::{Output, changes};
 use crate::session::{Session, only_on_node};
 
-pub fn list(session: &Session) -> Result<(), Error> {
+pub fn list(session: &Session) -> Result<Vec<SavedChange>, Error> {
     let (_lock, working_copy) = session.lock_working_copy()?;
     let all = SavedProposal::list(&working_copy.paths)?;
-    if json::is_requested() {
-        let entry = |saved: &SavedProposal| {
-            let files: Vec<_> =
-                saved.paths().map(|(path, _)| String::from_utf8_lossy(path)).collect();
-            serde_json::json!({
-                "name": saved.name, "subcluster": saved.subcluster, "time": saved.when, "message": saved.message,
-                "files": files,
-            })
-        };
-        json::print(&all.iter().map(entry).collect::<Vec<_>>());
-        return Ok(());
-    }
-    if all.is_empty() {
-        session.output.info("No proposals are saved in this working copy.");
-        return Ok(());
-    }
-    let cells = |saved: &SavedProposal| {
-        let subject = saved.message.lines().next().unwrap_or_default();
-        let when = format_utc("%F %R", saved.when);
-        let files = saved.paths().count().to_string();
-        vec![saved.name.clone(), when, files, printable(subject.as_bytes()).to_string()]
+    let entry = |saved: SavedProposal| SavedChange {
+        files: saved.paths().map(|(path, _)| String::from_utf8_lossy(path).into_owned()).collect(),
+        name: saved.name,
+        subcluster: saved.subcluster,
+        time: saved.when,
+        message: saved.message,
     };
-    let heading = ["PROPOSAL", "SAVED (UTC)", "FILES", "MESSAGE"].map(str::to_owned).to_vec();
-    let rows = std::iter::once(heading).chain(all.iter().map(cells)).collect();
-    fitted_lines(rows, &[3], session.output.width())
-        .iter()
-        .for_each(|line| session.output.print(line));
-    Ok(())
+    Ok(all.into_iter().map(entry).collect())
+}
+
+impl CommandReport for Vec<SavedChange> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        if self.is_empty() {
+            output.info("No proposals are saved in this working copy.");
+            return Ok(());
+        }
+        let cells = |saved: &SavedChange| {
+            let subject = saved.message.lines().next().unwrap_or_default();
+            let when = format_utc("%F %R", saved.time);
+            let files = saved.files.len().to_string();
+            vec![saved.name.clone(), when, files, printable(subject.as_bytes()).to_string()]
+        };
+        let heading = ["PROPOSAL", "SAVED (UTC)", "FILES", "MESSAGE"].map(str::to_owned).to_vec();
+        let rows = std::iter::once(heading).chain(self.iter().map(cells)).collect();
+        fitted_lines(rows, &[3], output.width()).iter().for_each(|line| output.print(line));
+        Ok(())
+    }
 }
 
 /// With `is_manual`, conflicts are written to the working copy for the user to resolve.
-pub fn restore(session: &Session, wanted: &str, is_manual: bool) -> Result<(), Error> {
+pub fn restore(
+    session: &Session,
+    wanted: &str,
+    is_manual: bool,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     let directory = std::env::current_dir().ok();
     let (lock, mut working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
@@ -90,9 +100,9 @@ pub fn restore(session: &Session, wanted: &str, is_manual: bool) -> Result<(), E
         session.output.info("Nothing to restore: the working copy already has these changes");
         return Ok(());
     }
-    json::changed(true);
+    result.changed.mark();
     expire_scan(&working_copy);
-    changes::print_files(session.output, &updated);
+    changes::print_files(session.output, &updated, result);
     print_conflicts(session, &updated.conflicts);
     if updated.is_new_tree {
         changes::print_invalidated_directory(session.output, &working_copy, directory.as_deref());

@@ -4,14 +4,17 @@ use ecconfigd_api::{AccessExplanation, AccessVerdict, DecidingRule};
 use ecconfigd_client::percent_encode;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
+use serde::Serialize;
 
 use crate::Error;
-use crate::cli::args::{ExplainOptions, OutputFormat};
+use crate::cli::args::ExplainOptions;
 use crate::cli::paths::resolve;
 use crate::login::LoginAs;
+use crate::output::Output;
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 
-pub fn explain(session: &Session, options: &ExplainOptions) -> Result<(), Error> {
+pub fn explain(session: &Session, options: &ExplainOptions) -> Result<AccessExplanation, Error> {
     let (subcluster, path) = locate(session, options)?;
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let explanation: AccessExplanation = remote.get(&format!(
@@ -27,11 +30,18 @@ pub fn explain(session: &Session, options: &ExplainOptions) -> Result<(), Error>
         ));
     }
     explanation.settings_problem.iter().for_each(|problem| session.output.warn(problem));
-    match options.format {
-        OutputFormat::Json => session.output.print_json(&explanation),
-        OutputFormat::Text => session.output.print(text(&explanation)),
+    Ok(explanation)
+}
+
+impl CommandReport for AccessExplanation {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
     }
-    Ok(())
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        output.print(text(self));
+        Ok(())
+    }
 }
 
 /// The subcluster that contains the file, and the path in its repository.

@@ -7,18 +7,18 @@ use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use ecconfigd_base::json;
+use ecconfigd_api::output::BlamedLine;
 use ecconfigd_base::print::printable;
 use ecconfigd_git::lines::{MAX_LINES, MAX_TEXT, lines_of, read_comparable, undo};
 use ecconfigd_worktree::{WorkingCopy, write_tree};
 use git2::{Commit, ObjectType, Oid, Repository, Signature};
-use serde::Serialize;
 
 use crate::Error;
 use crate::cli::args::BlameOptions;
 use crate::cli::paths::{resolve, shell_quoted};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, changed_paths, decode, format_time};
+use crate::output::printer::Printer;
 use crate::session::Session;
 
 /// Shown as the author of uncommitted lines.
@@ -26,7 +26,7 @@ const UNCOMMITTED: &str = "(not committed)";
 /// Maximum length of an author's name, which is repeated on every line, in characters.
 const MAX_AUTHOR: usize = 100;
 
-pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
+pub fn run(session: &Session, options: &BlameOptions, printer: &mut Printer) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
@@ -69,16 +69,16 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     }
     let lines =
         commits.iter().map(|commit| &origins[commit]).zip(lines_of(blob.content()).skip(first - 1));
-    if json::is_requested() {
+    if printer.wants_json() {
         let entries = (first..).zip(lines).map(|(line, (origin, text))| BlamedLine {
             author: origin.revision.map(|_| origin.author.as_str()),
             line,
             revision: origin.revision,
             text: String::from_utf8_lossy(text.strip_suffix(b"\n").unwrap_or(text)).into_owned(),
         });
-        // `json::print` would take a kilobyte for each line.
+        // `print_json` would take a kilobyte for each line. The fields are already in alphabetical order.
         let document = serde_json::to_string_pretty(&Vec::from_iter(entries));
-        json::print_rendered(&document.expect("numbers and strings are valid JSON"));
+        printer.print_rendered_json(&document.expect("numbers and strings are valid JSON"));
         return Ok(());
     }
     let numbers = origins.values().map(|origin| origin.number().len()).max().unwrap_or(0);
@@ -96,16 +96,8 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     if !shown.ends_with(b"\n") && !shown.is_empty() {
         shown.push(b'\n');
     }
-    session.start_paging()?;
+    printer.start_paging()?;
     session.output.print_bytes(&shown)
-}
-
-#[derive(Serialize)]
-struct BlamedLine<'a> {
-    author: Option<&'a str>,
-    line: usize,
-    revision: Option<usize>,
-    text: String,
 }
 
 struct LineOrigin {

@@ -13,6 +13,7 @@ use crate::cli::args::CheckOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::{is_within, resolve};
 use crate::output::color::Colors;
+use crate::output::printer::Printer;
 use crate::session::Session;
 use crate::validate::{Comparison, GitClone, nodes, validate_file};
 
@@ -43,17 +44,23 @@ pub fn run_in_clone(
     options: &CheckOptions,
     files: &CallerFiles,
     clone: &GitClone,
+    printer: &mut Printer,
 ) -> Result<(), Error> {
     let selection = Selection::new(options, files, b"", |file| clone.locate(file))?;
-    check(session, options, &selection, Some(&clone.compare()?))
+    check(session, options, &selection, Some(&clone.compare()?), printer)
 }
 
 /// Checks this node's working copy.
-pub fn run(session: &Session, options: &CheckOptions, files: &CallerFiles) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &CheckOptions,
+    files: &CallerFiles,
+    printer: &mut Printer,
+) -> Result<(), Error> {
     let are_readable = !options.files.is_empty() && files.checked.len() == options.files.len();
     if are_readable && !WorkingCopy::exists_at(&session.paths()?)? {
         let selection = Selection::new(options, files, b"", |_| None)?;
-        return check(session, options, &selection, None);
+        return check(session, options, &selection, None, printer);
     }
     let working_copy = session.working_copy()?;
     for checkout in &working_copy.checkouts {
@@ -64,7 +71,7 @@ pub fn run(session: &Session, options: &CheckOptions, files: &CallerFiles) -> Re
     })?;
     let comparison = Comparison::of_changes(&working_copy, &working_copy.changes()?)?;
     let comparison = comparison.for_nodes(nodes::mail_servers(session, &working_copy));
-    check(session, options, &selection, Some(&comparison))
+    check(session, options, &selection, Some(&comparison), printer)
 }
 
 /// The files selected on the command line.
@@ -111,6 +118,7 @@ fn check(
     options: &CheckOptions,
     selection: &Selection<'_>,
     comparison: Option<&Comparison<'_>>,
+    printer: &mut Printer,
 ) -> Result<(), Error> {
     let changed_only = !options.all && options.files.is_empty();
     let mut report = match comparison {
@@ -132,7 +140,7 @@ fn check(
     let text = options.format.show(&report, &content, Colors::text_style(&stdout()));
     match options.format {
         ReportFormat::Human => session.output.print_styled(&text)?,
-        ReportFormat::Json => ecconfigd_base::json::print_rendered(&text),
+        ReportFormat::Json => printer.print_rendered_json(&text),
         _ => session.output.print_bytes(text.as_bytes())?,
     }
     if report.diagnostics.is_empty() && options.format == ReportFormat::Human {

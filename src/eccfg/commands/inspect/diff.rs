@@ -4,9 +4,12 @@
 use std::path::PathBuf;
 
 use ecconfigd_agent::fetch_newest;
+use ecconfigd_api::EffectiveDiff;
+use ecconfigd_api::output::{AffectedFile, FilesDiff};
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, WorkingCopy};
 use git2::Oid;
+use serde::Serialize;
 
 use super::effective_diff::EffectiveView;
 use super::node_diff;
@@ -17,8 +20,10 @@ use crate::cli::selection::{selected_changes, split_subcluster, take_revisions};
 use crate::commands::promote::compare;
 use crate::history::{History, RevisionRange};
 use crate::login::LoginAs;
+use crate::output::Output;
 use crate::output::color::PaintedText;
-use crate::output::patch::{PatchFormat, changed_files, patch_or_json};
+use crate::output::patch::{PatchFormat, changed_files};
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 use crate::validate::Comparison;
 
@@ -27,23 +32,48 @@ enum DiffFormat {
     Effective(EffectiveView),
 }
 
-pub fn run(session: &Session, options: DiffOptions) -> Result<(), Error> {
+enum DiffReport {
+    Patch(PatchReport),
+    Effective(EffectiveDiff),
+}
+
+struct PatchReport {
+    patch: PaintedText,
+    files: Vec<AffectedFile>,
+}
+
+impl CommandReport for PatchReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        let patch = String::from_utf8_lossy(&self.patch).into_owned();
+        Ok(FilesDiff { files: self.files.clone(), patch })
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        output.print_painted(&self.patch)
+    }
+}
+
+pub fn run(session: &Session, options: DiffOptions, printer: &mut Printer) -> Result<(), Error> {
     if options.staged {
         session.output.note("--staged has no effect, because eccfg has no staging area");
     }
     let nodes = node_diff::names(session, &options);
     if let Some(pair) = &nodes
-        && node_diff::try_in_working_copy(session, &options, pair)?
+        && node_diff::try_in_working_copy(session, &options, pair, printer)?
     {
         return Ok(());
     }
     match nodes.or_else(|| compare::subclusters(session, &options)) {
-        Some(pair) => compare::run(session, &options, &pair),
-        None => diff_working_copy(session, options),
+        Some(pair) => compare::run(session, &options, &pair, printer),
+        None => diff_working_copy(session, options, printer),
     }
 }
 
-fn diff_working_copy(session: &Session, options: DiffOptions) -> Result<(), Error> {
+fn diff_working_copy(
+    session: &Session,
+    options: DiffOptions,
+    printer: &mut Printer,
+) -> Result<(), Error> {
     let format = &match options {
         DiffOptions { effective: true, .. } => {
             DiffFormat::Effective(EffectiveView::new(session, &options)?)
@@ -61,13 +91,16 @@ fn diff_working_copy(session: &Session, options: DiffOptions) -> Result<(), Erro
     {
         session.output.warn(format_args!("using the latest local revision as HEAD: {error}"));
     }
-    let patch = if is_against_server {
+    let report = if is_against_server {
         diff_with_server(session, &options.files, format)?
     } else {
         diff_local(session, options, format)?
     };
-    session.start_paging()?;
-    session.output.print_painted(&patch)
+    printer.start_paging()?;
+    match report {
+        DiffReport::Patch(patch) => printer.report(session.output, patch),
+        DiffReport::Effective(diff) => printer.report(session.output, diff),
+    }
 }
 
 fn fetch_head(session: &Session) -> Result<Vec<Oid>, Error> {
@@ -81,7 +114,7 @@ fn diff_local(
     session: &Session,
     options: DiffOptions,
     format: &DiffFormat,
-) -> Result<PaintedText, Error> {
+) -> Result<DiffReport, Error> {
     let working_copy = session.working_copy()?;
     let mut files = options.files;
     let range = if options.revision.is_empty() {
@@ -155,7 +188,7 @@ fn diff_with_server(
     session: &Session,
     files: &[PathBuf],
     format: &DiffFormat,
-) -> Result<PaintedText, Error> {
+) -> Result<DiffReport, Error> {
     // Fetching writes to the repositories, which requires the lock.
     let (_lock, working_copy) = session.lock_working_copy()?;
     let selection = Selection::new(&working_copy, files)?;
@@ -211,7 +244,7 @@ impl<'w> Selection<'w> {
         &self,
         mut differences: Vec<(&Checkout, TreeFiles, TreeFiles)>,
         format: &DiffFormat,
-    ) -> Result<PaintedText, Error> {
+    ) -> Result<DiffReport, Error> {
         for path in &self.paths {
             let contains_path = |checkout: &Checkout, files: &TreeFiles| {
                 files.keys().any(|file| is_within(&checkout.tree_path(file), path))
@@ -275,10 +308,10 @@ impl<'w> Selection<'w> {
             }
         }
         match format {
-            DiffFormat::Patch(_) => Ok(patch_or_json(patch, &files)),
-            DiffFormat::Effective(view) => {
-                view.render(&Comparison::of_files(self.working_copy, differences)?)
-            }
+            DiffFormat::Patch(_) => Ok(DiffReport::Patch(PatchReport { patch, files })),
+            DiffFormat::Effective(view) => view
+                .compare(&Comparison::of_files(self.working_copy, differences)?)
+                .map(DiffReport::Effective),
         }
     }
 }

@@ -4,12 +4,15 @@ use ecconfigd_api::{ComparedValue, EffectiveDiff};
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_worktree::read_tree;
 use git2::Commit;
+use serde::Serialize;
 
 use super::eval::Versions;
 use crate::Error;
-use crate::cli::args::{DiffOptions, OutputFormat};
+use crate::cli::args::DiffOptions;
 use crate::history::RevisionRange;
+use crate::output::Output;
 use crate::output::color::{Highlight, PaintedText};
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 use crate::validate::nodes::{reported, reported_and_own};
 use crate::validate::{Comparison, GitClone};
@@ -18,7 +21,6 @@ use crate::validate::{Comparison, GitClone};
 pub struct EffectiveView {
     nodes: Vec<NodeProfile>,
     selected: Option<String>,
-    format: OutputFormat,
 }
 
 impl EffectiveView {
@@ -37,27 +39,28 @@ impl EffectiveView {
 
     /// Evaluates these nodes, and those that the directories suggest.
     pub fn of_nodes(nodes: Vec<NodeProfile>, options: &DiffOptions) -> Self {
-        Self { nodes, selected: options.node.clone(), format: options.format }
+        Self { nodes, selected: options.node.clone() }
     }
 
-    /// The command's output.
+    /// Compares the effective values.
     ///
     /// # Errors
     /// If a file cannot be read.
-    pub fn render(&self, comparison: &Comparison<'_>) -> Result<PaintedText, Error> {
-        let diff = comparison.effective_diff(&self.nodes, self.selected.as_deref())?;
-        Ok(render(&diff, self.format))
+    pub fn compare(&self, comparison: &Comparison<'_>) -> Result<EffectiveDiff, Error> {
+        comparison.effective_diff(&self.nodes, self.selected.as_deref())
     }
 }
 
-/// The text to print. JSON is printed at once instead.
-pub fn render(diff: &EffectiveDiff, format: OutputFormat) -> PaintedText {
-    let mut text = PaintedText::default();
-    match format {
-        OutputFormat::Json => ecconfigd_base::json::print(diff),
-        OutputFormat::Text => write(diff, &mut text),
+impl CommandReport for EffectiveDiff {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
     }
-    text
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let mut text = PaintedText::default();
+        write(self, &mut text);
+        output.print_painted(&text)
+    }
 }
 
 /// Runs `eccfg diff --effective` in a git clone. Only pushed commits have revision numbers.
@@ -68,7 +71,7 @@ pub fn run_in_clone(
     session: &Session,
     options: &DiffOptions,
     clone: &GitClone,
-) -> Result<(), Error> {
+) -> Result<EffectiveDiff, Error> {
     if options.server || !options.files.is_empty() {
         return Err(Error::usage(
             "--server and file names are not supported in a git clone",
@@ -99,10 +102,8 @@ pub fn run_in_clone(
         parts[1..].iter_mut().for_each(|part| part.after = part.before.clone());
     }
     GitClone::missing_global(&parts).inspect(|warning| session.output.warn(warning));
-    let view =
-        EffectiveView { nodes: Vec::new(), selected: options.node.clone(), format: options.format };
-    let text = view.render(&Comparison::new(&clone.subcluster().unwrap_or_default(), &parts))?;
-    session.output.print_painted(&text)
+    let view = EffectiveView { nodes: Vec::new(), selected: options.node.clone() };
+    view.compare(&Comparison::new(&clone.subcluster().unwrap_or_default(), &parts))
 }
 
 fn write(diff: &EffectiveDiff, text: &mut PaintedText) {

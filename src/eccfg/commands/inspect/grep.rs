@@ -3,18 +3,23 @@
 use std::os::unix::ffi::OsStrExt;
 
 use ecconfigd_api::{ErrorCode, SearchMatch, SearchResults, SubclusterHead};
-use ecconfigd_base::json;
 use ecconfigd_base::print::{self, printable};
 use ecconfigd_client::{percent_encode, sanitize};
+use serde::Serialize;
 
 use crate::Error;
 use crate::cli::args::GrepOptions;
 use crate::cli::paths::resolve;
 use crate::commands::subcluster::unknown_subcluster;
 use crate::login::LoginAs;
+use crate::output::Output;
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &GrepOptions) -> Result<(), Error> {
+pub fn run<'a>(
+    session: &'a Session,
+    options: &'a GrepOptions,
+) -> Result<impl CommandReport, Error> {
     let url = search_url(session, options)?;
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     if let Some(name) = &session.options.subcluster
@@ -28,23 +33,40 @@ pub fn run(session: &Session, options: &GrepOptions) -> Result<(), Error> {
         }
         _ => error.into(),
     })?;
-    if json::is_requested() {
-        json::print(&results);
-    } else {
-        let lines: String = results.matches.iter().map(format_match).collect();
-        session.output.print_bytes(lines.as_bytes())?;
+    Ok(SearchReport { session, options, subclusters, results })
+}
+
+struct SearchReport<'a> {
+    session: &'a Session,
+    options: &'a GrepOptions,
+    subclusters: Vec<SubclusterHead>,
+    results: SearchResults,
+}
+
+impl CommandReport for SearchReport<'_> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.results)
     }
-    // Even with --quiet, an incomplete result must not look complete.
-    for warning in &results.warnings {
-        print::warning(sanitize(warning.as_bytes()));
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let lines: String = self.results.matches.iter().map(format_match).collect();
+        output.print_bytes(lines.as_bytes())
     }
-    if session.options.subcluster.is_none() {
-        note_forbidden(session, &subclusters, &results);
+
+    fn conclude(self) -> Result<(), Error> {
+        let Self { session, options, subclusters, results } = self;
+        // Even with --quiet, an incomplete result must not look complete.
+        for warning in &results.warnings {
+            print::warning(sanitize(warning.as_bytes()));
+        }
+        if session.options.subcluster.is_none() {
+            note_forbidden(session, &subclusters, &results);
+        }
+        if results.matches.is_empty() {
+            return Err(no_match(options, &results));
+        }
+        Ok(())
     }
-    if results.matches.is_empty() {
-        return Err(no_match(options, &results));
-    }
-    Ok(())
 }
 
 fn search_url(session: &Session, options: &GrepOptions) -> Result<String, Error> {

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::WorkingCopy;
+use serde::Serialize;
 
 use crate::Error;
 use crate::cli::args::ListOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::history::History;
+use crate::output::Output;
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
+pub fn run(session: &Session, options: &ListOptions) -> Result<impl CommandReport, Error> {
     let working_copy = session.working_copy()?;
     let scope = working_copy.paths.scope.clone();
     let directory = options.directory.as_ref();
@@ -31,12 +33,24 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
             [],
         ));
     }
-    if json::is_requested() {
-        json::print(&Vec::from_iter(names.iter().map(|name| String::from_utf8_lossy(name))))
-    } else {
-        names.iter().for_each(|name| session.output.print(printable(name)))
+    Ok(NameReport { names })
+}
+
+struct NameReport {
+    names: BTreeSet<Vec<u8>>,
+}
+
+impl CommandReport for NameReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(Vec::from_iter(self.names.iter().map(|name| String::from_utf8_lossy(name))))
     }
-    Ok(())
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        for name in &self.names {
+            output.print(printable(name));
+        }
+        Ok(())
+    }
 }
 
 /// All files in a revision of the directory's subcluster or, without a revision, all tracked files.

@@ -6,12 +6,12 @@ use ecconfigd_api::DiffNote;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_validation::{InspectionError, profile_of};
 
-use super::effective_diff::render;
 use super::eval::explained;
 use crate::Error;
 use crate::cli::args::DiffOptions;
 use crate::cli::selection::{SubclusterPair, is_known_path};
 use crate::connection::best_effort::try_other_subcluster_of;
+use crate::output::printer::Printer;
 use crate::session::Session;
 use crate::validate::nodes::reported_and_own;
 use crate::validate::{Comparison, GitClone};
@@ -32,6 +32,7 @@ pub fn try_in_clone(
     session: &Session,
     options: &DiffOptions,
     clone: &GitClone,
+    printer: &mut Printer,
 ) -> Result<bool, Error> {
     let Some(pair) = SubclusterPair::of_nodes(options) else { return Ok(false) };
     let parts = clone.parts()?;
@@ -40,7 +41,7 @@ pub fn try_in_clone(
         return Ok(false);
     };
     nodes.warnings.extend(GitClone::missing_global(&parts));
-    nodes.print(session, options, &pair)?;
+    nodes.print(session, options, &pair, printer)?;
     Ok(true)
 }
 
@@ -49,6 +50,7 @@ pub fn try_in_working_copy(
     session: &Session,
     options: &DiffOptions,
     pair: &SubclusterPair<'_>,
+    printer: &mut Printer,
 ) -> Result<bool, Error> {
     let Ok(working_copy) = session.working_copy() else { return Ok(false) };
     // A checkout of `global` has only a part of any node's files.
@@ -70,7 +72,7 @@ pub fn try_in_working_copy(
     let Some(nodes) = ComparedNodes::find(pair, &files, &known, &working_copy.paths.tree)? else {
         return Ok(false);
     };
-    nodes.print(session, options, pair)?;
+    nodes.print(session, options, pair, printer)?;
     Ok(true)
 }
 
@@ -140,6 +142,7 @@ impl<'a> ComparedNodes<'a> {
         session: &Session,
         options: &DiffOptions,
         pair: &SubclusterPair<'_>,
+        printer: &mut Printer,
     ) -> Result<(), Error> {
         ensure_only_names_select(session, options, pair)?;
         let [(one, _), (other, _)] = pair.sides;
@@ -154,11 +157,11 @@ impl<'a> ComparedNodes<'a> {
             self.warnings.into_iter().map(|text| DiffNote { code: "node".to_owned(), text }),
         );
 
-        session.start_paging()?;
+        printer.start_paging()?;
         session.output.note(format_args!(
             "showing the changes from node {one} to node {other}, using {}",
             self.source
         ));
-        session.output.print_painted(&render(&diff, options.format))
+        printer.report(session.output, diff)
     }
 }

@@ -2,38 +2,54 @@
 
 use std::path::PathBuf;
 
+use ecconfigd_api::output::StatusEntry;
 use ecconfigd_base::print::printable;
-use serde_json::Value;
+use ecconfigd_worktree::{LocalChange, WorkingCopy};
+use serde::Serialize;
 
 use crate::Error;
-use crate::cli::args::OutputFormat;
 use crate::cli::selection::{select, selected_changes};
 use crate::commands::secret::ensure_no_edited_plaintext;
-use crate::output::changes::file_json;
+use crate::output::Output;
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 
 pub fn run(
     session: &Session,
-    format: OutputFormat,
+
     with_ignored: bool,
     files: &[PathBuf],
-) -> Result<(), Error> {
+) -> Result<impl CommandReport, Error> {
     let working_copy = session.working_copy()?;
     let mut changes = selected_changes(&working_copy, files)?;
     if with_ignored {
         changes.extend(select(&working_copy, files, working_copy.ignored_files()?)?);
     }
-    let changes = changes.iter().map(|change| (change.status, working_copy.path_of(change)));
-    if format == OutputFormat::Json {
-        let files = changes.map(|(status, path)| file_json(status.word(), &path));
-        session.output.print_json(&files.collect::<Value>());
-        return Ok(());
+    Ok(StatusReport { working_copy, changes })
+}
+
+struct StatusReport {
+    working_copy: WorkingCopy,
+    changes: Vec<LocalChange>,
+}
+
+impl CommandReport for StatusReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        let entries = self.changes.iter().map(|change| StatusEntry {
+            path: String::from_utf8_lossy(&self.working_copy.path_of(change)).into_owned(),
+            status: change.status.word(),
+        });
+        Ok(Vec::from_iter(entries))
     }
-    for (status, path) in changes {
-        session.output.print(format_args!("{status}    {}", printable(&path)));
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        for change in &self.changes {
+            let path = self.working_copy.path_of(change);
+            output.print(format_args!("{}    {}", change.status, printable(&path)));
+        }
+        if let Err(error @ Error::Refused { .. }) = ensure_no_edited_plaintext(&self.working_copy) {
+            output.warn(error.with_hints());
+        }
+        Ok(())
     }
-    if let Err(error @ Error::Refused { .. }) = ensure_no_edited_plaintext(&working_copy) {
-        session.output.warn(error.with_hints());
-    }
-    Ok(())
 }

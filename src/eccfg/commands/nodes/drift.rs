@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use ecconfigd_api::NodeStatus;
-use ecconfigd_base::json;
+use ecconfigd_api::output::DriftedNode;
 use ecconfigd_base::message::shorten;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
@@ -16,13 +16,14 @@ use super::{retain_named, warn_unresponsive_members};
 use crate::Error;
 use crate::login::LoginAs;
 use crate::output::patch::remote_patch;
+use crate::output::printer::Printer;
 use crate::session::Session;
 
 /// Shows the drift of all nodes, of one subcluster, or of one node.
 ///
 /// # Errors
 /// [`Error::Refused`] if there is drift.
-pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
+pub fn drift(session: &Session, wanted: Option<&str>, printer: &mut Printer) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
     retain_named(session, &mut list, wanted, &subclusters)?;
@@ -47,16 +48,19 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
             );
             text += &format!("{heading}\n{}", or_explanation(files.options(row))?);
         }
-        if json::is_requested() {
-            entries.push(serde_json::json!({
-                "node": row.node, "subcluster": row.subcluster, "uncommitted": row.uncommitted, "drift": row.drift,
-                "details": text,
-            }))
+        if printer.wants_json() {
+            entries.push(DriftedNode {
+                node: row.node.clone(),
+                subcluster: row.subcluster.clone(),
+                uncommitted: row.uncommitted.clone(),
+                drift: row.drift.clone(),
+                details: text,
+            })
         } else {
             session.output.print_painted(&remote_patch(&text))?
         }
     }
-    json::print(&entries);
+    printer.print_json(&entries);
     warn_unresponsive_members(session, &list.silent);
     if !rows.is_empty() {
         return Err(Error::refused(format!("found drift on {} of {total} nodes", rows.len()), []));

@@ -8,19 +8,22 @@ mod table;
 mod tests;
 mod wait;
 
+use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_api::{
     NodeHold, NodeRemoval, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
 };
-use ecconfigd_base::json;
 use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
 use ecconfigd_fleet::OFFLINE_AFTER;
 use hyper::Method;
+use serde::Serialize;
 
 use self::details::details;
 use self::table::node_table;
 use crate::Error;
-use crate::cli::args::{NodesOptions, OutputFormat};
+use crate::cli::args::NodesOptions;
 use crate::login::LoginAs;
+use crate::output::Output;
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 
 pub use self::drift::drift;
@@ -30,55 +33,92 @@ pub use self::wait::{awaited_revision, parse_revision, wait};
 pub use ecconfigd_base::time::duration;
 
 /// Lists the nodes that the options select, or shows the details of one node.
-pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
+pub fn run<'a>(
+    session: &'a Session,
+    options: &'a NodesOptions,
+) -> Result<impl CommandReport, Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
     let is_one_node = retain_named(session, &mut list, options.wanted.as_deref(), &subclusters)?;
-    let is_filtered = options.failed || options.behind;
-    let lacks_newest = |row: &NodeStatus| (row.own.is_behind || row.global.is_behind) && !row.held;
-    let is_selected = |row: &NodeStatus| {
-        !is_filtered
-            || options.failed && row.state.is_failure()
-            || options.behind && lacks_newest(row)
-    };
-    let all = &list.rows;
-    let mut selected: Vec<_> = all.iter().filter(|node| is_selected(node)).collect();
-    match options.format {
-        OutputFormat::Json => session.output.print_json(&selected),
-        OutputFormat::Text if all.is_empty() => session.output.info("No nodes have reported yet."),
-        OutputFormat::Text if selected.is_empty() => session.output.info("No nodes match."),
-        OutputFormat::Text if is_one_node => {
-            session.output.print(details(selected[0]).join("\n"));
-        }
-        OutputFormat::Text => {
-            session.output.print(node_table(&selected, all, session.output.width()).join("\n"))
-        }
+    Ok(NodesReport { session, options, list, is_one_node })
+}
+
+struct NodesReport<'a> {
+    session: &'a Session,
+    options: &'a NodesOptions,
+    list: NodeList,
+    is_one_node: bool,
+}
+
+impl NodesReport<'_> {
+    fn is_filtered(&self) -> bool {
+        self.options.failed || self.options.behind
     }
-    warn_unresponsive_members(session, &list.silent);
-    if !is_filtered {
-        selected.retain(|node| lacks_newest(node) || !node.running);
+
+    fn selected(&self) -> Vec<&NodeStatus> {
+        let is_selected = |row: &&NodeStatus| {
+            !self.is_filtered()
+                || self.options.failed && row.state.is_failure()
+                || self.options.behind && lacks_newest(row)
+        };
+        self.list.rows.iter().filter(is_selected).collect()
     }
-    let Some(worst) = selected.iter().min_by_key(|node| node.state) else { return Ok(()) };
-    let (has, is) = if selected.len() == 1 { ("has", "is") } else { ("have", "are") };
-    let problem = match (options.failed, options.behind) {
-        (false, false) if selected.iter().all(|node| lacks_newest(node)) => {
-            format!("{is} not running the latest revision")
+}
+
+impl CommandReport for NodesReport<'_> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self.selected())
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let all = &self.list.rows;
+        let selected = self.selected();
+        if all.is_empty() {
+            output.info("No nodes have reported yet.");
+        } else if selected.is_empty() {
+            output.info("No nodes match.");
+        } else if self.is_one_node {
+            output.print(details(selected[0]).join("\n"));
+        } else {
+            output.print(node_table(&selected, all, output.width()).join("\n"));
         }
-        (false, false) => format!("{has} not confirmed the latest revision"),
-        (true, false) => format!("{has} failed"),
-        (false, true) => format!("{is} behind"),
-        (true, true) => format!("{is} behind or {has} failed"),
-    };
-    let subject = match &all[..] {
-        [only] => format!("node {}", sanitize(only.node.as_bytes())),
-        _ => format!("{} of {} nodes", selected.len(), all.len()),
-    };
-    let message = format!("{subject} {problem}");
-    Err(if is_one_node {
-        Error::refused(message, [])
-    } else {
-        Error::refused(message, [&details_hint(worst)])
-    })
+        Ok(())
+    }
+
+    fn conclude(self) -> Result<(), Error> {
+        let Self { session, options, ref list, is_one_node } = self;
+        let all = &list.rows;
+        let mut selected = self.selected();
+        warn_unresponsive_members(session, &list.silent);
+        if !self.is_filtered() {
+            selected.retain(|node| lacks_newest(node) || !node.running);
+        }
+        let Some(worst) = selected.iter().min_by_key(|node| node.state) else { return Ok(()) };
+        let (has, is) = if selected.len() == 1 { ("has", "is") } else { ("have", "are") };
+        let problem = match (options.failed, options.behind) {
+            (false, false) if selected.iter().all(|node| lacks_newest(node)) => {
+                format!("{is} not running the latest revision")
+            }
+            (false, false) => format!("{has} not confirmed the latest revision"),
+            (true, false) => format!("{has} failed"),
+            (false, true) => format!("{is} behind"),
+            (true, true) => format!("{is} behind or {has} failed"),
+        };
+        let subject = match &all[..] {
+            [only] => format!("node {}", sanitize(only.node.as_bytes())),
+            _ => format!("{} of {} nodes", selected.len(), all.len()),
+        };
+        let message = format!("{subject} {problem}");
+        Err(if is_one_node {
+            Error::refused(message, [])
+        } else {
+            Error::refused(message, [&details_hint(worst)])
+        })
+    }
+}
+
+fn lacks_newest(row: &NodeStatus) -> bool {
+    (row.own.is_behind || row.global.is_behind) && !row.held
 }
 
 fn details_hint(node: &NodeStatus) -> String {
@@ -134,7 +174,12 @@ pub fn warn_unresponsive_members(session: &Session, silent: &[String]) {
 }
 
 /// Removes a node and its key from all servers.
-pub fn remove(session: &Session, node: &str, is_confirmed: bool) -> Result<(), Error> {
+pub fn remove(
+    session: &Session,
+    node: &str,
+    is_confirmed: bool,
+    changed: &mut ChangeFlag,
+) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let list = remote.nodes(None)?;
     let row = list.rows.iter().find(|row| row.node.eq_ignore_ascii_case(node));
@@ -145,7 +190,7 @@ pub fn remove(session: &Session, node: &str, is_confirmed: bool) -> Result<(), E
     let NodeRemoval { known, missed } = remote.call(Method::DELETE, &path)?;
     // A node that has reported only to other members is in the list, but not known to this one.
     if known || row.is_some() {
-        json::changed(true);
+        changed.mark();
         session.output.info(format!("Removed node {node}."));
     } else if missed.is_empty() {
         return Err(unknown_node(node));
@@ -180,7 +225,7 @@ pub fn hold(
     node: &str,
     reason: Option<String>,
     expires_in: Option<u64>,
-) -> Result<(), Error> {
+) -> Result<ChangeFlag, Error> {
     let request = RolloutRequest {
         reason,
         expires_in,
@@ -190,28 +235,26 @@ pub fn hold(
     let is_same = |hold: NodeHold| {
         hold.reason == request.reason && hold.expires.is_none() && expires_in.is_none()
     };
-    json::changed(!before.is_some_and(is_same));
     let time = expires_in.map(|seconds| format!(" for {}", duration(seconds))).unwrap_or_default();
     session.output.info(format!(
         "Node {node} is held at its assigned release{time}. To release it, run `eccfg nodes unhold {node}`."
     ));
-    Ok(())
+    Ok(ChangeFlag::new(!before.is_some_and(is_same)))
 }
 
 /// Ends the hold on a node.
 ///
 /// # Errors
 /// Same as [`hold`].
-pub fn unhold(session: &Session, node: &str) -> Result<(), Error> {
+pub fn unhold(session: &Session, node: &str) -> Result<ChangeFlag, Error> {
     let request = RolloutRequest::for_node(RolloutAction::Unhold, node);
     let was_held = change_hold(session, node, &request)?.is_some();
-    json::changed(was_held);
     session.output.info(if was_held {
         format!("Node {node} is no longer held and will update at its next poll.")
     } else {
         format!("Node {node} is not held.")
     });
-    Ok(())
+    Ok(ChangeFlag::new(was_held))
 }
 
 /// Sends the request to the node's subcluster. Returns the hold that the node had before.

@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::NodeStatus;
-use ecconfigd_base::json;
+use ecconfigd_api::output::WaitResult;
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
 use ecconfigd_fleet::WaitState;
@@ -25,13 +25,17 @@ const PAUSE_FACTOR: u32 = 10;
 ///
 /// # Errors
 /// [`Error::Refused`] as soon as a node rejects or reverts the revision, and on timeout.
-pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
+pub fn wait(
+    session: &Session,
+    options: &WaitOptions,
+    result: &mut WaitResult,
+) -> Result<(), Error> {
     let start = Instant::now();
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
     let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
     let revision = awaited_revision(&mut remote, &subcluster, options.revision.as_deref())?;
-    json::set("subcluster", &subcluster);
-    json::set("revision", revision);
+    result.subcluster = Some(subcluster.clone());
+    result.revision = Some(revision);
     let target = Target { subcluster, revision };
     loop {
         let request_start = Instant::now();
@@ -44,8 +48,8 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
         };
         let pause = MIN_PAUSE.max(request_start.elapsed() * PAUSE_FACTOR);
         let left = Duration::from_secs(options.timeout).saturating_sub(start.elapsed());
-        if let Some(result) = target.evaluate(session, &list, left.is_zero()) {
-            return result;
+        if let Some(outcome) = target.evaluate(session, &list, left.is_zero(), result) {
+            return outcome;
         }
         sleep(pause.min(left));
     }
@@ -102,6 +106,7 @@ impl Target {
         session: &Session,
         list: &NodeList,
         has_timed_out: bool,
+        result: &mut WaitResult,
     ) -> Option<Result<(), Error>> {
         let Self { subcluster, revision } = self;
         let state = |node: &NodeStatus| WaitState::of(node, subcluster, *revision);
@@ -111,8 +116,8 @@ impl Target {
             nodes.iter().copied().filter(|node| state(node) != WaitState::Runs).collect();
         let rejections = late.iter().filter(|node| state(node) == WaitState::Rejected).count();
         let total = nodes.len();
-        json::set("running", total - late.len());
-        json::set("late", Vec::from_iter(late.iter().map(|node| &node.node)));
+        result.running = Some(total - late.len());
+        result.late = Some(Vec::from_iter(late.iter().map(|node| node.node.clone())));
         let message = match (total, rejections) {
             (1.., _) if late.is_empty() => {
                 warn_unresponsive_members(session, &list.silent);

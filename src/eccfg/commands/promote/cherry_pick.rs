@@ -1,8 +1,8 @@
 //! `eccfg cherry-pick`: commits a change of another subcluster, and pulls the result.
 
 use ecconfigd_agent::fetch_newest;
-use ecconfigd_api::{ChangeSelector, ErrorCode, SelectedSpan};
-use ecconfigd_base::json;
+use ecconfigd_api::output::ChangeFlag;
+use ecconfigd_api::{ChangeSelector, ErrorCode, SelectedSpan, SubclusterRevision};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::Remote;
 use ecconfigd_git::merge::revision::{
@@ -24,8 +24,10 @@ use crate::commands::change::rollback::{
 use crate::commands::secret::{current_recipient, encrypt};
 use crate::commit::draft::{ChangeRecipe, outdated};
 use crate::commit::review::{DraftValidation, ReviewRequest};
+use crate::commit::submission::CommitSubmission;
 use crate::commit::undo::request_selection;
-use crate::commit::{Submitter, finish, revisions_of};
+use crate::commit::{NewRevisions, PushOutcome, Submitter, finish};
+use crate::completion::Completion;
 use crate::history::reversal::summary;
 use crate::history::{History, date_of, decode, is_revision};
 use crate::login::LoginAs;
@@ -77,7 +79,11 @@ impl<'a> PickArguments<'a> {
     }
 }
 
-pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> {
+pub fn run(
+    session: &mut Session,
+    options: &CherryPickOptions,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let PickArguments { source, revision, paths } =
         PickArguments::parse(&options.revision, &options.paths, options.from.as_deref())?;
     let (mut remote, heads) = session.connect_to_any(LoginAs::Caller)?;
@@ -86,7 +92,7 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
         ensure_same_kind(source, &own)?;
     }
     prepare_checkout(session, options.manual)?;
-    let is_temporary = session.temporary_checkout.get().is_some();
+    let is_temporary = session.temporary_checkout.is_some();
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
     let commits = fetch_newest(session.agent(), &mut remote, &working_copy)?;
@@ -107,7 +113,8 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
     let change = whole_change(&mut remote, named, paths)?;
     let picked = FetchedRevision { number: change.last, commit: change.commit.into(), ..named };
     let origin = format!("{source}:{}", picked.number);
-    json::set("from", serde_json::json!({ "subcluster": source, "revision": picked.number }));
+    submission.result.from =
+        Some(SubclusterRevision { subcluster: source.to_owned(), revision: picked.number });
     let submit = &options.submit;
     if submit.dry_run {
         checkout.keep_new_objects_in_memory()?;
@@ -121,21 +128,27 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
 
     if !merged.conflicts.is_empty() && !options.manual {
         print_conflicts(session, &merged.conflicts);
-        merged
-            .conflicts
-            .iter()
-            .for_each(|it| json::push("conflicts", String::from_utf8_lossy(it.path())));
+        for conflict in &merged.conflicts {
+            submission.result.conflicts.push(String::from_utf8_lossy(conflict.path()).into_owned());
+        }
         return Err(conflict(&origin, target, earlier, paths, is_temporary));
     }
     if !merged.conflicts.is_empty() {
         ensure_at_newest(&working_copy, &commits)?;
-        reencrypt(&mut remote, &mut pick, picked, checkout)?;
+        reencrypt(&mut remote, &mut pick, picked, checkout, &mut submission.result.local.changed)?;
         let [from, to] = pick.trees(repository)?;
         let subject = text.trim_start().lines().next().unwrap_or_default();
         let message = format!("{subject} ({})", origin_trailer(source, picked.number));
         let command = format!("eccfg commit -m {}", shell_quoted(message.as_bytes()));
         let change = TreeChange { checkout: number, from, to };
-        return merge_on_disk(session, &lock, working_copy, &[change], &command);
+        return merge_on_disk(
+            session,
+            &lock,
+            working_copy,
+            &[change],
+            &command,
+            &mut submission.result.local,
+        );
     }
     if merged.files == pick.onto {
         drop(lock);
@@ -147,7 +160,7 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
             session.output.note("to apply it to another subcluster, add `--subcluster NAME`");
         }
         // An earlier attempt may have committed it and timed out while waiting.
-        return finish(session, &submit.wait, &[]);
+        return finish(session, &submit.wait, &NewRevisions::default());
     }
     if !(submit.yes && !submit.dry_run && session.output.is_quiet) {
         let noun = if change.first == change.last { "Revision" } else { "Revisions" };
@@ -177,7 +190,7 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
             }
         }
     };
-    let mut submitter = Submitter::new(session, submit, remote, lock);
+    let mut submitter = Submitter::new(session, submit, remote, lock, submission);
     let checkouts = working_copy.checkouts.iter().collect();
     let preview = ChangeRecipe { checkouts, undo: None, edit: &replace(merged.files) };
     let draft = submitter.draft(preview.clone())?;
@@ -187,18 +200,23 @@ pub fn run(session: &Session, options: &CherryPickOptions) -> Result<(), Error> 
         validation: DraftValidation::Enforce,
     };
     if !submitter.review(&draft, &review)? {
-        return Ok(());
+        return Ok(Completion::Done);
     }
     // Reading a secret is audited, so it waits for the confirmation.
-    reencrypt(&mut submitter.remote, &mut pick, picked, checkout)?;
+    let changed = &mut submitter.submission.result.local.changed;
+    reencrypt(&mut submitter.remote, &mut pick, picked, checkout, changed)?;
     submitter.lock()?;
     let recipe = ChangeRecipe { edit: &replace(pick.merge(repository)?.files), ..preview };
     let draft = submitter.draft(recipe)?;
     submitter.ensure_no_local_conflicts(&session.working_copy()?, &draft, "cherry-pick")?;
-    let pushed = submitter.push(draft, &with_origin(text, source, picked.number, picked.commit))?;
-    submitter.report(&pushed);
-    pull_result(session, true)?;
-    finish(session, &submit.wait, &revisions_of(&pushed))
+    let message = &with_origin(text, source, picked.number, picked.commit);
+    let pushed = match submitter.push(draft, message)? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+    };
+    let committed = submitter.report(&pushed);
+    pull_result(session, true, &mut submission.result.local)?;
+    finish(session, &submit.wait, &committed)
 }
 
 /// The revisions that were committed together with `named`. Their half in `global` needs no copy.
@@ -275,12 +293,13 @@ fn reencrypt(
     pick: &mut CherryPick,
     picked: FetchedRevision<'_>,
     target: &Checkout,
+    changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
     let names = pick.foreign_secrets();
     if names.is_empty() || remote.secret_keys(picked.subcluster)?.is_empty() {
         return Ok(());
     }
-    let recipient = current_recipient(remote, &target.subcluster)?;
+    let recipient = current_recipient(remote, &target.subcluster, changed)?;
     remote.fetch_secrets(picked.subcluster, picked.commit.into(), &names, |index, plaintext| {
         let ciphertext = encrypt(&recipient, names[index].as_bytes(), &plaintext)?;
         pick.set_secret(&names[index], target.repository.blob(ciphertext.as_bytes())?);

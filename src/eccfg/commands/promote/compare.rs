@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt;
 
-use ecconfigd_base::json;
+use ecconfigd_api::SubclusterRevision;
+use ecconfigd_api::output::{AffectedFile, FilesDiff, SubclustersDiff};
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead};
@@ -23,8 +24,8 @@ use crate::cli::selection::{SubclusterPair, is_known_path};
 use crate::commands::inspect::effective_diff::EffectiveView;
 use crate::commands::inspect::node_diff::{ComparedNodes, ensure_only_names_select};
 use crate::login::LoginAs;
-use crate::output::changes::file_json;
 use crate::output::patch::PatchFormat;
+use crate::output::printer::Printer;
 use crate::session::Session;
 use crate::validate::nodes::profiles;
 use crate::validate::{Comparison, Part};
@@ -46,6 +47,7 @@ fn compare_nodes(
     pair: &SubclusterPair<'_>,
     remote: &mut Remote,
     heads: &[SubclusterHead],
+    printer: &mut Printer,
 ) -> Result<(), Error> {
     let rows = remote.nodes(None)?.rows;
     let known = profiles(rows.clone());
@@ -86,13 +88,14 @@ fn compare_nodes(
         source: revisions.join(", "),
         warnings: Vec::new(),
     };
-    nodes.print(session, options, pair)
+    nodes.print(session, options, pair, printer)
 }
 
 pub fn run(
     session: &Session,
     options: &DiffOptions,
     pair: &SubclusterPair<'_>,
+    printer: &mut Printer,
 ) -> Result<(), Error> {
     let [from, to] = pair.sides;
     ensure_only_names_select(session, options, pair)?;
@@ -104,7 +107,7 @@ pub fn run(
         match [from.0, to.0].map(|name| (name, is_subcluster(name))) {
             [(_, true), (_, true)] => {}
             [(_, false), (_, false)] => {
-                return compare_nodes(session, options, pair, &mut remote, &heads);
+                return compare_nodes(session, options, pair, &mut remote, &heads, printer);
             }
             [(subcluster, true), (other, false)] | [(other, false), (subcluster, true)] => {
                 return Err(Error::refused(
@@ -153,7 +156,7 @@ pub fn run(
         after.extend(before.clone().into_iter().filter(|(file, _)| !is_selected(file)));
     }
     let uncompared = match_secrets(remote, [from, to], &before, &mut after)?;
-    let text = if options.effective {
+    if options.effective {
         let global = scratch.fetch(session, remote, &heads, (GLOBAL, "HEAD"))?;
         let repository = scratch.repository();
         let files = scratch.files(global)?;
@@ -169,34 +172,56 @@ pub fn run(
         };
         // Each subcluster has other nodes, so by default none of them is evaluated in particular.
         nodes.retain(|node| options.node.as_ref().is_some_and(|it| is_same_node(it, &node.name)));
-        EffectiveView::of_nodes(nodes, options).render(&Comparison::new(to.subcluster, &parts))?
-    } else {
-        let changes = FileChanges { checkout: &scratch.checkout, before: &before, after: &after };
-        let patch = changes.patch(match options {
-            DiffOptions { stat: true, .. } => PatchFormat::Counts,
-            DiffOptions { name_status: true, .. } => PatchFormat::Names,
-            _ => PatchFormat::Lines,
-        })?;
-        if json::is_requested() {
-            let [from, to] = [from, to].map(
-                |it| serde_json::json!({ "subcluster": it.subcluster, "revision": it.number }),
-            );
-            let files = changes.list().into_iter().map(|(it, path)| file_json(it.word(), &path));
-            json::print(&serde_json::json!({
-                "from": from,
-                "to": to,
-                "files": Vec::from_iter(files),
-                "patch": String::from_utf8_lossy(&patch),
-                "omitted_directories": Vec::from_iter(omitted.iter().map(|it| String::from_utf8_lossy(it))),
-                "uncompared_secrets": uncompared,
-            }));
-            return Ok(());
-        }
-        patch
-    };
-    session.start_paging()?;
-    let [old, new] = [from, to].map(|it| format!("{}:{}", it.subcluster, it.number));
-    session.output.note(if text.is_empty() && !json::is_requested() {
+        let diff = EffectiveView::of_nodes(nodes, options)
+            .compare(&Comparison::new(to.subcluster, &parts))?;
+        printer.start_paging()?;
+        print_notes(session, from, to, &omitted, false);
+        return printer.report(session.output, diff);
+    }
+
+    let changes = FileChanges { checkout: &scratch.checkout, before: &before, after: &after };
+    let patch = changes.patch(match options {
+        DiffOptions { stat: true, .. } => PatchFormat::Counts,
+        DiffOptions { name_status: true, .. } => PatchFormat::Names,
+        _ => PatchFormat::Lines,
+    })?;
+    if printer.wants_json() {
+        let files = changes
+            .list()
+            .into_iter()
+            .map(|(status, path)| AffectedFile::new(status.word(), &path));
+        let directories = omitted.iter().map(|path| String::from_utf8_lossy(path).into_owned());
+        printer.print_json(&SubclustersDiff {
+            diff: FilesDiff {
+                files: files.collect(),
+                patch: String::from_utf8_lossy(&patch).into_owned(),
+            },
+            from: SubclusterRevision {
+                subcluster: from.subcluster.to_owned(),
+                revision: from.number,
+            },
+            to: SubclusterRevision { subcluster: to.subcluster.to_owned(), revision: to.number },
+            omitted_directories: directories.collect(),
+            uncompared_secrets: uncompared,
+        });
+        return Ok(());
+    }
+    printer.start_paging()?;
+    print_notes(session, from, to, &omitted, patch.is_empty());
+    session.output.print_painted(&patch)
+}
+
+/// Says what was compared, and which directories were not.
+fn print_notes(
+    session: &Session,
+    from: FetchedRevision<'_>,
+    to: FetchedRevision<'_>,
+    omitted: &[Vec<u8>],
+    is_empty: bool,
+) {
+    let old = format!("{}:{}", from.subcluster, from.number);
+    let new = format!("{}:{}", to.subcluster, to.number);
+    session.output.note(if is_empty {
         format!("no differences between {old} and {new}")
     } else {
         format!("showing the changes from {old} to {new}")
@@ -205,10 +230,9 @@ pub fn run(
         session.output.note(format_args!(
             "skipped the directories of nodes that only one side has: {}\n\
              hint: to include them, run `eccfg diff {old} {new} .`",
-            printable_truncated_list(&omitted, MAX_LISTED)
+            printable_truncated_list(omitted, MAX_LISTED)
         ));
     }
-    session.output.print_painted(&text)
 }
 
 /// The top-level directories that are named after a node and exist on only one side.

@@ -1,9 +1,9 @@
 //! `eccfg subcluster copy`: creates a subcluster with another's history, or commits another's files over its own.
 
+use ecconfigd_api::output::{CommitResult, FilesResult};
 use ecconfigd_api::{
     CommitOutcome, CommitRequest, CommitResponse, CopyRequest, ErrorCode, SubclusterRevision,
 };
-use ecconfigd_base::json;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use ecconfigd_git::merge::revision::{copy_message, secret_name};
 use ecconfigd_worktree::{TreeFiles, blocking_file};
@@ -13,10 +13,11 @@ use super::{FileChanges, ScratchRepository, common_secrets, same_secrets, warn_i
 use crate::Error;
 use crate::cli::args::SubmitOptions;
 use crate::commands::rollout::request_status;
-use crate::commit::next_step::{add_notice, print_next_steps};
+use crate::commit::next_step::ServerMessages;
 use crate::commit::review::WaitingChanges;
-use crate::commit::{finish, record_revision, schedule};
-use crate::error::CreatedProposal;
+use crate::commit::submission::CommitSubmission;
+use crate::commit::{NewRevisions, finish, record_revision, schedule};
+use crate::completion::{Completion, CreatedProposal};
 use crate::output::diagnostics::print_server_messages;
 use crate::output::require_confirmation;
 use crate::session::Session;
@@ -39,11 +40,12 @@ impl SubclusterCopy<'_> {
         remote: &mut Remote,
         heads: Vec<SubclusterHead>,
         with_history: bool,
-    ) -> Result<(), Error> {
+        submission: &mut CommitSubmission,
+    ) -> Result<Completion, Error> {
         let Self { source, destination, .. } = *self;
         warn_if_stopped(remote, source, revision_of(&heads, source))?;
         if heads.iter().all(|head| head.name != destination) {
-            return self.create(remote, &heads, with_history);
+            return self.create(remote, &heads, with_history, &mut submission.result);
         }
         if with_history {
             return Err(Error::refused(
@@ -51,7 +53,7 @@ impl SubclusterCopy<'_> {
                 [&format!("to copy the latest files of {source} over it, omit `--with-history`")],
             ));
         }
-        self.overwrite(remote, heads)
+        self.overwrite(remote, heads, submission)
     }
 
     fn create(
@@ -59,12 +61,13 @@ impl SubclusterCopy<'_> {
         remote: &mut Remote,
         heads: &[SubclusterHead],
         with_history: bool,
-    ) -> Result<(), Error> {
+        result: &mut CommitResult,
+    ) -> Result<Completion, Error> {
         let Self { session, submit, source, destination } = *self;
         if submit.dry_run {
-            print(session, remote, heads, [source, destination])?;
+            print(session, remote, heads, [source, destination], &mut result.local)?;
             session.output.info(format_args!("Dry run: subcluster {destination} was not created."));
-            return Ok(());
+            return Ok(Completion::Done);
         }
         if submit.needs_revision() || submit.message.is_some() {
             return Err(Error::usage(
@@ -90,25 +93,30 @@ impl SubclusterCopy<'_> {
         let request = CopyRequest { to: destination.to_owned(), history: true };
         let created: SubclusterHead = remote.send(Method::POST, &path, &request)?;
         if let Some(revision) = created.revision {
-            record_revision(destination, revision);
+            record_revision(destination, revision, result);
         }
-        json::changed(true);
+        result.local.changed.mark();
         session
             .output
             .info(format_args!("Created subcluster {destination} with the history of {source}."));
-        Ok(())
+        Ok(Completion::Done)
     }
 
-    fn overwrite(&self, remote: &mut Remote, mut heads: Vec<SubclusterHead>) -> Result<(), Error> {
+    fn overwrite(
+        &self,
+        remote: &mut Remote,
+        mut heads: Vec<SubclusterHead>,
+        submission: &mut CommitSubmission,
+    ) -> Result<Completion, Error> {
         let Self { session, submit, source, destination } = *self;
         remote.push_options = submit.deploy.push_options();
         let may_include = WaitingChanges::may_ask(session, &submit.deploy) && submit.at.is_none();
         let is_reviewed =
             submit.dry_run || may_include || !submit.yes && session.output.can_prompt();
-        if is_reviewed && !self.review(remote, &heads, may_include)? {
-            return Ok(());
+        if is_reviewed && !self.review(remote, &heads, may_include, &mut submission.result)? {
+            return Ok(Completion::Done);
         }
-        schedule::prepare(session, remote);
+        schedule::prepare(remote, submission.scheduled_at);
         let mut attempts = 1;
         let response = loop {
             match self.commit(remote, &heads) {
@@ -123,7 +131,7 @@ impl SubclusterCopy<'_> {
                 response => break response?,
             }
         };
-        self.report(remote, response)
+        self.report(remote, response, submission)
     }
 
     /// Shows the change and what else would go out. Returns whether to commit it.
@@ -132,14 +140,15 @@ impl SubclusterCopy<'_> {
         remote: &mut Remote,
         heads: &[SubclusterHead],
         may_include: bool,
+        result: &mut CommitResult,
     ) -> Result<bool, Error> {
         let Self { session, submit, source, destination } = *self;
-        if !print(session, remote, heads, [source, destination])? {
+        if !print(session, remote, heads, [source, destination], &mut result.local)? {
             self.report_unchanged();
             return Ok(false);
         }
         let waiting = WaitingChanges::of(request_status(remote, destination)?);
-        waiting.print(session, &submit.deploy);
+        waiting.print(session, &submit.deploy, result);
         if submit.dry_run {
             session.output.info("Dry run: nothing was copied.");
             return Ok(false);
@@ -182,42 +191,48 @@ impl SubclusterCopy<'_> {
         Ok(remote.send(Method::POST, &path, &request)?)
     }
 
-    fn report(&self, remote: &mut Remote, response: CommitResponse) -> Result<(), Error> {
+    fn report(
+        &self,
+        remote: &mut Remote,
+        response: CommitResponse,
+        submission: &mut CommitSubmission,
+    ) -> Result<Completion, Error> {
         let Self { session, submit, source, destination } = *self;
-        print_server_messages(session, &response.messages, &Ok(()));
+        let mut messages = ServerMessages::default();
+        print_server_messages(session, &response.messages, &Ok(()), &mut messages);
         if let Some(name) = response.proposal {
             let name = sanitize(name.as_bytes());
-            let approvals = schedule::approvals(session, remote, (destination, &name))?;
+            let approvals =
+                schedule::approvals(session, remote, destination, &name, submission.scheduled_at)?;
             let proposal = CreatedProposal {
                 subcluster: destination.to_owned(),
                 name,
                 approvals,
                 is_restorable: false,
-            };
-            return Err(Error::Proposed {
-                proposal,
                 force_invalid: submit.deploy.force_invalid.clone(),
-            });
+            };
+            return Ok(Completion::Proposed(proposal));
         }
         let Some(revision) =
             response.revision.filter(|_| response.outcome == CommitOutcome::Committed)
         else {
             self.report_unchanged();
-            return finish(session, &submit.wait, &[]);
+            return finish(session, &submit.wait, &NewRevisions::default());
         };
-        record_revision(destination, revision);
+        record_revision(destination, revision, &mut submission.result);
         session.output.info(format_args!(
             "Copied the files of {source} to {destination} as revision {revision}.\n\
              To undo this, run `eccfg revert-revision --subcluster {destination} {revision}`."
         ));
-        add_notice(session, response.rollout.as_deref().unwrap_or_default());
-        print_next_steps(session);
-        finish(session, &submit.wait, &[(destination.to_owned(), revision)])
+        messages.add_notice(response.rollout.as_deref().unwrap_or_default());
+        messages.print_next_steps(session.output);
+        let revisions = vec![(destination.to_owned(), revision)];
+        let committed = NewRevisions { revisions, is_held_back: messages.is_held_back };
+        finish(session, &submit.wait, &committed)
     }
 
     fn report_unchanged(&self) {
         let Self { session, source, destination, .. } = *self;
-        json::changed(false);
         session
             .output
             .info(format_args!("Subcluster {destination} already has the files of {source}."));
@@ -235,6 +250,7 @@ fn print(
     remote: &mut Remote,
     heads: &[SubclusterHead],
     [source, destination]: [&str; 2],
+    result: &mut FilesResult,
 ) -> Result<bool, Error> {
     let mut scratch = ScratchRepository::new()?;
     let from = scratch.fetch(session, remote, heads, (source, "HEAD"))?;
@@ -261,7 +277,7 @@ fn print(
     after.extend(copied);
     if after != before {
         let changes = FileChanges { checkout: &scratch.checkout, before: &before, after: &after };
-        changes.preview(session, destination, false)?;
+        changes.preview(session, destination, false, result)?;
     }
     Ok(after != before)
 }

@@ -9,9 +9,10 @@ use std::collections::BTreeSet;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 
+use ecconfigd_api::output::{AffectedFile, FilesResult};
 use ecconfigd_api::{SecretComparison, SecretComparisonRequest};
 use ecconfigd_base::print::printable;
-use ecconfigd_base::{json, secret_path};
+use ecconfigd_base::secret_path;
 use ecconfigd_client::{Remote, SubclusterHead, TransferProgress, percent_encode};
 use ecconfigd_git::diff::Diff;
 use ecconfigd_git::merge::revision::secret_name;
@@ -26,7 +27,6 @@ use super::subcluster::unknown_subcluster;
 use crate::Error;
 use crate::history::reversal::changed_files;
 use crate::history::{History, Revision};
-use crate::output::changes::file_json;
 use crate::output::color::PaintedText;
 use crate::output::patch::{PatchFormat, painted};
 use crate::session::Session;
@@ -212,9 +212,17 @@ impl FileChanges<'_> {
     }
 
     /// Prints the patch and then the list of files, which stays in sight. With `is_optional`, `--quiet` omits both.
-    pub fn preview(&self, session: &Session, target: &str, is_optional: bool) -> Result<(), Error> {
+    pub fn preview(
+        &self,
+        session: &Session,
+        target: &str,
+        is_optional: bool,
+        result: &mut FilesResult,
+    ) -> Result<(), Error> {
         let list = self.list();
-        list.iter().for_each(|(status, path)| json::push("files", file_json(status.word(), path)));
+        for (status, path) in &list {
+            result.files.push(AffectedFile::new(status.word(), path));
+        }
         if is_optional && session.output.is_quiet {
             return Ok(());
         }

@@ -9,14 +9,15 @@ mod tests;
 mod undone;
 mod wait;
 
+use ecconfigd_api::output::{RolloutResult, WaitResult};
 use ecconfigd_api::{
     Release, RolloutAction, RolloutPhase, RolloutRecord, RolloutRequest, RolloutStatus,
 };
-use ecconfigd_base::json;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
 use hyper::Method;
+use serde::Serialize;
 
 pub use self::status::included_line;
 use self::status::{StatusContext, included_lines};
@@ -25,14 +26,18 @@ pub use self::wait::wait_for_commit;
 use self::wait::{AwaitedChange, NodeTally};
 use super::nodes::parse_revision;
 use crate::Error;
-use crate::cli::args::{OutputFormat, RolloutCommand, RolloutOptions};
+use crate::cli::args::{RolloutCommand, RolloutOptions};
 use crate::login::LoginAs;
+use crate::output::Output;
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &RolloutOptions,
+    printer: &mut Printer,
+) -> Result<(), Error> {
     use RolloutCommand::{Abort, History, Pause, Promote, Resume, Retry, Status, Wait};
-    // `--format` may come before the subcommand or after it.
-    let format = if json::is_requested() { OutputFormat::Json } else { OutputFormat::Text };
     let command = options.command.clone().unwrap_or(Status);
     let login = match command {
         Status | History | Wait { .. } => LoginAs::Reader,
@@ -43,33 +48,21 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     let (action, target) = match command {
         Status => {
             let status = request_status(&mut remote, &subcluster)?;
-            match format {
-                OutputFormat::Json => session.output.print_json(&status),
-                OutputFormat::Text => {
-                    session.output.print(describe(session, &mut remote, &status));
-                    super::scheduled::print_upcoming(session, &mut remote, &subcluster);
-                }
-            }
-            return Ok(());
+            return printer
+                .report(session.output, StatusReport { session, remote, subcluster, status });
         }
         History => {
             let records: Vec<RolloutRecord> =
                 remote.get(&format!("{}/history", path(&subcluster)))?;
-            match format {
-                OutputFormat::Json => session.output.print_json(&records),
-                OutputFormat::Text if records.is_empty() => {
-                    session
-                        .output
-                        .info(format_args!("No rollouts of {subcluster} have ended yet."));
-                }
-                OutputFormat::Text => session.output.print(history::table(&records).join("\n")),
-            }
-            return Ok(());
+            return printer.report(session.output, HistoryReport { subcluster, records });
         }
         Wait { timeout, revision: named } => {
             let change = AwaitedChange::resolve(&mut remote, subcluster, named.as_deref())?;
-            json::set("subcluster", &change.subcluster);
-            json::set("revision", change.revision);
+            printer.set_result(WaitResult {
+                subcluster: Some(change.subcluster.clone()),
+                revision: Some(change.revision),
+                ..WaitResult::default()
+            });
             return wait::run(session, remote, &change, timeout);
         }
         Pause(target) => (RolloutAction::Pause, target),
@@ -78,7 +71,48 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
         Promote(target) => (RolloutAction::Promote, target),
         Retry(target) => (RolloutAction::Retry, target),
     };
-    control(session, &mut remote, &subcluster, action, target.revision.as_deref())
+    let result = control(session, &mut remote, &subcluster, action, target.revision.as_deref())?;
+    printer.set_result(result);
+    Ok(())
+}
+
+struct StatusReport<'a> {
+    session: &'a Session,
+    remote: Remote,
+    subcluster: String,
+    status: RolloutStatus,
+}
+
+impl CommandReport for StatusReport<'_> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.status)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        output.print(describe(self.session, &mut self.remote, &self.status));
+        super::scheduled::print_upcoming(self.session, &mut self.remote, &self.subcluster);
+        Ok(())
+    }
+}
+
+struct HistoryReport {
+    subcluster: String,
+    records: Vec<RolloutRecord>,
+}
+
+impl CommandReport for HistoryReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.records)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        if self.records.is_empty() {
+            output.info(format_args!("No rollouts of {} have ended yet.", self.subcluster));
+        } else {
+            output.print(history::table(&self.records).join("\n"));
+        }
+        Ok(())
+    }
 }
 
 /// Executes an action on the release that the status shows, provided that it has the `named` revision.
@@ -88,7 +122,7 @@ fn control(
     subcluster: &str,
     action: RolloutAction,
     named: Option<&str>,
-) -> Result<(), Error> {
+) -> Result<RolloutResult, Error> {
     let named = named.map(parse_revision).transpose()?.flatten();
     let before = request_status(remote, subcluster)?;
     let release = before.target(action);
@@ -111,14 +145,12 @@ fn control(
     subcluster.clone_into(&mut after.subcluster);
     let is_repeat = matches!(action, RolloutAction::Pause | RolloutAction::Resume)
         && before.state == after.state;
-    json::changed(!is_repeat);
-    json::set("rollout", &after);
     // The new status lists them itself, unless the release has no waves and is already stable.
     if action == RolloutAction::Retry && after.includes.is_empty() {
         included_lines(&before).iter().for_each(|line| session.output.info(line));
     }
     session.output.info(describe(session, remote, &after));
-    Ok(())
+    Ok(RolloutResult { changed: !is_repeat, rollout: after })
 }
 
 fn path(subcluster: &str) -> String {

@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use ecconfigd_api::RegisteredKey;
+use ecconfigd_api::output::{FilesResult, ListedSecret};
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
@@ -20,13 +21,14 @@ use serde::Serialize;
 
 use super::keys::current_recipient;
 use crate::Error;
-use crate::cli::args::OutputFormat;
 use crate::cli::paths::{resolve, resolve_unambiguous, shell_quoted};
 use crate::cli::secret_editor::SecretEditor;
 use crate::commands::nodes::lines;
 use crate::history::History;
 use crate::login::LoginAs;
+use crate::output::Output;
 use crate::output::changes::{print_file, print_reverted};
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 
 const COMMIT_HINT: &str = "To deploy the change, run `eccfg commit`.";
@@ -79,7 +81,12 @@ pub fn encrypt(recipient: &Recipient, path: &[u8], plaintext: &[u8]) -> Result<S
 }
 
 /// `source` is the content from `--from`.
-pub(super) fn add(session: &Session, file: &Path, source: Option<Vec<u8>>) -> Result<(), Error> {
+pub(super) fn add(
+    session: &Session,
+    file: &Path,
+    source: Option<Vec<u8>>,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let path = match source {
         Some(_) => resolve(&working_copy, file)?,
@@ -97,7 +104,7 @@ pub(super) fn add(session: &Session, file: &Path, source: Option<Vec<u8>>) -> Re
     }
     let was_committed = checkout.files(Some(working_copy.head(checkout)?))?.contains_key(name);
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-    let recipient = current_recipient(&mut remote, &checkout.subcluster)?;
+    let recipient = current_recipient(&mut remote, &checkout.subcluster, &mut result.changed)?;
     let reused = match &existing {
         Some(secret) => {
             existing_ciphertext(&mut remote, &working_copy, secret, &recipient, &plaintext)?
@@ -109,7 +116,8 @@ pub(super) fn add(session: &Session, file: &Path, source: Option<Vec<u8>>) -> Re
         Some(ciphertext) => ciphertext,
         None => encrypt(&recipient, &path, &plaintext)?.into_bytes(),
     };
-    let needs_commit = write(session, (&lock, &working_copy), &path, &ciphertext, &plaintext)?;
+    let needs_commit =
+        write(session, (&lock, &working_copy), &path, &ciphertext, &plaintext, result)?;
     if is_fresh {
         let blob = Oid::hash_object(ObjectType::Blob, &ciphertext)?;
         SecretCache::of(&working_copy.paths).mark_recipient(blob, &recipient.to_string())?;
@@ -187,6 +195,7 @@ fn write(
     path: &[u8],
     ciphertext: &[u8],
     plaintext: &[u8],
+    result: &mut FilesResult,
 ) -> Result<bool, Error> {
     let state = || -> Result<_, Error> {
         Ok(find(working_copy, path)?.map(|secret| (secret.current, secret.status)))
@@ -200,8 +209,8 @@ fn write(
     let file = secret_path::encrypted(path);
     match status {
         _ if after == before => session.output.info(UNCHANGED),
-        Some(status) => print_file(session.output, status, &file),
-        None => print_reverted(session.output, &file),
+        Some(status) => print_file(session.output, status, &file, result),
+        None => print_reverted(session.output, &file, result),
     }
     Ok(status.is_some())
 }
@@ -223,7 +232,12 @@ fn warn_about_nodes_without_key(session: &Session, remote: &mut Remote, subclust
     }
 }
 
-pub(super) fn edit(session: &Session, file: &Path, editor: SecretEditor) -> Result<(), Error> {
+pub(super) fn edit(
+    session: &Session,
+    file: &Path,
+    editor: SecretEditor,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     // The working copy is not locked while the user is typing, so that updates continue.
     let working_copy = session.working_copy()?;
     let path = without_suffix(resolve(&working_copy, file)?);
@@ -235,6 +249,7 @@ pub(super) fn edit(session: &Session, file: &Path, editor: SecretEditor) -> Resu
     let recipient = current_recipient(
         &mut session.connect(&working_copy, checkout, LoginAs::Caller)?,
         &checkout.subcluster,
+        &mut result.changed,
     )?;
     let after = editor.edit(&printable(&path).to_string(), &before)?;
     if after == before {
@@ -257,7 +272,7 @@ pub(super) fn edit(session: &Session, file: &Path, editor: SecretEditor) -> Resu
         }
     }
     let ciphertext = encrypt(&recipient, &path, &after)?;
-    write(session, (&lock, &working_copy), &path, ciphertext.as_bytes(), &after)?;
+    write(session, (&lock, &working_copy), &path, ciphertext.as_bytes(), &after, result)?;
     session.output.info(COMMIT_HINT);
     Ok(())
 }
@@ -353,13 +368,6 @@ pub(super) fn show(session: &Session, revision: Option<&str>, file: &Path) -> Re
     session.output.print_bytes(&fetch(session, &working_copy, checkout, commit, name)?)
 }
 
-/// A row of `eccfg secret list`, as described in docs/json.md.
-#[derive(Serialize)]
-struct ListedSecret {
-    path: String,
-    status: &'static str,
-}
-
 fn status_of(secret: &LocalSecret) -> &'static str {
     match (secret.status, &secret.plaintext) {
         (Some(FileStatus::Conflict), _) => "conflict",
@@ -373,32 +381,43 @@ fn status_of(secret: &LocalSecret) -> &'static str {
     }
 }
 
-pub(super) fn list(session: &Session, format: OutputFormat) -> Result<(), Error> {
+pub(super) fn list(session: &Session) -> Result<Vec<ListedSecret>, Error> {
     let secrets = session.working_copy()?.secrets().list()?;
     let listed = secrets.iter().map(|secret| ListedSecret {
         path: printable(&secret.path).to_string(),
         status: status_of(secret),
     });
-    let listed: Vec<ListedSecret> = listed.collect();
-    if format == OutputFormat::Json {
-        session.output.print_json(&listed);
-    } else if listed.is_empty() {
-        session.output.info("There are no secrets. To add one, run `eccfg secret add FILE`.");
-    } else {
-        let rows = listed.into_iter().map(|secret| [secret.status.to_owned(), secret.path]);
-        let rows: Vec<_> =
-            std::iter::once(["STATUS", "SECRET"].map(str::to_owned)).chain(rows).collect();
-        lines(&rows).iter().for_each(|line| session.output.print(line));
-    }
-    Ok(())
+    Ok(listed.collect())
 }
 
-pub(super) fn remove(session: &Session, file: &Path) -> Result<(), Error> {
+impl CommandReport for Vec<ListedSecret> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        if self.is_empty() {
+            output.info("There are no secrets. To add one, run `eccfg secret add FILE`.");
+        } else {
+            let rows = self.iter().map(|secret| [secret.status.to_owned(), secret.path.clone()]);
+            let rows: Vec<_> =
+                std::iter::once(["STATUS", "SECRET"].map(str::to_owned)).chain(rows).collect();
+            lines(&rows).iter().for_each(|line| output.print(line));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn remove(
+    session: &Session,
+    file: &Path,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let path = without_suffix(resolve_unambiguous(&working_copy, file)?);
     let secret = find(&working_copy, &path)?.ok_or_else(|| not_a_secret(&path))?;
     working_copy.editor(&lock).remove_secret(&path)?;
-    print_file(session.output, FileStatus::Deleted, &secret_path::encrypted(&path));
+    print_file(session.output, FileStatus::Deleted, &secret_path::encrypted(&path), result);
     if secret.committed.is_some() {
         session.output.info(COMMIT_HINT);
     }

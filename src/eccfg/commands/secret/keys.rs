@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_agent::{fetch_commit, request_heads};
+use ecconfigd_api::output::{ChangeFlag, RecipientResult};
 use ecconfigd_api::{ErrorCode, SecretKeyStatus};
-use ecconfigd_base::json;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_base::time::format_utc;
@@ -12,16 +12,20 @@ use ecconfigd_client::{Remote, sanitize};
 use ecconfigd_secrets::Recipient;
 use ecconfigd_worktree::{Checkout, FileVersion, GLOBAL, LocalSecret, TreeFiles, WorkingCopy};
 use git2::Oid;
+use serde::Serialize;
 
 use super::files::encrypt;
 use crate::Error;
-use crate::cli::args::{KeyOwner, OutputFormat, RotateKeyOptions};
+use crate::cli::args::{KeyOwner, RotateKeyOptions};
 use crate::commands::nodes::fitted_lines;
 use crate::commit::draft::ChangeRecipe;
 use crate::commit::review::{DraftValidation, ReviewRequest};
-use crate::commit::{Submitter, finish, revisions_of};
+use crate::commit::submission::CommitSubmission;
+use crate::commit::{PushOutcome, Submitter, finish};
+use crate::completion::Completion;
 use crate::login::LoginAs;
-use crate::output::require_confirmation;
+use crate::output::printer::CommandReport;
+use crate::output::{Output, require_confirmation};
 use crate::session::Session;
 
 /// How many characters of a recipient identify a key in tables and hints.
@@ -58,7 +62,11 @@ fn short(key: &SecretKeyStatus) -> String {
 }
 
 /// The recipient of a subcluster's current key, which is created if there is none.
-pub fn current_recipient(remote: &mut Remote, subcluster: &str) -> Result<Recipient, Error> {
+pub fn current_recipient(
+    remote: &mut Remote,
+    subcluster: &str,
+    changed: &mut ChangeFlag,
+) -> Result<Recipient, Error> {
     let key = match remote.secret_keys(subcluster)?.into_iter().next() {
         Some(key) => key,
         None => match remote.create_secret_key(subcluster, None) {
@@ -66,33 +74,49 @@ pub fn current_recipient(remote: &mut Remote, subcluster: &str) -> Result<Recipi
             Err(error) if error.code() == ErrorCode::SecretKeyChanged => {
                 remote.secret_keys(subcluster)?.into_iter().next().ok_or(error)?
             }
-            created => created.inspect(|_| json::changed(true))?,
+            created => created.inspect(|_| changed.mark())?,
         },
     };
     recipient_of(remote, &key)
 }
 
-pub(super) fn print_recipient(session: &Session, owner: KeyOwner) -> Result<(), Error> {
+pub(super) fn print_recipient(
+    session: &Session,
+    owner: KeyOwner,
+    result: &mut RecipientResult,
+) -> Result<(), Error> {
     let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Caller)?;
-    let recipient = current_recipient(&mut remote, subcluster)?;
-    json::set("recipient", recipient.to_string());
+    let recipient = current_recipient(&mut remote, subcluster, &mut result.changed)?;
+    result.recipient = Some(recipient.to_string());
     session.output.print(recipient);
     Ok(())
 }
 
-pub(super) fn list(session: &Session, owner: KeyOwner, format: OutputFormat) -> Result<(), Error> {
+pub(super) fn list(session: &Session, owner: KeyOwner) -> Result<impl CommandReport, Error> {
     let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Reader)?;
     let keys = remote.secret_keys(subcluster)?;
-    if format == OutputFormat::Json {
-        session.output.print_json(&keys);
-    } else if keys.is_empty() {
-        session.output.info(format_args!("Subcluster {subcluster} has no key yet."));
-    } else {
-        table(&keys, session.output.width())
-            .iter()
-            .for_each(|line| session.output.print(line.trim_end()));
+    Ok(KeyReport { subcluster: subcluster.clone(), keys })
+}
+
+struct KeyReport {
+    subcluster: String,
+    keys: Vec<SecretKeyStatus>,
+}
+
+impl CommandReport for KeyReport {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(&self.keys)
     }
-    Ok(())
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let Self { subcluster, keys } = self;
+        if keys.is_empty() {
+            output.info(format_args!("Subcluster {subcluster} has no key yet."));
+        } else {
+            table(keys, output.width()).iter().for_each(|line| output.print(line.trim_end()));
+        }
+        Ok(())
+    }
 }
 
 fn table(keys: &[SecretKeyStatus], width: usize) -> Vec<String> {
@@ -113,7 +137,11 @@ fn table(keys: &[SecretKeyStatus], width: usize) -> Vec<String> {
     lines
 }
 
-pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<(), Error> {
+pub(super) fn rotate(
+    session: &Session,
+    options: &RotateKeyOptions,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     let checkout = options.owner.checkout(&working_copy);
     let subcluster = &checkout.subcluster;
@@ -134,7 +162,7 @@ pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<()
             ["to store the first secret, run `eccfg secret add FILE`"],
         ));
     };
-    let mut submitter = Submitter::new(session, &options.submit, remote, lock);
+    let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     // The key is created only after the review, which never shows a ciphertext.
     let placeholder = checkout.repository.blob(b"")?;
     let preview = |_: &Checkout, files: &TreeFiles| Ok(with_secrets(files, |_| placeholder));
@@ -142,11 +170,11 @@ pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<()
     let validation = DraftValidation::Skip;
     let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
     if !submitter.review(&draft, &review)? {
-        return Ok(());
+        return Ok(Completion::Done);
     }
     let new = submitter.remote.create_secret_key(subcluster, Some(&old.recipient))?;
-    json::changed(true);
-    json::set("recipient", &new.recipient);
+    submitter.submission.result.local.changed.mark();
+    submitter.submission.result.recipient = Some(new.recipient.clone());
     session.output.info(format_args!("Created key {} for {subcluster}.", short(&new)));
     let recipient = recipient_of(&submitter.remote, &new)?;
     let blobs = reencrypt(session, &mut submitter.remote, checkout, &recipient)?;
@@ -156,14 +184,18 @@ pub(super) fn rotate(session: &Session, options: &RotateKeyOptions) -> Result<()
     };
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
     let default = format!("Re-encrypt the secrets with key {}", short(&new));
-    let pushed = submitter.push(draft, options.submit.message.as_deref().unwrap_or(&default))?;
-    submitter.report(&pushed);
+    let message = options.submit.message.as_deref().unwrap_or(&default);
+    let pushed = match submitter.push(draft, message)? {
+        PushOutcome::Committed(pushed) => pushed,
+        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+    };
+    let committed = submitter.report(&pushed);
     session.output.info(format_args!(
         "To destroy the old key once no node needs it, run `eccfg secret destroy-key{} {}`.",
         options.owner.argument(),
         short(&old)
     ));
-    finish(session, &options.submit.wait, &revisions_of(&pushed))
+    finish(session, &options.submit.wait, &committed)
 }
 
 /// Replaces the blob of each secret.
@@ -206,7 +238,7 @@ pub(super) fn destroy(
     owner: KeyOwner,
     prefix: &str,
     is_confirmed: bool,
-) -> Result<(), Error> {
+) -> Result<ChangeFlag, Error> {
     let (mut remote, ref subcluster) = owner.connect(session, LoginAs::Caller)?;
     let keys = remote.secret_keys(subcluster)?;
     let is_named =
@@ -231,9 +263,8 @@ pub(super) fn destroy(
         format_args!("Destroy key {name}? Its secrets in older revisions become unreadable.");
     require_confirmation(session, is_confirmed, question)?;
     remote.destroy_secret_key(subcluster, &key.recipient)?;
-    json::changed(true);
     session.output.info(format_args!(
         "Destroyed key {name} of {subcluster}. Backups from before now still contain it."
     ));
-    Ok(())
+    Ok(ChangeFlag::new(true))
 }

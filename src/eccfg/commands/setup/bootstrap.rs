@@ -5,8 +5,8 @@ use ecconfigd_agent::{
     AgentState, NodeIdentity, TreeCheck, checked_out, commits_of, fetch_commit, head_release,
     is_node_working_copy, known_name, lock, secrets, send_report,
 };
+use ecconfigd_api::output::{BootstrapResult, BootstrappedNode, FilesResult};
 use ecconfigd_api::{Assignment, AssignmentKind};
-use ecconfigd_base::json;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
@@ -17,19 +17,25 @@ use ecconfigd_worktree::{
     WorkingCopyLock, WorkingCopyPaths,
 };
 
-use super::enrollment::Enrollment;
+use super::enrollment::{Enrollment, prepare_registration};
 use super::register::is_registered_as;
 use super::{cluster_boot_file, join};
 use crate::Error;
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
+use crate::connection::trust::trust_server;
 use crate::output::changes;
 use crate::session::Session;
 
 /// The subcluster that every installation has.
 const DEFAULT_SUBCLUSTER: &str = "default";
 
-pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) -> Result<(), Error> {
+pub fn run(
+    session: &mut Session,
+    options: &BootstrapOptions,
+    files: CallerFiles,
+    result: &mut BootstrapResult,
+) -> Result<(), Error> {
     let paths = session.paths()?;
     let boot = session.cluster_boot()?;
     let outdated = outdated_working_copy(&paths)?;
@@ -50,12 +56,20 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
         session
             .output
             .info(format_args!("A working copy of {subcluster} already exists in {tree}."));
-        record_node(session, &subcluster);
+        result.node = Some(describe_node(session, &subcluster));
         return Ok(());
     }
     ensure_no_working_copy(&paths)?;
     let chosen = options.clustername.as_deref();
-    let mut enrollment = Enrollment::begin(session, server, chosen, &options.enrollment, files)?;
+    trust_server(
+        session,
+        &server,
+        &options.enrollment.verification,
+        files,
+        &mut result.local.changed,
+    )?;
+    let registration = prepare_registration(session, &session.paths()?, &options.enrollment)?;
+    let mut enrollment = Enrollment::begin(session, server, chosen, registration)?;
     let lock = WorkingCopyLock::acquire(&paths)?;
     let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
@@ -69,10 +83,14 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     };
     lock::recover(session.agent(), &lock, &mut working_copy)?;
     let node_name = options.enrollment.node_name.as_deref();
-    let (plan, assignment) =
-        plan_first_checkout(session, &mut enrollment.remote, &working_copy, node_name).map_err(
-            |error| explain_unknown_subcluster(error, &mut enrollment.remote, &subcluster),
-        )?;
+    let (plan, assignment) = plan_first_checkout(
+        session,
+        &mut enrollment.remote,
+        &working_copy,
+        node_name,
+        &mut result.local,
+    )
+    .map_err(|error| explain_unknown_subcluster(error, &mut enrollment.remote, &subcluster))?;
     // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
         let file = session.layout.cluster_boot();
@@ -91,8 +109,8 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     if had_files {
         working_copy.secrets().restrict_private_keys()?;
     }
-    json::changed(true);
-    changes::print_checkout(session.output, &paths.tree, &created);
+    result.local.changed.mark();
+    changes::print_checkout(session.output, &paths.tree, &created, &mut result.local);
     let is_valid = check_files(session, &working_copy);
     let current = checked_out(&working_copy)?;
     let assigned = assignment.as_ref().map(|assignment| (&*subcluster, assignment));
@@ -105,7 +123,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     state.memory.reload_pending |= !is_first;
     state.store(&paths.state)?;
     enrollment.register();
-    record_node(session, &subcluster);
+    result.node = Some(describe_node(session, &subcluster));
     send_report(session.agent(), &mut enrollment.remote, &working_copy, enrollment.has_token);
     // Edits often follow a bootstrap, so the next report must scan for them again.
     AgentState::update_if_possible(&paths.state, |record| record.clean_scan = None);
@@ -113,7 +131,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     if options.singlenode || enrollment.has_token {
         Ok(())
     } else {
-        join::after_bootstrap(session, &mut enrollment.remote)
+        join::after_bootstrap(session, &mut enrollment.remote, result)
     }
 }
 
@@ -152,15 +170,14 @@ fn ensure_is_as_requested(
     ))
 }
 
-/// Records the result for `--format json`.
-fn record_node(session: &Session, subcluster: &str) {
+fn describe_node(session: &Session, subcluster: &str) -> BootstrappedNode {
     let identity = NodeIdentity::load(&session.layout).ok().flatten();
-    json::set("subcluster", subcluster);
-    json::set("registered", identity.is_some());
-    json::set(
-        "node",
-        identity.map(|it| it.name).or_else(|| known_name(session.agent()).ok().flatten()),
-    );
+    let registered = identity.is_some();
+    let node = match identity {
+        Some(identity) => Some(identity.name),
+        None => known_name(session.agent()).ok().flatten(),
+    };
+    BootstrappedNode { subcluster: subcluster.to_owned(), node, registered }
 }
 
 /// Fetches the secrets of the first checkout, for which the node has to register first, and plans it again.
@@ -289,6 +306,7 @@ fn plan_first_checkout(
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     node_name: Option<&str>,
+    result: &mut FilesResult,
 ) -> Result<(UpdatePlan, Option<Assignment>), Error> {
     let names = working_copy.subclusters();
     let heads = match node_name
@@ -312,7 +330,7 @@ fn plan_first_checkout(
     if plan.conflicts.is_empty() {
         return Ok((plan, assignment));
     }
-    changes::print_conflicts(session.output, &plan.conflicts);
+    changes::print_conflicts(session.output, &plan.conflicts, result);
     Err(Error::refused(
         format!(
             "existing files in {} conflict with the server's",

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, checked_out, commits_of, fetch_upstream, head_release};
-use ecconfigd_base::json;
+use ecconfigd_api::output::CheckoutResult;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_fleet::agent::AgentMemory;
@@ -19,10 +19,10 @@ use crate::cli::args::CheckoutOptions;
 use crate::cli::paths::shell_quoted;
 use crate::login::LoginAs;
 use crate::output::changes;
-use crate::session::Session;
+use crate::session::{Session, TemporaryCheckout};
 use crate::user::{BOOTSTRAP_HINT, checkout, is_node, server_address};
 
-pub fn run(session: &Session, options: &CheckoutOptions) -> Result<(), Error> {
+pub fn run(session: &Session, options: &CheckoutOptions) -> Result<CheckoutResult, Error> {
     let name = options.name.as_deref();
     let Some(user) = &session.user else { return Err(not_logged_in(name)) };
     let (mut remote, heads) = session.connect_to_any(LoginAs::Reader)?;
@@ -38,9 +38,6 @@ pub fn run(session: &Session, options: &CheckoutOptions) -> Result<(), Error> {
     }
     checkout::ensure_own(&paths, is_node(&user.machine))?;
     let heads = create(session, &mut remote, &paths, name, heads)?;
-    json::changed(true);
-    json::set("subcluster", name);
-    json::set("path", paths.tree.to_string_lossy());
     let enter = if std::env::current_dir().is_ok_and(|current| current == paths.tree) {
         String::new()
     } else {
@@ -50,7 +47,11 @@ pub fn run(session: &Session, options: &CheckoutOptions) -> Result<(), Error> {
         "Checked out {}.\nTo deploy a change, {enter}edit the files, and run `eccfg commit`.",
         changes::revisions(&heads),
     ));
-    Ok(())
+    Ok(CheckoutResult {
+        changed: true,
+        subcluster: name.to_owned(),
+        path: paths.tree.to_string_lossy().into_owned(),
+    })
 }
 
 /// Completes an interrupted update of the checkout, whose files would otherwise appear to have local changes.
@@ -61,8 +62,8 @@ pub fn finish_update(session: &Session) -> Result<(), Error> {
     Ok(())
 }
 
-/// Gives a command that only reads the history a temporary checkout of `--subcluster`, unless the working copy has it.
-pub fn create_temporary_if_needed(session: &Session) -> Result<(), Error> {
+/// Creates a temporary checkout of `--subcluster`, unless the working copy has it.
+pub fn create_temporary_if_needed(session: &Session) -> Result<Option<TemporaryCheckout>, Error> {
     let own = session.working_copy_for_names().ok();
     let wanted = session.options.subcluster.as_deref();
     let is_available = match &own {
@@ -70,7 +71,7 @@ pub fn create_temporary_if_needed(session: &Session) -> Result<(), Error> {
         None => wanted.is_none() && session.user.is_none(),
     };
     if is_available {
-        return Ok(());
+        return Ok(None);
     }
     let name = session.subcluster_or_own(None)?;
     let (mut remote, heads) = session.connect_to_any(LoginAs::Reader)?;
@@ -80,8 +81,7 @@ pub fn create_temporary_if_needed(session: &Session) -> Result<(), Error> {
     let mut paths = WorkingCopyPaths::of(&directory.path().join("conf"))?;
     paths.is_explicit = true;
     create(session, &mut remote, &paths, name, heads)?;
-    let _ = session.temporary_checkout.set((directory, paths));
-    Ok(())
+    Ok(Some(TemporaryCheckout { paths, _directory: directory }))
 }
 
 /// Checks out the newest revisions, and returns their heads.

@@ -1,4 +1,4 @@
-//! The steps shared by `bootstrap` and `takeover`: trusting a server and registering the node with it.
+//! The steps shared by `bootstrap` and `takeover`: logging in to a server and registering the node with it.
 
 use ecconfigd_client::{Credentials, PasswordSource, Remote};
 use ecconfigd_momentum::Address;
@@ -7,8 +7,6 @@ use ecconfigd_worktree::WorkingCopyPaths;
 use super::register;
 use crate::Error;
 use crate::cli::args::EnrollmentOptions;
-use crate::cli::caller_files::CallerFiles;
-use crate::connection::trust::trust_server;
 use crate::login::LoginAs;
 use crate::login::registration::{Registration, token};
 use crate::session::Session;
@@ -19,24 +17,21 @@ pub struct Enrollment<'a> {
     session: &'a Session,
     pub remote: Remote,
     /// The pending registration. `None` if a token has already completed it.
-    registration: Option<Registration<'a>>,
+    registration: Option<Registration>,
     pub has_token: bool,
     has_service_password: bool,
     is_registered: bool,
 }
 
 impl<'a> Enrollment<'a> {
-    /// Verifies the server and logs in. With a token, also registers the node. `subcluster` overrides the one in
+    /// Logs in to a trusted server. With a token, also registers the node. `subcluster` overrides the one in
     /// cluster.boot, which may not be written yet.
     pub fn begin(
         session: &'a Session,
         server: Address,
         subcluster: Option<&str>,
-        options: &EnrollmentOptions,
-        files: CallerFiles,
+        mut registration: Option<Registration>,
     ) -> Result<Self, Error> {
-        trust_server(session, &server, &options.verification, files)?;
-        let mut registration = registration(session, &session.paths()?, options)?;
         if let Some(registration) = &mut registration {
             registration.subcluster = subcluster.map(str::to_owned);
         }
@@ -45,7 +40,7 @@ impl<'a> Enrollment<'a> {
         remote.track_members(0);
         let has_token = session.credentials(LoginAs::Caller)?.source == PasswordSource::Token;
         if let Some(registration) = registration.take_if(|_| has_token) {
-            registration.submit(&mut remote)?;
+            registration.submit(session, &mut remote)?;
             remote.log_in(&Credentials::for_node(&registration.name));
         }
         Ok(Self {
@@ -83,11 +78,11 @@ impl<'a> Enrollment<'a> {
 }
 
 /// Prepares to register the node, unless `--wc` names a different working copy. Logs in with the token, if any.
-fn registration<'a>(
-    session: &'a Session,
+pub fn prepare_registration(
+    session: &mut Session,
     paths: &WorkingCopyPaths,
     options: &EnrollmentOptions,
-) -> Result<Option<Registration<'a>>, Error> {
+) -> Result<Option<Registration>, Error> {
     let token = token(options.token.as_deref())?;
     let is_wanted = token.is_some() || options.node_name.is_some();
     if paths.tree != WorkingCopyPaths::of(&session.layout.working_copy())?.tree {

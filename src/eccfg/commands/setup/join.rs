@@ -3,9 +3,10 @@
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 
+use ecconfigd_api::output::{BootstrapResult, JoinResult};
 use ecconfigd_api::{AdmitRequest, MemberList};
+use ecconfigd_base::files;
 use ecconfigd_base::state_format;
-use ecconfigd_base::{files, json};
 use ecconfigd_client::{self as client, Remote};
 use ecconfigd_momentum::{Address, is_same_node, peers};
 use ecconfigd_tls::{self as tls, KeyId};
@@ -22,7 +23,12 @@ use crate::session::Session;
 
 const RESTART_HINT: &str = "This machine's ecconfigd was admitted to the cluster. To finish joining, run `systemctl restart ecconfigd`.";
 
-pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &JoinOptions,
+    files: CallerFiles,
+    result: &mut JoinResult,
+) -> Result<(), Error> {
     if options.if_missing && session.layout.introduction().exists() {
         session.output.info("This machine's ecconfigd has already joined a cluster.");
         return Ok(());
@@ -34,7 +40,7 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
         ));
     };
     let server: Address = options.server.parse()?;
-    trust_server(session, &server, &options.verification, files)?;
+    trust_server(session, &server, &options.verification, files, &mut result.changed)?;
     let mut remote = session.connect_to(&[server], LoginAs::Password)?;
     if !is_other_server(&remote, key)? {
         return Err(Error::refused(
@@ -43,7 +49,10 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
         ));
     }
     ensure_not_active_member(&mut remote, &own_name(session)?, key)?;
-    join(session, &mut remote, key)
+    join(session, &mut remote, key)?;
+    result.changed.mark();
+    result.restart_required = true;
+    Ok(())
 }
 
 /// Fails if this machine is already a responsive member. A joining member starts with an empty log, which would cost
@@ -64,7 +73,11 @@ fn ensure_not_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Resu
 }
 
 /// Joins the cluster at the end of `eccfg bootstrap`, unless this machine has no ecconfigd or is already a member.
-pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Error> {
+pub fn after_bootstrap(
+    session: &Session,
+    remote: &mut Remote,
+    result: &mut BootstrapResult,
+) -> Result<(), Error> {
     let Some(key) = own_key(session)? else {
         if is_configured_server(session)? {
             session.output.info(format_args!(
@@ -91,7 +104,12 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
             ));
             Ok(())
         }
-        result => result,
+        Err(error) => Err(error),
+        Ok(()) => {
+            result.local.changed.mark();
+            result.restart_required = true;
+            Ok(())
+        }
     }
 }
 
@@ -143,8 +161,6 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     for file in [file, session.layout.cluster_members()] {
         files::replace_private(&file, &introduction.to_string()).map_err(Error::file(&file))?;
     }
-    json::changed(true);
-    json::set("restart_required", true);
     session.output.info(RESTART_HINT);
     Ok(())
 }

@@ -2,8 +2,8 @@
 
 use std::slice;
 
+use ecconfigd_api::output::{ChangeFlag, LoginResult, NewLogin};
 use ecconfigd_api::{ErrorCode, MAX_TOKEN_NAME, TokenRequest};
-use ecconfigd_base::json;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{Remote, sanitize};
 use nix::unistd::{User, gethostname, getuid};
@@ -17,7 +17,12 @@ use crate::session::Session;
 use crate::user::stored_login::StoredLogin;
 use crate::user::{FINGERPRINT_VARIABLE, UserContext, is_node, variable};
 
-pub fn log_in(session: &Session, options: &LoginOptions, files: CallerFiles) -> Result<(), Error> {
+pub fn log_in(
+    session: &Session,
+    options: &LoginOptions,
+    files: CallerFiles,
+    result: &mut LoginResult,
+) -> Result<(), Error> {
     let Some(user) = &session.user else {
         return Err(Error::usage("no server was given", ["run `eccfg login HOST`"]));
     };
@@ -31,7 +36,13 @@ pub fn log_in(session: &Session, options: &LoginOptions, files: CallerFiles) -> 
     let inherited = || variable(FINGERPRINT_VARIABLE).filter(|_| ca_file.is_none());
     let fingerprint = fingerprint.clone().or_else(inherited);
     directory.create_for(server)?;
-    trust_server(session, server, &VerificationOptions { fingerprint, ca_file: None }, files)?;
+    trust_server(
+        session,
+        server,
+        &VerificationOptions { fingerprint, ca_file: None },
+        files,
+        &mut result.changed,
+    )?;
     let connected = session.connect_to(slice::from_ref(server), LoginAs::Password);
     // The usual hints about a missing password lead to this command.
     let mut remote = connected.map_err(|error| match error {
@@ -55,11 +66,13 @@ pub fn log_in(session: &Session, options: &LoginOptions, files: CallerFiles) -> 
         }
     }
     let status = created.status;
-    json::changed(true);
-    json::set("server", server.to_string());
-    json::set("account", account);
-    json::set("name", &status.name);
-    json::set("expires", status.expires);
+    result.changed.mark();
+    result.login = Some(NewLogin {
+        server: server.to_string(),
+        account: account.to_owned(),
+        name: status.name.clone(),
+        expires: status.expires,
+    });
     session.output.info(format_args!(
         "Logged in to {server} as {account}. The token {} expires on {}.",
         sanitize(status.name.as_bytes()),
@@ -89,7 +102,7 @@ fn token_name() -> String {
     name.chars().filter(is_allowed).take(MAX_TOKEN_NAME).collect()
 }
 
-pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<(), Error> {
+pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<ChangeFlag, Error> {
     let stored = session.user.as_ref().and_then(|user| Some((user, user.login.as_ref()?)));
     let Some((user, login)) = stored else {
         // After a typo, the user would believe that the token is revoked.
@@ -98,7 +111,7 @@ pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<(), Error> 
             return Err(Error::refused(format!("not logged in to {}", user.server), [hint]));
         }
         session.output.info("Not logged in.");
-        return Ok(());
+        return Ok(ChangeFlag::new(false));
     };
     let server = &user.server;
     let outcome = match revoke(session, user, login) {
@@ -124,9 +137,8 @@ pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<(), Error> 
     {
         directory.set_default_server(None)?;
     }
-    json::changed(true);
     session.output.info(format_args!("Logged out of {server}. The token {outcome}."));
-    Ok(())
+    Ok(ChangeFlag::new(true))
 }
 
 fn revoke(session: &Session, user: &UserContext, login: &StoredLogin) -> Result<(), Error> {

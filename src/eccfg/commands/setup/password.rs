@@ -3,8 +3,8 @@
 use std::io::{IsTerminal, stdin};
 
 use ecconfigd_accounts::{SERVICE, read_new_password};
+use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_api::{Done, PasswordRequest};
-use ecconfigd_base::json;
 use ecconfigd_client as client;
 use ecconfigd_client::Credentials;
 use ecconfigd_worktree::WorkingCopy;
@@ -14,7 +14,7 @@ use crate::Error;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-pub fn store(session: &Session) -> Result<(), Error> {
+pub fn store(session: &Session) -> Result<ChangeFlag, Error> {
     let read = if stdin().is_terminal() {
         rpassword::prompt_password(format!("Password for {SERVICE}: "))
     } else {
@@ -30,7 +30,7 @@ pub fn store(session: &Session) -> Result<(), Error> {
     }
     let credentials = Credentials::new(SERVICE, password);
     verify_password(session, &credentials)?;
-    session.store_if_service(&credentials).map(json::changed)
+    session.store_if_service(&credentials).map(ChangeFlag::new)
 }
 
 /// Verifies the password now, so that a timer does not fail later. An unreachable server is not an error.
@@ -47,7 +47,7 @@ fn verify_password(session: &Session, credentials: &Credentials) -> Result<(), E
     }
 }
 
-pub fn change(session: &Session) -> Result<(), Error> {
+pub fn change(session: &Session) -> Result<ChangeFlag, Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Password)?;
     let password =
         read_new_password(session.author()).map_err(Error::file("standard input".as_ref()))?;
@@ -55,7 +55,6 @@ pub fn change(session: &Session) -> Result<(), Error> {
         Error::usage("the passwords do not match\nnote: the password was not changed", [])
     })?;
     remote.send::<Done>(Method::PUT, "/password", &PasswordRequest { password })?;
-    json::changed(true);
     session.output.info("Password changed. It will reach the other servers within seconds.");
     session.output.note(
         "any API tokens of this account are no longer valid, including those of `eccfg login`",
@@ -65,5 +64,5 @@ pub fn change(session: &Session) -> Result<(), Error> {
     {
         session.output.info(format_args!("To log in again, run `eccfg login {}`.", user.server));
     }
-    Ok(())
+    Ok(ChangeFlag::new(true))
 }

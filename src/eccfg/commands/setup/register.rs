@@ -1,7 +1,7 @@
 //! `eccfg register`: creates the key that identifies this node to the servers.
 
 use ecconfigd_agent::{NodeIdentity, configured_name, send_report};
-use ecconfigd_base::json;
+use ecconfigd_api::output::RegisterResult;
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, Remote};
 
@@ -11,15 +11,14 @@ use crate::login::LoginAs;
 use crate::login::registration::{Registration, token};
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
+pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterResult, Error> {
     let working_copy = session.working_copy()?;
     if options.if_missing {
         let name =
             options.node_name.clone().map_or_else(|| configured_name(session.agent()), Ok)?;
         if is_registered_as(session, &name) {
-            json::set("node", &name);
             session.output.info(format_args!("This node is already registered as {name}."));
-            return Ok(());
+            return Ok(RegisterResult { changed: false, node: name });
         }
     }
     let token = token(options.token.as_deref())?;
@@ -31,7 +30,7 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
     let servers = session.servers(Some(&working_copy))?;
     let mut name_conflict = None;
     let registered = session.with_failover(&servers, LoginAs::Caller, |remote| match registration
-        .submit(remote)
+        .submit(session, remote)
     {
         Err(Error::Remote(client::Error::Conflict(reason))) => {
             name_conflict = Some(reason);
@@ -51,12 +50,10 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
                 ],
             ));
         }
-        registration.submit_replacing(&mut remote)?;
+        registration.submit_replacing(session, &mut remote)?;
     }
     // The reports of the previous key are gone, and the next poll may be minutes away.
     send_report(session.agent(), &mut remote, &working_copy, false);
-    json::changed(true);
-    json::set("node", &registration.name);
     session.output.info(format_args!("This node is registered as {}.", registration.name));
     if let Some(former) = &registration.former_name {
         session.output.info(format_args!(
@@ -64,7 +61,7 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
              nodes remove {former}`."
         ));
     }
-    Ok(())
+    Ok(RegisterResult { changed: true, node: registration.name })
 }
 
 /// Whether this node has a key under this name. The servers may have revoked it.
@@ -76,15 +73,15 @@ pub fn is_registered_as(session: &Session, name: &str) -> bool {
 /// password instead.
 pub fn after_bootstrap(
     session: &Session,
-    mut registration: Registration<'_>,
+    mut registration: Registration,
     remote: &mut Remote,
 ) -> bool {
-    let mut submitted = registration.submit(remote);
+    let mut submitted = registration.submit(session, remote);
     if let Err(Error::Remote(client::Error::Conflict(reason))) = &submitted
         && session.output.confirm(format_args!("{reason}\nReplace it with this machine?"))
             == Some(true)
     {
-        submitted = registration.submit_replacing(remote);
+        submitted = registration.submit_replacing(session, remote);
     }
     let output = session.output;
     match &submitted {

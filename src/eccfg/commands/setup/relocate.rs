@@ -3,7 +3,7 @@
 use std::slice;
 
 use ecconfigd_agent::{fetch_commit, is_watch_running};
-use ecconfigd_base::json;
+use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
@@ -19,11 +19,16 @@ use crate::connection::trust::trust_server;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &RelocateOptions,
+    files: CallerFiles,
+    changed: &mut ChangeFlag,
+) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     let trust = TrustStore::load(&session.layout)?;
     let members = KnownMembers::load(&session.layout);
-    let checked = connect(session, options, files).and_then(|mut remote| {
+    let checked = connect(session, options, files, changed).and_then(|mut remote| {
         remote.track_members(0);
         if !has_common_history(session, &mut remote, &working_copy)? && !options.allow_unrelated {
             return Err(unrelated(&working_copy.checkouts[0].subcluster, remote.address()));
@@ -37,13 +42,13 @@ pub fn run(session: &Session, options: &RelocateOptions, files: CallerFiles) -> 
     let mut remote = checked?;
     let server = remote.address().clone();
     let lock = WorkingCopyLock::acquire(&working_copy.paths)?;
-    json::changed(working_copy.origin()? != server);
+    changed.mark_if(working_copy.origin()? != server);
     trust_only(session, &remote)?;
     working_copy.set_server(&lock, &format!("https://{server}"))?;
     if session.cluster_boot()?.is_some_and(|boot| boot.repo != [RepoSource::Auto]) {
         let file = session.layout.cluster_boot();
         cluster_boot_file::set(&file, "repo", "auto")?;
-        json::changed(true);
+        changed.mark();
         session.output.info(format_args!(
             "Replaced the list of servers in {} with repo=auto.",
             file.display()
@@ -109,6 +114,7 @@ fn connect(
     session: &Session,
     options: &RelocateOptions,
     files: CallerFiles,
+    changed: &mut ChangeFlag,
 ) -> Result<Remote, Error> {
     let server: Address = options.server.parse()?;
     let verification = &options.verification;
@@ -119,7 +125,7 @@ fn connect(
             connected => return connected,
         }
     }
-    trust_server(session, &server, verification, files)?;
+    trust_server(session, &server, verification, files, changed)?;
     connect()
 }
 

@@ -1,7 +1,7 @@
 //! `eccfg takeover`: converts a Subversion working copy in place.
 
 use ecconfigd_agent::{AgentState, fetch_newest};
-use ecconfigd_base::json;
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
@@ -13,10 +13,11 @@ use ecconfigd_worktree::{
 use git2::Oid;
 
 use super::cluster_boot_file;
-use super::enrollment::Enrollment;
+use super::enrollment::{Enrollment, prepare_registration};
 use crate::Error;
 use crate::cli::args::NodeTakeoverOptions;
 use crate::cli::caller_files::CallerFiles;
+use crate::connection::trust::trust_server;
 use crate::history::History;
 use crate::output::changes;
 use crate::session::Session;
@@ -51,22 +52,23 @@ pub fn prepare_switch(
 }
 
 pub fn run(
-    session: &Session,
+    session: &mut Session,
     options: &NodeTakeoverOptions,
     files: CallerFiles,
     switch: Option<SwitchStep>,
+    result: &mut FilesResult,
 ) -> Result<(), Error> {
     let paths = session.paths()?;
     match options {
-        NodeTakeoverOptions { undo: true, .. } => undo(session, &paths)?,
+        NodeTakeoverOptions { undo: true, .. } => undo(session, &paths, result)?,
         NodeTakeoverOptions { finish: true, .. } => {
             paths.remove_saved_subversion(&complete(session)?.0)?;
-            json::changed(true);
+            result.changed.mark();
             session.output.info("Takeover finished. It can no longer be undone.");
         }
         _ => {
             if !WorkingCopy::exists_at(&paths)? {
-                convert(session, &paths, options, files)?;
+                convert(session, &paths, options, files, result)?;
             }
             print_result(session, &complete(session)?.1)?;
         }
@@ -77,10 +79,11 @@ pub fn run(
 }
 
 fn convert(
-    session: &Session,
+    session: &mut Session,
     paths: &WorkingCopyPaths,
     options: &NodeTakeoverOptions,
     files: CallerFiles,
+    result: &mut FilesResult,
 ) -> Result<(), Error> {
     let read = || -> Result<[SvnCheckout; 2], Error> {
         let missing = || {
@@ -100,8 +103,9 @@ fn convert(
     let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
     let server: Address = server.parse()?;
     let chosen = session.cluster_boot()?.is_none().then_some(&*subcluster);
-    let mut enrollment =
-        Enrollment::begin(session, server.clone(), chosen, &options.enrollment, files)?;
+    trust_server(session, &server, &options.enrollment.verification, files, &mut result.changed)?;
+    let registration = prepare_registration(session, &session.paths()?, &options.enrollment)?;
+    let mut enrollment = Enrollment::begin(session, server.clone(), chosen, registration)?;
     let lock = WorkingCopyLock::acquire(paths)?;
     if WorkingCopy::exists_at(paths)? {
         return Ok(());
@@ -132,7 +136,7 @@ fn convert(
     }
     let modes = take_over(&mut working_copy, &lock, &bases)?;
     AgentState::already_loaded(&working_copy)?.store(&working_copy.paths.state)?;
-    json::changed(true);
+    result.changed.mark();
     if !modes.changed.is_empty() {
         session.output.warn(format_args!(
             "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
@@ -214,15 +218,19 @@ fn print_result(session: &Session, working_copy: &WorkingCopy) -> Result<(), Err
     Ok(())
 }
 
-fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
+fn undo(
+    session: &Session,
+    paths: &WorkingCopyPaths,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     if paths.subversion().exists() {
         let lock = if WorkingCopy::exists_at(paths)? {
-            revert_to_takeover(session)?
+            revert_to_takeover(session, result)?
         } else {
             WorkingCopyLock::acquire(paths)?
         };
         paths.restore_subversion(&lock)?;
-        json::changed(true);
+        result.changed.mark();
     } else if !paths.tree.join(SVN).exists() {
         return Err(Error::refused(
             format!(
@@ -240,7 +248,10 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
 
 /// Reverts the files to the revision that Subversion knows. Otherwise Subversion would treat later revisions as local
 /// changes, and its next update would write conflict markers into the live configuration.
-fn revert_to_takeover(session: &Session) -> Result<WorkingCopyLock, Error> {
+fn revert_to_takeover(
+    session: &Session,
+    result: &mut FilesResult,
+) -> Result<WorkingCopyLock, Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
     let commits = working_copy.paths.takeover_commits()?;
     if working_copy.is_at(&commits)? {
@@ -250,7 +261,7 @@ fn revert_to_takeover(session: &Session) -> Result<WorkingCopyLock, Error> {
     if let UpdateOutcome::Conflicted(conflicts) =
         working_copy.updater(&lock).update(&commits, MergeStrategy::Abort, Validators::default())?
     {
-        changes::print_conflicts(session.output, &conflicts);
+        changes::print_conflicts(session.output, &conflicts, result);
         return Err(Error::refused(
             "cannot undo the takeover: local changes depend on later revisions",
             ["save a copy of the files marked C, run `eccfg revert FILE` on each, and try again"],

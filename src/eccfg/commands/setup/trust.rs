@@ -1,5 +1,6 @@
 //! `eccfg trust`: trusts a server's key.
 
+use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_momentum::Address;
 
 use crate::Error;
@@ -8,12 +9,17 @@ use crate::cli::caller_files::CallerFiles;
 use crate::connection::trust::trust_server;
 use crate::session::Session;
 
-pub fn run(session: &Session, options: &TrustOptions, files: CallerFiles) -> Result<(), Error> {
+pub fn run(
+    session: &Session,
+    options: &TrustOptions,
+    files: CallerFiles,
+    changed: &mut ChangeFlag,
+) -> Result<(), Error> {
     let server: Address = match &options.server {
         Some(server) => server.parse()?,
         None => session.working_copy()?.origin()?,
     };
-    trust_server(session, &server, &options.verification, files)?;
+    trust_server(session, &server, &options.verification, files, changed)?;
     session.output.info(format_args!("This node now trusts {server}."));
     Ok(())
 }

@@ -7,14 +7,17 @@ use ecconfigd_api::Inspection;
 use ecconfigd_evaluate::{NodeProfile, OptionQuery};
 use ecconfigd_validation::{Files, InspectionError, SiteQuery, inspect};
 use ecconfigd_worktree::WorkingCopy;
+use serde::Serialize;
 
 pub(super) use self::versions::Versions;
 use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
 
 use crate::Error;
-use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions, OutputFormat};
+use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions};
 use crate::connection::best_effort::try_other_subcluster_of;
 use crate::history::date_of;
+use crate::output::Output;
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 use crate::validate::nodes::{NO_REPORTS, reported};
 use crate::validate::{Comparison, GitClone, Part};
@@ -24,7 +27,7 @@ pub fn values(
     session: &Session,
     options: &EvalOptions,
     clone: Option<&GitClone>,
-) -> Result<(), Error> {
+) -> Result<Inspection, Error> {
     let query = OptionQuery::parse(&options.words).map_err(|error| explained(error.into()))?;
     let query = SiteQuery::Values(Box::new(query));
     Request { query, options: &options.common, is_for_all: options.all_nodes }.run(session, clone)
@@ -35,9 +38,21 @@ pub fn files(
     session: &Session,
     options: &FilesOptions,
     clone: Option<&GitClone>,
-) -> Result<(), Error> {
+) -> Result<Inspection, Error> {
     let query = if options.unused { SiteQuery::Unused } else { SiteQuery::Files };
     Request { query, options: &options.common, is_for_all: options.unused }.run(session, clone)
+}
+
+impl CommandReport for Inspection {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(self)
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        self.warnings.iter().for_each(|warning| output.warn(warning));
+        output.print(text::lines(self).join("\n"));
+        Ok(())
+    }
 }
 
 struct Request<'o> {
@@ -55,19 +70,11 @@ struct QueriedNodes {
 }
 
 impl Request<'_> {
-    fn run(&self, session: &Session, clone: Option<&GitClone>) -> Result<(), Error> {
-        let inspection = match clone {
-            Some(clone) => self.in_clone(clone)?,
-            None => self.in_working_copy(session)?,
-        };
-        match self.options.format {
-            OutputFormat::Json => session.output.print_json(&inspection),
-            OutputFormat::Text => {
-                inspection.warnings.iter().for_each(|warning| session.output.warn(warning));
-                session.output.print(text::lines(&inspection).join("\n"));
-            }
+    fn run(&self, session: &Session, clone: Option<&GitClone>) -> Result<Inspection, Error> {
+        match clone {
+            Some(clone) => self.in_clone(clone),
+            None => self.in_working_copy(session),
         }
-        Ok(())
     }
 
     fn in_clone(&self, clone: &GitClone) -> Result<Inspection, Error> {

@@ -6,20 +6,20 @@ mod selection;
 use ecconfigd_agent::checked_out_settings;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
-use serde_json::Value;
 
 use self::revision_text::{RevisionText, SEPARATOR};
 use self::selection::{SelectedRevision, select};
 use crate::Error;
-use crate::cli::args::{LogOptions, OutputFormat};
+use crate::cli::args::LogOptions;
 use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{only_revision, split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
 use crate::history::{History, RevisionRange, date_of};
+use crate::output::printer::Printer;
 use crate::session::Session;
 
-pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
-    if options.format == OutputFormat::Json && (options.patch || options.stat) {
+pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) -> Result<(), Error> {
+    if printer.wants_json() && (options.patch || options.stat) {
         return Err(Error::usage(
             "--patch and --stat cannot be combined with --format json",
             ["to get the changes of a revision, run `eccfg diff --format json -c REVISION`"],
@@ -85,12 +85,12 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         notes.for_each(|note| session.output.note(note));
         return Err(Error::refused(problem, []));
     }
-    if options.format == OutputFormat::Json {
-        let revisions = selected.iter().map(|revision| text.json(&history, revision));
-        session.output.print_json(&revisions.collect::<Result<Value, Error>>()?);
+    if printer.wants_json() {
+        let revisions = selected.iter().map(|revision| text.document(&history, revision));
+        printer.print_json(&revisions.collect::<Result<Vec<_>, Error>>()?);
         return Ok(());
     }
-    session.start_paging()?;
+    printer.start_paging()?;
     notes.for_each(|note| session.output.note(note));
     print(&text, &history, &selected)
 }

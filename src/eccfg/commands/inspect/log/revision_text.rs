@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::attribution;
+use ecconfigd_api::output::{LoggedPath, LoggedRevision};
 use ecconfigd_base::print::printable;
 use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::merge::revision::origin_of;
@@ -11,7 +12,6 @@ use ecconfigd_policy::signatures;
 use ecconfigd_settings::Settings;
 use ecconfigd_worktree::Checkout;
 use git2::Commit;
-use serde_json::{Value, json};
 
 use super::SelectedRevision;
 use crate::Error;
@@ -126,26 +126,31 @@ impl RevisionText<'_> {
         Ok(patch)
     }
 
-    pub fn json(&self, history: &History<'_>, revision: &SelectedRevision) -> Result<Value, Error> {
+    pub fn document(
+        &self,
+        history: &History<'_>,
+        revision: &SelectedRevision,
+    ) -> Result<LoggedRevision, Error> {
         let commit = history.revision(revision.number)?.commit;
         let path =
             |path: &[u8]| String::from_utf8_lossy(&self.checkout.tree_path(path)).into_owned();
         let changes = changed_paths(&self.checkout.repository, &commit)?;
         let changes = changes.iter().map(|change| {
             let from = change.renamed_from.as_deref().map(path);
-            json!({ "path": path(&change.path), "status": change.status.word(), "from": from })
+            LoggedPath { path: path(&change.path), status: change.status.word(), from }
         });
-        Ok(json!({
-            "revision": revision.number,
-            "commit": commit.id().to_string(),
-            "author": decode(&commit, commit.author().name_bytes()),
-            "pushed_by": self.pushed_by.get(&commit.id().into()),
-            "approved_by": self.approvers(commit.id().into()),
-            "forced": self.forced.get(&commit.id().into()),
-            "signature": self.signature(&commit),
-            "time": commit.time().seconds(),
-            "message": decode(&commit, commit.message_bytes()),
-            "changes": changes.collect::<Value>(),
-        }))
+        let id = Id::from(commit.id());
+        Ok(LoggedRevision {
+            revision: revision.number,
+            commit: commit.id().to_string(),
+            author: decode(&commit, commit.author().name_bytes()),
+            pushed_by: self.pushed_by.get(&id).cloned(),
+            approved_by: self.approvers(id).to_vec(),
+            forced: self.forced.get(&id).cloned(),
+            signature: self.signature(&commit),
+            time: commit.time().seconds(),
+            message: decode(&commit, commit.message_bytes()),
+            changes: changes.collect(),
+        })
     }
 }

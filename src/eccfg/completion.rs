@@ -1,0 +1,55 @@
+//! How a command can end without failing.
+
+/// The end of a command that has done what it was asked to.
+#[must_use]
+pub enum Completion {
+    Done,
+    /// The change awaits approval, or its time.
+    Proposed(CreatedProposal),
+    /// The change is committed, but waits behind a stop.
+    HeldBack,
+}
+
+impl Completion {
+    /// Any other code than 0 tells scripts that the change is not live.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::Done => 0,
+            Self::Proposed(_) => 11,
+            Self::HeldBack => 12,
+        }
+    }
+}
+
+/// A proposal that a command has just created.
+pub struct CreatedProposal {
+    pub subcluster: String,
+    pub name: String,
+    /// The number of approvals given and required, if the server reported them in time.
+    pub approvals: Option<(usize, usize)>,
+    /// Whether it was created from local files, which `eccfg changes restore` can bring back.
+    pub is_restorable: bool,
+    /// The server stores all options with the proposal but this one, which the approver has to repeat.
+    pub force_invalid: Option<String>,
+}
+
+impl CreatedProposal {
+    /// Tells the author what happens next.
+    pub fn message(&self) -> String {
+        let Self { subcluster, name, approvals, is_restorable, force_invalid } = self;
+        let count =
+            approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
+        let count = count.unwrap_or_default();
+        let reason = force_invalid.as_deref().and_then(|reason| shlex::try_quote(reason).ok());
+        let option = reason.map(|reason| format!(" --force-invalid {reason}")).unwrap_or_default();
+        let mut text = format!(
+            "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
+             hint: ask another administrator to run `eccfg approve {name}{option}`"
+        );
+        if *is_restorable {
+            text +=
+                &format!("\nhint: to edit the change again, run `eccfg changes restore {name}`");
+        }
+        text
+    }
+}
