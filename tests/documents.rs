@@ -108,14 +108,13 @@ fn every_command_has_documented_json_output() {
         without: &mut Vec<String>,
         new: &mut Vec<String>,
     ) {
-        let page = include_str!("../docs/json.md");
+        let schemas = include_str!("../docs/json-schema.json");
         for command in command.get_subcommands().filter(|command| !command.is_hide_set()) {
             let path = format!("{path} {}", command.get_name());
             visit(command, &path, without, new);
             if !command.get_arguments().any(|option| option.get_long() == Some("format")) {
                 without.extend((!command.is_subcommand_required_set()).then_some(path));
-            } else if !page.contains(&format!("`{path}`")) && !page.contains(&format!("`{path} --"))
-            {
+            } else if !schemas.contains(&format!("{path:?}:")) {
                 new.push(path);
             }
         }
@@ -128,7 +127,10 @@ fn every_command_has_documented_json_output() {
     let exceptions =
         ["eccfg cat", "eccfg helper", "eccfg secret show", "eccfg watch", "ecconfigd export-svn"];
     assert_eq!(without, exceptions);
-    assert!(undocumented.is_empty(), "missing from docs/json.md: {undocumented:?}");
+    assert!(
+        undocumented.is_empty(),
+        "missing from src/api/output/tests/commands.rs: {undocumented:?}"
+    );
 }
 
 #[test]

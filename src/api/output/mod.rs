@@ -3,6 +3,8 @@
 
 mod reports;
 mod results;
+#[cfg(test)]
+mod tests;
 
 pub use self::reports::*;
 pub use self::results::*;

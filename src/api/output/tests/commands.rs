@@ -1,0 +1,150 @@
+//! Which command prints which type. tests/documents.rs checks that no command is missing.
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+
+use crate::output::*;
+use crate::*;
+
+/// Commands that print the same type.
+pub(super) struct Entry {
+    pub commands: &'static [&'static str],
+    pub schema: fn(&mut SchemaGenerator) -> Schema,
+}
+
+const fn entry<T: JsonSchema>(commands: &'static [&'static str]) -> Entry {
+    Entry { commands, schema: SchemaGenerator::subschema_for::<T> }
+}
+
+pub(super) const CHANGES: &[Entry] = &[
+    entry::<CommitResult>(&[
+        "eccfg commit",
+        "eccfg put",
+        "eccfg clone",
+        "eccfg overlay",
+        "eccfg rollback",
+        "eccfg revert-revision",
+        "eccfg cherry-pick",
+        "eccfg approve",
+        "eccfg subcluster copy",
+        "eccfg secret rotate-key",
+    ]),
+    entry::<FilesResult>(&[
+        "eccfg pull",
+        "eccfg add",
+        "eccfg delete",
+        "eccfg mv",
+        "eccfg cp",
+        "eccfg revert",
+        "eccfg restore",
+        "eccfg resolve",
+        "eccfg changes restore",
+        "eccfg secret add",
+        "eccfg secret edit",
+        "eccfg secret remove",
+        "eccfg takeover",
+    ]),
+    entry::<RecipientResult>(&["eccfg secret recipient"]),
+    entry::<BootstrapResult>(&["eccfg bootstrap"]),
+    entry::<LoginResult>(&["eccfg login"]),
+    entry::<CheckoutResult>(&["eccfg checkout"]),
+    entry::<RegisterResult>(&["eccfg register"]),
+    entry::<JoinResult>(&["eccfg join"]),
+    entry::<RolloutResult>(&[
+        "eccfg rollout pause",
+        "eccfg rollout resume",
+        "eccfg rollout abort",
+        "eccfg rollout promote",
+        "eccfg rollout retry",
+    ]),
+    entry::<NewTokenResult>(&["eccfg token create", "ecconfigd token create"]),
+    entry::<NewJoinTokenResult>(&[
+        "eccfg token create --node NAME",
+        "ecconfigd token create --node NAME",
+        "ecconfigd token",
+    ]),
+    entry::<RevokedTokenResult>(&["eccfg token revoke", "ecconfigd token revoke"]),
+    entry::<AccountResult>(&[
+        "eccfg account add",
+        "eccfg account role",
+        "eccfg account password",
+        "eccfg account remove",
+        "ecconfigd passwd",
+        "ecconfigd users add",
+        "ecconfigd users role",
+        "ecconfigd users password",
+        "ecconfigd users remove",
+    ]),
+    entry::<BackupResult>(&["ecconfigd backup"]),
+    entry::<RestoreResult>(&["ecconfigd restore"]),
+    entry::<ImportResult>(&["ecconfigd import-svn"]),
+    entry::<RecoverResult>(&["ecconfigd recover"]),
+    entry::<ChangeFlag>(&[
+        "eccfg subcluster create",
+        "eccfg subcluster delete",
+        "eccfg subcluster undelete",
+        "eccfg subcluster conflict",
+        "eccfg subcluster resolve",
+        "eccfg subcluster override",
+        "eccfg subcluster resume",
+    ]),
+    entry::<ChangeFlag>(&[
+        "eccfg nodes remove",
+        "eccfg nodes revoke",
+        "eccfg nodes hold",
+        "eccfg nodes unhold",
+    ]),
+    entry::<ChangeFlag>(&[
+        "eccfg changes cancel",
+        "eccfg reject",
+        "eccfg secret destroy-key",
+        "eccfg trust",
+        "eccfg relocate",
+        "eccfg logout",
+        "eccfg passwd",
+        "eccfg store-password",
+    ]),
+    entry::<ChangeFlag>(&[
+        "ecconfigd members admit",
+        "ecconfigd members remove",
+        "ecconfigd takeover",
+        "ecconfigd notify test",
+    ]),
+];
+
+pub(super) const REPORTS: &[Entry] = &[
+    entry::<Vec<StatusEntry>>(&["eccfg status"]),
+    entry::<WorkingCopyInfo>(&["eccfg info"]),
+    entry::<Vec<LoggedRevision>>(&["eccfg log"]),
+    entry::<FilesDiff>(&["eccfg diff"]),
+    entry::<SubclustersDiff>(&["eccfg diff production staging"]),
+    entry::<EffectiveDiff>(&["eccfg diff --effective"]),
+    entry::<CheckFindings>(&["eccfg check", "ecconfigd check"]),
+    entry::<Inspection>(&["eccfg eval", "eccfg files"]),
+    entry::<Vec<String>>(&["eccfg ls"]),
+    entry::<SearchResults>(&["eccfg grep"]),
+    entry::<Vec<BlamedLine<'static>>>(&["eccfg blame"]),
+    entry::<DoctorFindings>(&["eccfg doctor"]),
+    entry::<Vec<NodeStatus>>(&["eccfg nodes"]),
+    entry::<Vec<ListedNodeKey>>(&["eccfg nodes keys"]),
+    entry::<Vec<DriftedNode>>(&["eccfg drift"]),
+    entry::<WaitResult>(&["eccfg nodes wait", "eccfg rollout wait"]),
+    entry::<RolloutStatus>(&["eccfg rollout", "eccfg rollout status"]),
+    entry::<Vec<RolloutRecord>>(&["eccfg rollout history"]),
+    entry::<Vec<TrafficPoint>>(&["GET /subclusters/NAME/rollout/traffic"]),
+    entry::<Vec<ListedChange>>(&["eccfg changes", "eccfg changes list"]),
+    entry::<Vec<ProposalStatus>>(&["eccfg proposals", "eccfg scheduled"]),
+    entry::<Vec<SavedChange>>(&["eccfg changes saved"]),
+    entry::<Vec<ListedSecret>>(&["eccfg secret list"]),
+    entry::<Vec<SecretKeyStatus>>(&["eccfg secret keys"]),
+    entry::<AccessExplanation>(&["eccfg access explain"]),
+    entry::<Vec<ListedSubcluster>>(&["eccfg subcluster clusters"]),
+    entry::<LeaderName>(&["eccfg subcluster master"]),
+    entry::<FollowerList>(&["eccfg subcluster slaves"]),
+    entry::<Vec<AccountStatus>>(&["eccfg account list", "ecconfigd users", "ecconfigd users list"]),
+    entry::<Vec<TokenStatus>>(&["eccfg token list", "ecconfigd token list"]),
+    entry::<Vec<JoinTokenStatus>>(&["eccfg token list --nodes", "ecconfigd token list --nodes"]),
+    entry::<Vec<AuditRecord>>(&["eccfg audit", "ecconfigd audit"]),
+    entry::<MemberList>(&["ecconfigd members"]),
+    entry::<ServerReadiness>(&["ecconfigd ping"]),
+    entry::<VerifyResult>(&["ecconfigd verify"]),
+];
