@@ -74,16 +74,24 @@ pub fn host_name() -> String {
 
 /// The Unix user, followed by the login name if that differs: `root (login postmaster)`.
 fn operator() -> String {
-    let name = |uid: Uid| match User::from_uid(uid) {
+    let user = getuid();
+    match login_user() {
+        Some(login) if login != user => format!("{} (login {})", user_name(user), user_name(login)),
+        _ => user_name(user),
+    }
+}
+
+/// The user who opened this login session, which sudo and su do not change.
+fn login_user() -> Option<Uid> {
+    let text = fs::read_to_string("/proc/self/loginuid").ok()?;
+    let uid = text.trim().parse().ok()?;
+    (uid != NO_LOGIN).then_some(Uid::from_raw(uid))
+}
+
+fn user_name(uid: Uid) -> String {
+    match User::from_uid(uid) {
         Ok(Some(user)) => user.name,
         _ => format!("uid {uid}"),
-    };
-    let user = getuid();
-    let login = fs::read_to_string("/proc/self/loginuid").ok();
-    let login = login.and_then(|login| login.trim().parse().ok()).filter(|uid| *uid != NO_LOGIN);
-    match login.map(Uid::from_raw).filter(|login| *login != user) {
-        Some(login) => format!("{} (login {})", name(user), name(login)),
-        None => name(user),
     }
 }
 
@@ -105,9 +113,6 @@ impl AuditNotes {
     }
 
     /// Appends a record of an action by the user who started this process.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
     pub fn add(&self, what: impl Into<String>) -> io::Result<()> {
         self.append(&AuditNote {
             when: unix_now(),
@@ -119,9 +124,6 @@ impl AuditNotes {
     }
 
     /// Appends a note, and returns when it is durable. Blocks.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
     pub fn append(&self, note: &AuditNote) -> io::Result<()> {
         let mut line = serde_json::to_string(note)?;
         line.push('\n');
@@ -147,13 +149,11 @@ impl AuditNotes {
 
     /// Reads the batch of notes at this offset, skipping corrupt lines. A missing file counts as empty, and one that
     /// has become shorter is read from its start. Blocks.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     pub fn read(&self, offset: u64) -> io::Result<NoteBatch> {
         let Some(mut file) = if_present(File::open(&self.0))? else {
             return Ok(NoteBatch::default());
         };
+        // Without the lock, a line that is half written would be skipped as corrupt.
         file.lock_shared()?;
         let start = if offset <= file.metadata()?.len() { offset } else { 0 };
         file.seek(SeekFrom::Start(start))?;
@@ -169,11 +169,9 @@ impl AuditNotes {
     }
 
     /// Empties the file if it ends at this offset, and returns whether it did. Blocks.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
     pub fn clear_if_ends_at(&self, offset: u64) -> io::Result<bool> {
         let file = OpenOptions::new().write(true).open(&self.0)?;
+        // Without the lock, a note that is appended after the length check would be lost.
         file.lock()?;
         if file.metadata()?.len() != offset {
             return Ok(false);

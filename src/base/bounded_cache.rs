@@ -27,9 +27,9 @@ struct Entry<V> {
 impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
     /// Creates a cache that holds at most `max_bytes` in total.
     pub fn new(max_bytes: usize) -> Self {
-        let young = HashMap::new();
-        let old = HashMap::new();
-        Self { max_bytes, generations: Mutex::new(Generations { young, old, young_bytes: 0 }) }
+        let generations =
+            Generations { young: HashMap::new(), old: HashMap::new(), young_bytes: 0 };
+        Self { max_bytes, generations: Mutex::new(generations) }
     }
 
     /// Looks up a value and marks it as recently used.

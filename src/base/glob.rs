@@ -5,17 +5,17 @@
 
 /// Whether the pattern matches the entire text.
 pub fn matches(pattern: &str, text: &str) -> bool {
-    scan(pattern, text, literal, false) || scan(pattern, text, element, false)
+    scan(pattern, text, literal, End::Text) || scan(pattern, text, element, End::Text)
 }
 
 /// Whether the pattern matches a relative path, or a directory that contains it.
 pub fn covers(pattern: &str, path: &str) -> bool {
-    covers_star_only(pattern, path) || scan(normalize(pattern), path, element, true)
+    covers_star_only(pattern, path) || scan(normalize(pattern), path, element, End::Component)
 }
 
 /// Like [`covers`], but only `*` is special.
 pub fn covers_star_only(pattern: &str, path: &str) -> bool {
-    scan(normalize(pattern), path, literal, true)
+    scan(normalize(pattern), path, literal, End::Component)
 }
 
 /// Strips leading `./` and `/` and trailing `/`, which have no meaning in a path pattern.
@@ -25,27 +25,41 @@ pub fn normalize(pattern: &str) -> &str {
 
 /// Like [`matches()`], but only `*` is special, as in the mail server's includes.
 pub fn matches_stars(pattern: &str, text: &str) -> bool {
-    scan(pattern, text, literal, false)
+    scan(pattern, text, literal, End::Text)
 }
 
 /// Matches one byte against the start of a pattern, and returns the rest of the pattern.
 type Step = fn(&[u8], u8) -> Option<&[u8]>;
 
-fn scan(pattern: &str, text: &str, step: Step, may_end_at_slash: bool) -> bool {
+/// What a match must reach the end of.
+#[derive(Clone, Copy, PartialEq)]
+enum End {
+    Text,
+    /// Any component of a path.
+    Component,
+}
+
+fn scan(pattern: &str, text: &str, step: Step, end: End) -> bool {
     let mut pattern = pattern.as_bytes();
     let mut text = text.as_bytes();
     // Only the last star needs backtracking, because it can absorb anything that an earlier star could.
     let mut retry = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
-            (pattern, retry) = (rest, Some((rest, text)));
-        } else if pattern.is_empty() && text.first().is_none_or(|&c| may_end_at_slash && c == b'/')
+            pattern = rest;
+            retry = Some((pattern, text));
+        } else if pattern.is_empty()
+            && (text.is_empty() || (end == End::Component && text.starts_with(b"/")))
         {
             return true;
         } else if let Some(rest) = text.first().and_then(|&byte| step(pattern, byte)) {
-            (pattern, text) = (rest, &text[1..]);
+            pattern = rest;
+            text = &text[1..];
         } else if let Some((after_star, [_, rest @ ..])) = retry {
-            (pattern, text, retry) = (after_star, rest, Some((after_star, rest)));
+            // The star absorbs one more byte.
+            pattern = after_star;
+            text = rest;
+            retry = Some((pattern, text));
         } else {
             return false;
         }
@@ -77,14 +91,16 @@ fn set(mut pattern: &[u8], byte: u8) -> Option<(bool, &[u8])> {
     let mut has = false;
     loop {
         if let Some((name, rest)) = class_name(pattern) {
-            (has, pattern) = (has | class_has(name, byte)?, rest);
+            has |= class_has(name, byte)?;
+            pattern = rest;
         } else {
             let (from, rest) = unescape(pattern)?;
             let (to, rest) = match rest {
                 [b'-', end @ ..] if !end.starts_with(b"]") => unescape(end)?,
                 _ => (from, rest),
             };
-            (has, pattern) = (has || byte == from || (from..=to).contains(&byte), rest);
+            has |= byte == from || (from..=to).contains(&byte);
+            pattern = rest;
         }
         if let [b']', rest @ ..] = pattern {
             return Some((has, rest));
@@ -95,7 +111,8 @@ fn set(mut pattern: &[u8], byte: u8) -> Option<(bool, &[u8])> {
 /// Splits `[:NAME:]` off a set.
 fn class_name(pattern: &[u8]) -> Option<(&[u8], &[u8])> {
     let inner = pattern.strip_prefix(b"[:")?;
-    let (name, rest) = inner.split_at(inner.iter().take_while(|c| c.is_ascii_alphabetic()).count());
+    let length = inner.iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
+    let (name, rest) = inner.split_at(length);
     Some((name, rest.strip_prefix(b":]")?))
 }
 

@@ -39,13 +39,10 @@ impl SwitchStep {
             return Err(io::Error::other("only root can switch the programs on this host"));
         }
         let mut shell = Command::new("/bin/sh");
+        // The shell waits for a line from `run`, and exits if the pipe is closed instead.
         shell.args(["-c", "read -r _ && exec \"$0\" \"$1\" </dev/null", SCRIPT, step]);
-        shell
-            .env_clear()
-            .current_dir("/")
-            .stdin(Stdio::piped())
-            .spawn()
-            .map(|child| Self(Some(child)))
+        let child = shell.env_clear().current_dir("/").stdin(Stdio::piped()).spawn()?;
+        Ok(Self(Some(child)))
     }
 
     /// Runs the step and waits for it.

@@ -86,9 +86,6 @@ fn read(layout: &Layout) -> io::Result<u32> {
 }
 
 /// Durably records the format in a directory that has passed [`check`]. The caller must hold the server's lock.
-///
-/// # Errors
-/// If the file cannot be written.
 pub fn record(layout: &Layout) -> io::Result<()> {
     let file = layout.state_format();
     if file.exists() {

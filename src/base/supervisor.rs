@@ -16,22 +16,22 @@ static SUPERVISOR: Supervisor = Supervisor::new();
 
 /// Wraps a future that must never complete. Dropping it is not a failure.
 pub fn task(name: &'static str, work: impl Future) -> impl Future<Output = ()> {
-    SUPERVISOR.task(name, false, work)
+    SUPERVISOR.task(name, Lifetime::Endless, work)
 }
 
 /// Wraps a future that may complete, but must not panic.
 pub fn finite_task(name: &'static str, work: impl Future) -> impl Future<Output = ()> {
-    SUPERVISOR.task(name, true, work)
+    SUPERVISOR.task(name, Lifetime::Finite, work)
 }
 
 /// Wraps the body of a thread that must never return.
 pub fn thread(name: &'static str, work: impl FnOnce()) -> impl FnOnce() {
-    move || SUPERVISOR.ended(name, false, catch_unwind(AssertUnwindSafe(work)).err())
+    move || SUPERVISOR.ended(name, Lifetime::Endless, catch_unwind(AssertUnwindSafe(work)).err())
 }
 
 /// Wraps the body of a thread that may return, but must not panic.
 pub fn finite_thread(name: &'static str, work: impl FnOnce()) -> impl FnOnce() {
-    move || SUPERVISOR.ended(name, true, catch_unwind(AssertUnwindSafe(work)).err())
+    move || SUPERVISOR.ended(name, Lifetime::Finite, catch_unwind(AssertUnwindSafe(work)).err())
 }
 
 /// Waits for the first failure in this process, which may have happened already. Only one task may wait at a time.
@@ -48,15 +48,27 @@ pub struct TaskFailure {
     pub cause: String,
 }
 
-/// The first failure, and the task that waits for it.
-struct Supervisor(Mutex<(Option<TaskFailure>, Option<Waker>)>);
+/// Whether a task may end without that being a failure.
+#[derive(Clone, Copy, PartialEq)]
+enum Lifetime {
+    Endless,
+    Finite,
+}
+
+struct Supervisor(Mutex<Observed>);
+
+struct Observed {
+    /// Later failures are dropped, because they may be mere consequences of this one.
+    first_failure: Option<TaskFailure>,
+    waiter: Option<Waker>,
+}
 
 impl Supervisor {
     const fn new() -> Self {
-        Self(Mutex::new((None, None)))
+        Self(Mutex::new(Observed { first_failure: None, waiter: None }))
     }
 
-    async fn task(&self, name: &'static str, may_end: bool, work: impl Future) {
+    async fn task(&self, name: &'static str, lifetime: Lifetime, work: impl Future) {
         let mut work = std::pin::pin!(work);
         let panic = poll_fn(|context| {
             match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
@@ -64,12 +76,12 @@ impl Supervisor {
                 Err(panic) => Poll::Ready(Some(panic)),
             }
         });
-        self.ended(name, may_end, panic.await);
+        self.ended(name, lifetime, panic.await);
     }
 
-    fn ended(&self, task: &'static str, may_end: bool, panic: Option<Box<dyn Any + Send>>) {
+    fn ended(&self, task: &'static str, lifetime: Lifetime, panic: Option<Box<dyn Any + Send>>) {
         let cause = match panic {
-            None if may_end => return,
+            None if lifetime == Lifetime::Finite => return,
             None => "ended unexpectedly".to_owned(),
             Some(panic) => {
                 let formatted = panic.downcast_ref::<String>().map(String::as_str);
@@ -77,16 +89,21 @@ impl Supervisor {
                 format!("panicked: {}", message.unwrap_or("no message"))
             }
         };
-        let (first, waiting) = &mut *self.0.lock();
-        first.get_or_insert(TaskFailure { task, cause });
-        waiting.iter().for_each(Waker::wake_by_ref);
+        let mut observed = self.0.lock();
+        observed.first_failure.get_or_insert(TaskFailure { task, cause });
+        if let Some(waiter) = &observed.waiter {
+            waiter.wake_by_ref();
+        }
     }
 
     fn failure(&self) -> impl Future<Output = TaskFailure> {
         poll_fn(|context| {
-            let (first, waiting) = &mut *self.0.lock();
-            *waiting = Some(context.waker().clone());
-            first.clone().map_or(Poll::Pending, Poll::Ready)
+            let mut observed = self.0.lock();
+            observed.waiter = Some(context.waker().clone());
+            match &observed.first_failure {
+                Some(failure) => Poll::Ready(failure.clone()),
+                None => Poll::Pending,
+            }
         })
     }
 }
@@ -105,24 +122,30 @@ mod tests {
         pin!(future).poll(&mut Context::from_waker(Waker::noop()))
     }
 
-    fn cause_after(may_end: bool, work: impl Future) -> Poll<String> {
+    fn cause_after(lifetime: Lifetime, work: impl Future) -> Poll<String> {
         let supervisor = Supervisor::new();
-        let _ = poll(supervisor.task("test", may_end, work));
+        let _ = poll(supervisor.task("test", lifetime, work));
         poll(supervisor.failure()).map(|failure| failure.cause)
     }
 
     #[test]
     fn task_exit_is_a_failure_unless_finite_or_canceled() {
-        assert_eq!(cause_after(false, async {}), Poll::Ready("ended unexpectedly".into()));
-        assert_eq!(cause_after(true, async {}), Poll::Pending);
-        assert_eq!(cause_after(false, pending::<()>()), Poll::Pending);
+        assert_eq!(
+            cause_after(Lifetime::Endless, async {}),
+            Poll::Ready("ended unexpectedly".into())
+        );
+        assert_eq!(cause_after(Lifetime::Finite, async {}), Poll::Pending);
+        assert_eq!(cause_after(Lifetime::Endless, pending::<()>()), Poll::Pending);
     }
 
     #[test]
     fn a_panic_is_always_a_failure_and_keeps_its_message() {
-        assert_eq!(cause_after(true, async { panic!("a") }), Poll::Ready("panicked: a".into()));
+        assert_eq!(
+            cause_after(Lifetime::Finite, async { panic!("a") }),
+            Poll::Ready("panicked: a".into())
+        );
         let formatted = async { std::panic::panic_any("b".to_owned()) };
-        assert_eq!(cause_after(false, formatted), Poll::Ready("panicked: b".into()));
+        assert_eq!(cause_after(Lifetime::Endless, formatted), Poll::Ready("panicked: b".into()));
     }
 
     #[test]

@@ -23,9 +23,6 @@ pub struct AtomicFile {
 
 impl AtomicFile {
     /// Creates an empty new version of `path`. Concurrent writers are allowed, and the last commit wins.
-    ///
-    /// # Errors
-    /// If no file can be created in the directory of `path`.
     pub fn create(path: &Path, mode: u32) -> io::Result<Self> {
         let mut prefix = path.file_name().unwrap_or_default().to_owned();
         prefix.push(".new-");
@@ -37,10 +34,8 @@ impl AtomicFile {
     }
 
     /// Replaces the old version. The new version is durable when this returns.
-    ///
-    /// # Errors
-    /// If the file or its directory cannot be synced, or the file cannot be renamed.
     pub fn commit(self) -> io::Result<()> {
+        // Synced before the rename, or a power loss could leave an incomplete file under the final name.
         self.new.as_file().sync_all()?;
         self.new.persist(&self.path)?;
         sync_dir(directory_of(&self.path))
@@ -60,9 +55,6 @@ impl Write for AtomicFile {
 /// Atomically and durably replaces or creates the file `path`. Writers are serialized, even across processes.
 ///
 /// If root passes no `owner`, an existing file keeps its owner and a new file inherits the directory's owner.
-///
-/// # Errors
-/// If writing, changing the owner, syncing or renaming fails.
 pub fn replace(
     path: &Path,
     content: &(impl AsRef<[u8]> + ?Sized),
@@ -76,7 +68,9 @@ pub fn replace(
         None if geteuid().is_root() => Some(inherited(path)?),
         requested => requested,
     };
-    owner.map_or(Ok(()), |owner| owner.chown(new.as_file()))?;
+    if let Some(owner) = owner {
+        owner.chown(new.as_file())?;
+    }
     new.as_file().set_permissions(Permissions::from_mode(mode))?;
     let mut new = AtomicFile { new, path: path.to_owned() };
     new.write_all(content.as_ref())?;
@@ -85,9 +79,6 @@ pub fn replace(
 
 /// Like [`replace`], with mode 0600. When root calls it, the file gets the directory's owner, because the server that
 /// reads it usually runs unprivileged.
-///
-/// # Errors
-/// If writing, changing the owner, syncing or renaming fails.
 pub fn replace_private(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> io::Result<()> {
     let owner = if geteuid().is_root() {
         Some(Owner::of(&fs::metadata(directory_of(path))?))
@@ -122,7 +113,11 @@ fn wait_or_remove(path: &Path) -> io::Result<()> {
     match options.read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path) {
         Ok(file) => {
             file.lock()?;
-            if is_at(&file, path)? { if_present(fs::remove_file(path)).map(drop) } else { Ok(()) }
+            // A writer that has finished has renamed its file, and the name may now belong to the next one.
+            if is_at(&file, path)? {
+                if_present(fs::remove_file(path))?;
+            }
+            Ok(())
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         // It is a symbolic link or some other non-regular file.

@@ -20,9 +20,6 @@ pub use replacement::on_replacement;
 pub use sync::{remove_durably, rename_aside, sync_dir, sync_tree};
 
 /// Turns the "not found" error of a file operation into `None`.
-///
-/// # Errors
-/// Any other error of the operation.
 pub fn if_present<T>(result: std::io::Result<T>) -> std::io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),

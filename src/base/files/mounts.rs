@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// The directories that `ProtectHome=true` hides (systemd.exec(5)).
 const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 /// The kernel's limit for symbolic links in one path (path_resolution(7)).
-const MAX_LINKS: usize = 40;
+pub(super) const MAX_LINKS: usize = 40;
 
 /// Why a path that the administrator set up is not accessible.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +43,7 @@ fn mounts() -> io::Result<Vec<Mount>> {
 
 fn parse_mounts(table: &[u8]) -> Vec<Mount> {
     let mount = |line| {
+        // The first two fields are the IDs of the mount and its parent.
         let mut fields = fields(line).skip(2);
         Some(Mount { device: fields.next()?, root: fields.next()?, point: fields.next()? })
     };
@@ -77,10 +78,12 @@ pub fn check_available(path: &Path) -> Result<(), Unavailable> {
     for point in path.ancestors().chain(resolved.ancestors()).filter(|dir| dir.parent().is_some()) {
         let name = libsystemd::unit::escape_path(&point.to_string_lossy());
         let unit = format!("/etc/systemd/system/{name}.mount");
-        let source = match listed.iter().any(|listed| listed == point) {
-            true => FSTAB.to_owned(),
-            false if Path::new(&unit).is_file() => unit,
-            false => continue,
+        let source = if listed.iter().any(|listed| listed == point) {
+            FSTAB.to_owned()
+        } else if Path::new(&unit).is_file() {
+            unit
+        } else {
+            continue;
         };
         if mounts().is_ok_and(|mounts| !is_mounted(&mounts, &resolve(point))) {
             return Err(Unavailable::NotMounted(point.display().to_string(), source));
@@ -139,7 +142,9 @@ fn resolve(path: &Path) -> PathBuf {
             resolved.pop();
         } else if part != "." {
             resolved.push(part);
-            if let Some(target) = fs::read_link(&resolved).ok().filter(|_| links < MAX_LINKS) {
+            if let Ok(target) = fs::read_link(&resolved)
+                && links < MAX_LINKS
+            {
                 links += 1;
                 resolved.pop();
                 rest.extend(reversed(&target));

@@ -39,11 +39,9 @@ pub enum OwnerError {
 }
 
 /// Permanently switches to this user and its groups. Requires root, and must run before a second thread starts.
-///
-/// # Errors
-/// If the user or groups cannot be changed.
 pub fn become_user(user: &User) -> nix::Result<()> {
     let name = CString::new(user.name.as_str()).map_err(|_| Errno::EINVAL)?;
+    // The user changes last, because only root can change the groups.
     initgroups(&name, user.gid)?;
     setgid(user.gid)?;
     setuid(user.uid)
@@ -120,19 +118,17 @@ pub fn act_as_owner_of(dir: &Path) -> io::Result<Option<ActingAsOwner>> {
 }
 
 /// Like [`act_as_owner_of`], for the owner of any file, including a symbolic link.
-///
-/// # Errors
-/// If the switch fails.
 pub fn act_as_owner(owner: &fs::Metadata) -> io::Result<Option<ActingAsOwner>> {
     if !geteuid().is_root() || owner.uid() == 0 {
         return Ok(None);
     }
     let uid = Uid::from_raw(owner.uid());
     let gid = Gid::from_raw(owner.gid());
+    // The guard exists before the first change, so that a failure halfway is undone.
     let acting = ActingAsOwner { gid: getegid(), groups: getgroups()? };
     match User::from_uid(uid)? {
         Some(user) => {
-            let name = std::ffi::CString::new(user.name)?;
+            let name = CString::new(user.name)?;
             initgroups(&name, user.gid)?;
         }
         None => setgroups(&[gid])?,
@@ -144,6 +140,7 @@ pub fn act_as_owner(owner: &fs::Metadata) -> io::Result<Option<ActingAsOwner>> {
 
 impl Drop for ActingAsOwner {
     fn drop(&mut self) {
+        // The user changes first, because only root can change the groups.
         let restored = seteuid(Uid::from_raw(0))
             .and_then(|()| setegid(self.gid))
             .and_then(|()| setgroups(&self.groups));

@@ -8,15 +8,11 @@ use std::path::{Component, Path, PathBuf};
 use nix::errno::Errno;
 use nix::libc::{S_ISVTX, S_IWGRP, S_IWOTH};
 
-/// The kernel's limit for symbolic links in one path.
-const MAX_LINKS: u32 = 40;
+use super::mounts::MAX_LINKS;
 
 /// Whether only root can change what this absolute path refers to, considering every directory, every symbolic link
 /// and the final file, which need not exist. If this is false, root must not write to the path, because another user
 /// could redirect it at any moment.
-///
-/// # Errors
-/// If the metadata of a path component cannot be read.
 pub fn is_controlled_by_root(path: &Path) -> io::Result<bool> {
     let mut links_left = MAX_LINKS;
     is_controlled_from(PathBuf::from("/"), path, &mut links_left)
@@ -27,12 +23,13 @@ pub fn is_controlled_by_root(path: &Path) -> io::Result<bool> {
 pub fn first_non_root_ancestor(path: &Path) -> Option<&Path> {
     let is_non_root =
         |part: &&Path| fs::symlink_metadata(part).is_ok_and(|metadata| metadata.uid() != 0);
-    path.ancestors().filter(is_non_root).last().filter(|_| nix::unistd::geteuid().is_root())
+    let outermost = path.ancestors().filter(is_non_root).last()?;
+    nix::unistd::geteuid().is_root().then_some(outermost)
 }
 
 /// Like [`is_controlled_by_root`], for a path relative to the directory `here`, which root
 /// controls.
-fn is_controlled_from(mut here: PathBuf, path: &Path, links_left: &mut u32) -> io::Result<bool> {
+fn is_controlled_from(mut here: PathBuf, path: &Path, links_left: &mut usize) -> io::Result<bool> {
     let mut is_shared = false;
     let mut parts = path.components();
     while let Some(part) = parts.next() {

@@ -16,9 +16,6 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Starts a thread that calls `replaced` once the directory has been moved, deleted, unmounted or covered by
 /// a mount.
-///
-/// # Errors
-/// If the directory cannot be opened, or the thread cannot be started.
 pub fn on_replacement(
     directory: PathBuf,
     replaced: impl FnOnce() + Send + 'static,

@@ -145,7 +145,9 @@ impl Counters {
         values: &[&'static str],
     ) -> Self {
         let counters = Self { label, family: add(registry, name, help, Family::default()) };
-        values.iter().for_each(|value| drop(counters.family.get_or_create(&[(label, value)])));
+        for value in values {
+            drop(counters.family.get_or_create(&[(label, value)]));
+        }
         counters
     }
 

@@ -54,7 +54,14 @@ impl RouteKind {
 /// Request durations and status counts by route.
 pub struct RequestMetrics {
     durations: Durations,
-    routes: [(Histogram, Box<[AtomicU64]>); ROUTES],
+    /// Indexed by [`RouteKind`].
+    routes: [RouteMetrics; ROUTES],
+}
+
+struct RouteMetrics {
+    durations: Histogram,
+    /// The number of responses, indexed by status code.
+    statuses: Box<[AtomicU64]>,
 }
 
 impl Default for RequestMetrics {
@@ -62,7 +69,7 @@ impl Default for RequestMetrics {
         let durations = Durations::new_with_constructor(durations);
         let routes = array::from_fn(|route| {
             let statuses = (0..STATUSES).map(|_| AtomicU64::new(0)).collect();
-            (durations.get_or_create_owned(&[label(route)]), statuses)
+            RouteMetrics { durations: durations.get_or_create_owned(&[label(route)]), statuses }
         });
         Self { durations, routes }
     }
@@ -71,7 +78,7 @@ impl Default for RequestMetrics {
 impl RequestMetrics {
     /// Records a request. `time` is the delay until its response started.
     pub fn count(&self, route: RouteKind, status: u16, time: Duration) {
-        let (durations, statuses) = &self.routes[route as usize];
+        let RouteMetrics { durations, statuses } = &self.routes[route as usize];
         durations.observe(time.as_secs_f64());
         if let Some(count) = statuses.get(usize::from(status)) {
             count.fetch_add(1, Ordering::Relaxed);
@@ -81,7 +88,7 @@ impl RequestMetrics {
     /// Adds the current values to the registry of one scrape.
     pub fn register(&self, registry: &mut Registry) {
         let requests = Family::<[(&str, String); 2], Counter>::default();
-        for (route, (_, statuses)) in self.routes.iter().enumerate() {
+        for (route, RouteMetrics { statuses, .. }) in self.routes.iter().enumerate() {
             let counts = statuses.iter().map(|count| count.load(Ordering::Relaxed)).enumerate();
             for (status, count) in counts.filter(|(_, count)| *count > 0) {
                 requests.get_or_create(&[label(route), ("code", status.to_string())]).inc_by(count);
@@ -93,16 +100,16 @@ impl RequestMetrics {
             "Time until the response starts",
             self.durations.clone(),
         );
-        let of = |route: RouteKind| self.routes[route as usize].0.clone();
+        let durations_of = |route: RouteKind| self.routes[route as usize].durations.clone();
         registry.register(
             "upload_pack_duration_seconds",
             "Duration of fetches",
-            of(RouteKind::UploadPack),
+            durations_of(RouteKind::UploadPack),
         );
         registry.register(
             "receive_pack_duration_seconds",
             "Duration of pushes",
-            of(RouteKind::ReceivePack),
+            durations_of(RouteKind::ReceivePack),
         );
     }
 }

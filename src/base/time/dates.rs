@@ -67,9 +67,6 @@ pub enum TimeError {
 
 /// Parses a time to look back to. A weekday or a time of day is the most recent one, and a duration counts backward.
 /// Reads the system's database if the text names a zone other than `zone`.
-///
-/// # Errors
-/// [`TimeError::MalformedPast`].
 pub fn parse_past(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimePeriod, TimeError> {
     past_period(text.trim(), now, zone).ok_or(TimeError::MalformedPast)
 }
@@ -85,7 +82,10 @@ fn past_period(text: &str, now: Timestamp, zone: &TimeZone) -> Option<TimePeriod
         let time = now.to_zoned_datetime(zone.clone()).checked_sub(age).ok()?;
         return Some(TimePeriod::second(time.timestamp()));
     }
-    let written = WrittenTime::parse(text, zone)?;
+    latest_occurrence(&WrittenTime::parse(text, zone)?, now)
+}
+
+fn latest_occurrence(written: &WrittenTime, now: Timestamp) -> Option<TimePeriod> {
     let current = written.zone.to_datetime(now);
     let days = match &written.clock {
         Some(clock) if written.day.is_empty() => {
@@ -184,6 +184,7 @@ impl WrittenTime {
             zone = named;
             words.pop();
         }
+        // ISO 8601 joins the day and the time with a `T`.
         if let [only] = words[..]
             && only.starts_with(|first: char| first.is_ascii_digit())
         {
@@ -202,7 +203,7 @@ fn parse_zone(word: &str) -> Option<TimeZone> {
     if word.starts_with(['+', '-']) {
         return DateTimeParser::new().parse_time_zone(word).ok();
     }
-    word.starts_with(char::is_alphabetic).then(|| super::time_zone(word))?
+    if word.starts_with(char::is_alphabetic) { super::time_zone(word) } else { None }
 }
 
 #[derive(Clone, Copy)]
