@@ -84,9 +84,6 @@ impl StoredAccount {
     }
 
     /// An account for all subclusters, with a password hash that root has supplied.
-    ///
-    /// # Errors
-    /// Same as [`Self::new`].
     pub fn supplied(role: Role, hash: String) -> Result<Self, Error> {
         Self::new(
             Rights { role, subclusters: SubclusterScope::All },

@@ -71,6 +71,7 @@ impl AccountEdit {
         if let Self::SetRights(rights) = self {
             account.rights = rights.clone();
         }
+        // The count is part of the stamp, so sessions and approvals do not outlive the rights behind them.
         if !account.rights.includes(&before) {
             account.demotions = account.demotions.wrapping_add(1);
         }

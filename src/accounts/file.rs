@@ -62,9 +62,6 @@ impl AccountsFile {
     }
 
     /// Replaces all accounts, atomically and durably.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
     pub fn write(&self, accounts: &StoredAccounts) -> Result<(), Error> {
         files::replace_private(&self.path, &Self::text(accounts))
             .map_err(|source| self.failed("write", source))
@@ -87,8 +84,10 @@ impl AccountsFile {
 fn format_line(name: &str, account: &StoredAccount) -> String {
     let StoredAccount { id: AccountId(id), rights, demotions, .. } = account;
     let hash = account.hash().unwrap_or(NO_PASSWORD);
-    let subclusters = rights.subclusters.to_list();
-    let subclusters = subclusters.map_or(ALL_SUBCLUSTERS.to_owned(), |names| names.join(","));
+    let subclusters = match rights.subclusters.to_list() {
+        Some(names) => names.join(","),
+        None => ALL_SUBCLUSTERS.to_owned(),
+    };
     let known_to = Vec::from_iter(account.known_to().cloned()).join(",");
     let ancestors = Vec::from_iter(account.ancestors().cloned()).join(",");
     format!("{name}:{}:{hash}:{id}:{demotions}:{subclusters}:{known_to}:{ancestors}\n", rights.role)
@@ -100,13 +99,16 @@ fn parse_line(line: &str) -> Option<(String, StoredAccount)> {
         return None;
     };
     check_name(name).ok()?;
-    let password = match hash {
-        NO_PASSWORD => None,
-        _ if password::is_hash(hash) => {
-            let ancestors = parse_list(ancestors);
-            Some(Password { hash: hash.to_owned(), known_to: parse_list(known_to), ancestors })
-        }
-        _ => return None,
+    let password = if hash == NO_PASSWORD {
+        None
+    } else if password::is_hash(hash) {
+        Some(Password {
+            hash: hash.to_owned(),
+            known_to: parse_list(known_to),
+            ancestors: parse_list(ancestors),
+        })
+    } else {
+        return None;
     };
     let subclusters = match subclusters {
         ALL_SUBCLUSTERS => SubclusterScope::All,

@@ -17,9 +17,6 @@ pub(super) fn digest(owner: &str, password: &str) -> String {
 }
 
 /// Adds the users of [`REALM`] that `accounts` lacks, with their default roles. The file need not exist.
-///
-/// # Errors
-/// If it cannot be read.
 pub fn import_htdigest(path: &Path, accounts: &mut StoredAccounts) -> Result<(), Error> {
     let content = if_present(fs::read(path));
     let content =
@@ -62,7 +59,7 @@ pub fn htdigest_lines(text: &str) -> impl Iterator<Item = HtDigestLine> {
     text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
         let (user, rest) = line.trim().split_once(':')?;
         let (realm, digest) = rest.split_once(':')?;
-        let is_digest = digest.len() == 32 && digest.bytes().all(|b| b.is_ascii_hexdigit());
+        let is_digest = digest.len() == 32 && digest.bytes().all(|byte| byte.is_ascii_hexdigit());
         let digest = digest.to_ascii_lowercase();
         is_digest.then(|| HtDigestLine { user: user.to_owned(), realm: realm.to_owned(), digest })
     })
@@ -70,12 +67,16 @@ pub fn htdigest_lines(text: &str) -> impl Iterator<Item = HtDigestLine> {
 
 /// The user and realm of each entry outside [`REALM`].
 pub(super) fn other_realms(text: &str) -> Vec<(String, String)> {
-    let lines = text.lines().filter(|line| !line.starts_with('#'));
-    let users = lines.filter_map(|line| {
-        let mut parts = line.trim().split(':');
-        Some((parts.next()?.to_owned(), parts.next()?.to_owned(), parts.next()?))
-    });
-    users.filter(|(_, realm, _)| realm != REALM).map(|(name, realm, _)| (name, realm)).collect()
+    let mut entries = Vec::new();
+    for line in text.lines().filter(|line| !line.starts_with('#')) {
+        let fields: Vec<&str> = line.trim().split(':').collect();
+        if let [user, realm, _digest, ..] = fields[..]
+            && realm != REALM
+        {
+            entries.push((user.to_owned(), realm.to_owned()));
+        }
+    }
+    entries
 }
 
 #[cfg(test)]

@@ -52,7 +52,9 @@ impl LastLogins {
         match logins.get_mut(name) {
             Some(last) if last.from == from && now.abs_diff(last.when) < PRECISION => return,
             Some(last) => *last = login,
-            None => _ = logins.insert(name.to_owned(), login),
+            None => {
+                logins.insert(name.to_owned(), login);
+            }
         }
         self.is_unsaved.store(true, Ordering::Relaxed);
     }
@@ -64,12 +66,14 @@ impl LastLogins {
 
     /// Writes the file if anything has changed, dropping deleted accounts. Blocks.
     pub fn save(&self, exists: impl Fn(&str) -> bool) {
+        // Cleared first, or a login during the write would count as saved.
         if !self.is_unsaved.swap(false, Ordering::Relaxed) {
             return;
         }
         let mut logins = self.by_name.lock();
         logins.retain(|name, _| exists(name));
         let text = serde_json::to_string(&*logins).expect("names and times can be written as JSON");
+        // Requests take this lock, and must not wait for the disk.
         drop(logins);
         if let Err(error) = files::replace_private(&self.path, &text) {
             tracing::warn!("cannot save the last login times to {}: {error}", self.path.display());
@@ -78,9 +82,6 @@ impl LastLogins {
 }
 
 /// Reads the last logins that a server has saved. A missing file counts as empty.
-///
-/// # Errors
-/// If the file cannot be read.
 pub fn read(path: &Path) -> io::Result<BTreeMap<String, LastLogin>> {
     let Some(text) = files::if_present(fs::read(path))? else { return Ok(BTreeMap::new()) };
     Ok(serde_json::from_slice(&text)?)

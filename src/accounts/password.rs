@@ -21,8 +21,11 @@ const GENERATED_LEN: usize = 24;
 /// [`Error::Hash`] if random numbers are unavailable.
 pub fn generate() -> Result<String, Error> {
     let mut random = [0; GENERATED_LEN];
-    getrandom::fill(&mut random).map_err(|e| Error::Hash(e.to_string()))?;
-    Ok(random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect())
+    getrandom::fill(&mut random).map_err(|error| Error::Hash(error.to_string()))?;
+    Ok(random
+        .iter()
+        .map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()]))
+        .collect())
 }
 
 /// Hashes a password with argon2id at the recommended cost, which takes tens of milliseconds and 19 MiB.
@@ -32,7 +35,7 @@ pub fn generate() -> Result<String, Error> {
 pub fn hash(password: &str) -> Result<String, Error> {
     check_password(password)?;
     let hash = Argon2::default().hash_password(password.as_bytes());
-    hash.map(|hash| hash.to_string()).map_err(|e| Error::Hash(e.to_string()))
+    hash.map(|hash| hash.to_string()).map_err(|error| Error::Hash(error.to_string()))
 }
 
 /// The prefix of a hashed htdigest digest. `USER:REALM` follows in base64.
@@ -47,7 +50,8 @@ pub(super) fn hash_digest(owner: &str, digest: &str) -> Result<String, Error> {
 fn split_digest(hash: &str) -> Option<(String, &str)> {
     let rest = hash.strip_prefix(DIGEST_PREFIX)?;
     let (owner, hash) = rest.split_at(rest.find('$')?);
-    Some((String::from_utf8(BASE64_STANDARD.decode(owner).ok()?).ok()?, hash))
+    let owner = BASE64_STANDARD.decode(owner).ok()?;
+    Some((String::from_utf8(owner).ok()?, hash))
 }
 
 /// Verifies a password against a hash. As expensive as [`hash`].
@@ -98,9 +102,6 @@ pub fn check_strength(name: &str, password: &str) -> Result<(), Error> {
 }
 
 /// Prompts twice on a terminal, or else reads the first line of standard input. `None` if the entries differ.
-///
-/// # Errors
-/// If the terminal or standard input cannot be read.
 pub fn read_new_password(name: &str) -> io::Result<Option<String>> {
     if !stdin().is_terminal() {
         let mut line = String::new();

@@ -61,6 +61,7 @@ impl PasswordCache {
         let hash = stored.and_then(StoredAccount::hash).unwrap_or_default();
         let mut mac = self.mac.clone();
         for part in [hash, name, password] {
+            // Without the lengths, bytes could move from one part to the next and give the same tag.
             mac.update(&part.len().to_be_bytes());
             mac.update(part.as_bytes());
         }

@@ -20,11 +20,7 @@ pub enum Role {
 }
 
 impl Role {
-    const ALL: [(Self, &'static str); 3] = [
-        (Self::Administrator, "administrator"),
-        (Self::Service, "service"),
-        (Self::Reader, "reader"),
-    ];
+    const ALL: [Self; 3] = [Self::Administrator, Self::Service, Self::Reader];
 
     /// The role of an account that is created without one: read-only, except for the two built-in accounts.
     pub fn default_for(name: &str) -> Self {
@@ -37,7 +33,11 @@ impl Role {
 
     /// The role's name in the accounts file and on the command line.
     pub fn as_str(self) -> &'static str {
-        Self::ALL[self as usize].1
+        match self {
+            Self::Administrator => "administrator",
+            Self::Service => "service",
+            Self::Reader => "reader",
+        }
     }
 }
 
@@ -51,8 +51,7 @@ impl FromStr for Role {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let found = Self::ALL.into_iter().find(|(_, word)| *word == text);
-        found.map(|(role, _)| role).ok_or_else(|| {
+        Self::ALL.into_iter().find(|role| role.as_str() == text).ok_or_else(|| {
             format!("unknown role \"{text}\" (expected administrator, service or reader)")
         })
     }
@@ -64,7 +63,7 @@ mod tests {
 
     #[test]
     fn role_names_round_trip() {
-        for (role, word) in Role::ALL {
+        for (role, word) in Role::ALL.into_iter().zip(["administrator", "service", "reader"]) {
             assert_eq!(role.as_str(), word);
             assert_eq!(word.parse(), Ok(role));
         }

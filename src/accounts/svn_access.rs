@@ -40,32 +40,39 @@ impl SvnAccess {
         for (number, line) in joined_lines(text) {
             if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 section = name.to_owned();
-            } else if !line
-                .split_once(['=', ':'])
-                .is_some_and(|(name, value)| access.add(&section, name.trim(), value, live))
-            {
+                continue;
+            }
+            let is_relevant = match line.split_once(['=', ':']) {
+                Some((name, value)) => access.add(&section, name.trim(), value, live),
+                None => false,
+            };
+            if !is_relevant {
                 access.other_lines.push((number, format!("[{section}] {line}")));
             }
         }
         access
     }
 
+    /// Adds a group, an alias or a rule. Returns whether it can affect an account's access to a `live` directory.
     fn add(&mut self, section: &str, name: &str, value: &str, live: &[&Path]) -> bool {
-        if let Some((_, sign)) =
-            [("groups", '@'), ("aliases", '&')].iter().find(|(heading, _)| *heading == section)
-        {
+        if section == "groups" || section == "aliases" {
+            let sign = if section == "groups" { '@' } else { '&' };
             self.groups.insert(format!("{sign}{name}"), value.to_owned());
             return true;
         }
-        let (repository, path) = match section.split_once(':').filter(|_| !section.starts_with('/'))
-        {
-            Some((repository, path)) => (Some(repository.to_owned()), path),
-            None => (None, section),
+
+        let (repository, path) = match section.split_once(':') {
+            Some((repository, path)) if !section.starts_with('/') => {
+                (Some(repository.to_owned()), path)
+            }
+            _ => (None, section),
         };
-        let right = match value {
-            _ if value.contains('w') => SvnRight::Write,
-            _ if value.contains('r') => SvnRight::Read,
-            _ => SvnRight::NoAccess,
+        let right = if value.contains('w') {
+            SvnRight::Write
+        } else if value.contains('r') {
+            SvnRight::Read
+        } else {
+            SvnRight::NoAccess
         };
         self.rules.push(Rule { repository, path: path.to_owned(), who: name.to_owned(), right });
         let is_related = |live: &&Path| live.starts_with(path) || Path::new(path).starts_with(live);
@@ -78,10 +85,11 @@ impl SvnAccess {
         let rules = self
             .rules_of(repository)
             .filter(|rule| path.as_ref().starts_with(&rule.path) && self.names(&rule.who, user));
-        let ranked = rules.map(|rule| {
-            (Path::new(&rule.path).components().count(), rule.repository.is_some(), rule.right)
+        let winner = rules.max_by_key(|rule| {
+            let depth = Path::new(&rule.path).components().count();
+            (depth, rule.repository.is_some(), rule.right)
         });
-        ranked.max().map_or(SvnRight::NoAccess, |(.., right)| right)
+        winner.map_or(SvnRight::NoAccess, |rule| rule.right)
     }
 
     /// The live directory and the paths below it at which access may change, parents first.
@@ -102,22 +110,28 @@ impl SvnAccess {
             .filter(move |rule| rule.repository.as_deref().is_none_or(|name| name == repository))
     }
 
+    /// Whether the subject of a rule covers `user`. It is a name, `@group`, `&alias` or wildcard, and `~` negates it.
     fn names(&self, who: &str, user: &str) -> bool {
         // A group that is defined elsewhere cannot be negated, because its members are unknown.
-        if who
-            .strip_prefix('~')
-            .is_some_and(|group| group.starts_with(['@', '&']) && !self.groups.contains_key(group))
+        if let Some(group) = who.strip_prefix('~')
+            && group.starts_with(['@', '&'])
+            && !self.groups.contains_key(group)
         {
             return false;
         }
+
+        // Each name is expanded only once, because groups may contain each other.
         let mut seen = BTreeSet::new();
         let mut next = vec![who.trim_start_matches('~')];
         while let Some(name) = next.pop() {
-            if let (true, Some(members)) = (seen.insert(name), self.groups.get(name)) {
+            if seen.insert(name)
+                && let Some(members) = self.groups.get(name)
+            {
                 next.extend(members.split(',').map(str::trim));
             }
         }
-        [user, "*", "$authenticated"].iter().any(|name| seen.contains(name)) != who.starts_with('~')
+        let is_named = [user, "*", "$authenticated"].iter().any(|name| seen.contains(name));
+        if who.starts_with('~') { !is_named } else { is_named }
     }
 }
 
@@ -125,12 +139,15 @@ impl SvnAccess {
 fn joined_lines(text: &str) -> Vec<(usize, String)> {
     let mut lines: Vec<(usize, String)> = Vec::new();
     for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
-        match lines.last_mut() {
-            _ if line.trim().is_empty() || line.trim().starts_with('#') => {}
-            Some((_, last)) if line.starts_with([' ', '\t']) && !line.contains('=') => {
-                last.push_str(line)
-            }
-            _ => lines.push((number, line.trim().to_owned())),
+        let trimmed = line.trim();
+        if trimmed.is_empty() || trimmed.starts_with('#') {
+            continue;
+        }
+        let is_continuation = line.starts_with([' ', '\t']) && !line.contains('=');
+        if is_continuation && let Some((_, previous)) = lines.last_mut() {
+            previous.push_str(line);
+        } else {
+            lines.push((number, trimmed.to_owned()));
         }
     }
     lines
