@@ -119,7 +119,9 @@ pub fn check_directory(dir: &Path) -> Result<CheckReport, Error> {
     problems.extend(accounts.read().err().map(|error| error.to_string()));
     for name in RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))? {
         match check_with_retries(&repositories, &name) {
-            Ok(summary) => _ = intact.insert(name.to_string(), summary),
+            Ok(summary) => {
+                intact.insert(name.to_string(), summary);
+            }
             Err(error) => problems.push(error.to_string()),
         }
     }
@@ -140,14 +142,13 @@ fn check_with_retries(
     repositories: &Path,
     name: &SubclusterName,
 ) -> Result<SubclusterSummary, Error> {
-    let mut attempts = 1;
-    loop {
-        match check_one(repositories, name) {
-            Err(_) if attempts < MAX_ATTEMPTS => thread::sleep(RETRY_INTERVAL),
-            checked => return checked,
+    for _ in 1..MAX_ATTEMPTS {
+        if let Ok(summary) = check_one(repositories, name) {
+            return Ok(summary);
         }
-        attempts += 1;
+        thread::sleep(RETRY_INTERVAL);
     }
+    check_one(repositories, name)
 }
 
 fn check_one(repositories: &Path, name: &SubclusterName) -> Result<SubclusterSummary, Error> {

@@ -8,7 +8,7 @@ use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
 /// The length of the hash at the end of packs and their indexes, in bytes.
-const TRAILER: u64 = 20;
+pub(super) const TRAILER: usize = 20;
 
 /// The length and checksum of a file in an archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,18 +31,22 @@ pub(super) struct ChecksumReader<R> {
 
 impl<R: Read> ChecksumReader<R> {
     pub(super) fn new(inner: R, length: u64) -> Self {
-        let (sha256, sha1, trailer) = Default::default();
-        Self { inner, left: length, read: 0, sha256, sha1, trailer }
+        Self {
+            inner,
+            left: length,
+            read: 0,
+            sha256: Sha256::new(),
+            sha1: Sha1::new(),
+            trailer: Vec::new(),
+        }
     }
 
     /// The checksum. Fails if the input was shorter than expected.
     pub(super) fn finish(self) -> io::Result<Checksum> {
-        match self.left {
-            0 => {
-                Ok(Checksum { bytes: self.read, sha256: HEXLOWER.encode(&self.sha256.finalize()) })
-            }
-            _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file was truncated")),
+        if self.left > 0 {
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file was truncated"));
         }
+        Ok(Checksum { bytes: self.read, sha256: HEXLOWER.encode(&self.sha256.finalize()) })
     }
 
     /// The last 20 bytes, if they are the SHA-1 hash of everything before them, as in packs
@@ -59,9 +63,12 @@ impl<R: Read> Read for ChecksumReader<R> {
         let read = self.inner.read(&mut buffer[..limit])?;
         let new = &buffer[..read];
         self.sha256.update(new);
-        let hashed = self.left.saturating_sub(TRAILER).min(read as u64) as usize;
-        self.sha1.update(&new[..hashed]);
-        self.trailer.extend_from_slice(&new[hashed..]);
+
+        let left_before_trailer = self.left.saturating_sub(TRAILER as u64);
+        let (body, trailer) = new.split_at(left_before_trailer.min(read as u64) as usize);
+        self.sha1.update(body);
+        self.trailer.extend_from_slice(trailer);
+
         self.left -= read as u64;
         self.read += read as u64;
         Ok(read)

@@ -13,7 +13,7 @@ use ecconfigd_base::state_format;
 use ecconfigd_replication as replication;
 use ecconfigd_replication::Cut;
 use ecconfigd_repository::{self as repository, RemovedRepository, RepositoryFiles};
-use ecconfigd_state::{AuditFile, State, SubclusterState};
+use ecconfigd_state::{AuditFile, SubclusterState};
 use tar::Archive;
 
 use super::Error;
@@ -55,6 +55,7 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
     let mut losses = lost_files(layout, cut)?;
     let live = plan_live(&dir, cut, &mut skipped, &mut losses)?;
     let deleted = plan_deleted(&dir, cut, &mut losses);
+
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
     let format = ArchiveFormat {
@@ -65,27 +66,19 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
         losses: losses.clone(),
     };
     writer.json(file_rules::FORMAT, &format)?;
+
     for (directory, mode) in [("", 0o755), ("/apache", 0o755), ("/repo", 0o750)] {
         writer.directory(&format!("{STATE}{directory}"), mode)?;
     }
     add_server_files(layout, cut, &mut writer)?;
     add_audit_log(layout, cut, &mut writer)?;
-    let mut add_all = |planned: Vec<PlannedRepository>, parent| {
-        let add = |repository: PlannedRepository| {
-            Ok((repository.name.clone(), repository.add(&mut writer, parent, &dir)?))
-        };
-        planned.into_iter().map(add).collect::<Result<BTreeMap<_, _>, Error>>()
-    };
-    let subclusters = add_all(live, LIVE)?;
-    let deleted = add_all(deleted, DELETED)?;
+    let subclusters = add_repositories(live, LIVE, &dir, &mut writer)?;
+    let deleted = add_repositories(deleted, DELETED, &dir, &mut writer)?;
     writer.finish(subclusters.clone(), deleted)?;
     Ok(BackupReport { subclusters, skipped, losses })
 }
 
 /// Describes each item that `cut` refers to and the server at `layout` has lost.
-///
-/// # Errors
-/// If the audit log cannot be read.
 pub fn find_losses(layout: &Layout, cut: &Cut) -> Result<Vec<String>, Error> {
     let mut losses = lost_files(layout, cut)?;
     plan_deleted(&layout.repositories(), cut, &mut losses);
@@ -129,11 +122,12 @@ fn plan_live(
 ) -> Result<Vec<PlannedRepository>, Error> {
     let state = cut.state.as_ref().filter(|_| !cut.adopts_repositories);
     let mut planned = Vec::new();
-    for SubclusterState { name, refs, overrides } in
-        state.into_iter().flat_map(State::subcluster_states)
-    {
-        planned.push(PlannedRepository::recorded(dir, &name, refs, &overrides)?);
+    if let Some(state) = state {
+        for SubclusterState { name, refs, overrides } in state.subcluster_states() {
+            planned.push(PlannedRepository::recorded(dir, &name, refs, &overrides)?);
+        }
     }
+
     for name in RepositoryFiles::names(dir).map_err(Error::file(dir))? {
         let path = dir.join(name.as_str());
         match (RepositoryFiles::open(&path), state) {
@@ -216,6 +210,21 @@ fn add_server_files(
         }
     }
     Ok(())
+}
+
+/// Adds repositories below `parent` in the archive. `dir` has the live repositories.
+fn add_repositories(
+    planned: Vec<PlannedRepository>,
+    parent: &str,
+    dir: &Path,
+    writer: &mut Writer<impl Write>,
+) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
+    let mut summaries = BTreeMap::new();
+    for repository in planned {
+        let name = repository.name.clone();
+        summaries.insert(name, repository.add(writer, parent, dir)?);
+    }
+    Ok(summaries)
 }
 
 fn add_audit_log(layout: &Layout, cut: &Cut, writer: &mut Writer<impl Write>) -> Result<(), Error> {

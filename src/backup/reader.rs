@@ -57,9 +57,11 @@ impl<'a, R: Read> Reader<'a, R> {
                 file_rules::FORMAT
             )));
         }
-        let (format, sum) = json::<serde_json::Value>(first, file_rules::FORMAT)?;
-        check_format(&format)?;
-        let format = serde_json::from_value(format)
+
+        // The format number is checked first, because the header of another format may not parse.
+        let (header, sum) = json::<serde_json::Value>(first, file_rules::FORMAT)?;
+        check_format(&header)?;
+        let format = serde_json::from_value(header)
             .map_err(|error| not_a_backup(&format!("{}: {error}", file_rules::FORMAT)))?;
         let files = [(file_rules::FORMAT.to_owned(), sum)].into();
         Ok(Self { entries, format, files, count: 1 })

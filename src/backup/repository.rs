@@ -15,6 +15,7 @@ use ecconfigd_repository::{
 use ecconfigd_state::Overrides;
 
 use super::Error;
+use super::checksum::TRAILER;
 use super::file_rules::STATE;
 use super::manifest::SubclusterSummary;
 use super::writer::Writer;
@@ -100,6 +101,7 @@ impl PlannedRepository {
         for (file, content) in files {
             writer.bytes(&format!("{prefix}/{file}"), &content)?;
         }
+
         let mut objects = Objects {
             name: &name,
             prefix: &prefix,
@@ -108,6 +110,7 @@ impl PlannedRepository {
             ids: HashSet::new(),
         };
         let (summary, reachable) = objects.add_all(writer, dir, &refs)?;
+
         // The logs already have the commits and branches that came after the cut.
         let logs = objects
             .on_disk
@@ -188,8 +191,9 @@ impl Objects<'_> {
             reachable.insert(id);
             self.ids.contains(&id)
         })?;
-        let (revision, commit) =
-            self.on_disk.head(refs)?.map(|head| (head.revision, head.commit)).unzip();
+        let head = self.on_disk.head(refs)?;
+        let revision = head.map(|head| head.revision);
+        let commit = head.map(|head| head.commit);
         Ok((SubclusterSummary { revision, commit, references: refs.len(), objects }, reachable))
     }
 
@@ -202,6 +206,7 @@ impl Objects<'_> {
             }
             let added = match file.strip_suffix(".pack") {
                 Some(stem) => self.add_pack(writer, stem)?,
+                // An index is added with its pack.
                 None if file.ends_with(".idx") => false,
                 None => self.add_object(writer, &file)?,
             };
@@ -216,6 +221,7 @@ impl Objects<'_> {
     fn add_pack(&mut self, writer: &mut Writer<impl Write>, stem: &str) -> Result<bool, Error> {
         let index = format!("{stem}.idx");
         let pack = format!("{stem}.pack");
+        // Both are opened before either is archived, so that a repack cannot leave the archive with only one.
         let (Some(mut opened_index), Some(opened_pack)) = (self.open(&index)?, self.open(&pack)?)
         else {
             return Ok(false);
@@ -228,8 +234,9 @@ impl Objects<'_> {
         };
         let ids = pack_ids(&content).ok_or_else(|| corrupt(&index))?;
         let hash = writer.file(&format!("{}/{pack}", self.prefix), &opened_pack)?;
-        if hash.is_none() || hash.as_deref() != content.get(content.len() - 40..content.len() - 20)
-        {
+        // An index ends with the hash of its pack, followed by its own (gitformat-pack(5)).
+        let expected = content.get(content.len() - 2 * TRAILER..content.len() - TRAILER);
+        if hash.is_none() || hash.as_deref() != expected {
             return Err(corrupt(&pack));
         }
         writer.bytes(&format!("{}/{index}", self.prefix), &content)?;

@@ -57,6 +57,7 @@ pub fn restore(
     let mut archive = Archive::new(from);
     let reader = Reader::new(&mut archive)?;
     check_mode(mode, &reader.format, host)?;
+
     let unfinished = state.join(UNFINISHED);
     fs::create_dir(&unfinished).map_err(Error::file(&unfinished))?;
     let restored = extract_checked(reader, &unfinished, mode);
@@ -65,6 +66,7 @@ pub fn restore(
         let _ = fs::remove_dir_all(&unfinished);
     }
     let summaries = restored?;
+
     // The files are moved one at a time, and the next start must accept the directory in order to finish that.
     state_format::record(layout).map_err(Error::file(&layout.state_format()))?;
     let extracted = state.join(EXTRACTED);
@@ -92,30 +94,38 @@ fn extract_checked(
             if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
         if_present(removed).map_err(Error::file(&path))?;
     }
+    // The next start trusts a directory named `EXTRACTED`, so the files must be durable before the rename.
     sync_tree(dir).map_err(Error::file(dir))?;
     Ok(summaries)
 }
 
 /// Cleans up after an interrupted restore by moving verified content into place and removing the rest. No other
 /// process may be using the directory.
-///
-/// # Errors
-/// If a file cannot be moved or removed.
 pub fn complete_restore(layout: &Layout) -> Result<(), Error> {
     let state = layout.state();
-    for leftover in [state.join(EXTRACTED), state.join(UNFINISHED)] {
-        let from = leftover.join(STATE);
-        if leftover.ends_with(EXTRACTED) && from.is_dir() {
-            for entry in fs::read_dir(&from).map_err(Error::file(&from))? {
-                let entry = entry.map_err(Error::file(&from))?;
-                let to = state.join(entry.file_name());
-                fs::rename(entry.path(), &to).map_err(Error::file(&to))?;
-            }
-            sync_dir(&state).map_err(Error::file(&state))?;
+    let from = state.join(EXTRACTED).join(STATE);
+    if from.is_dir() {
+        for entry in fs::read_dir(&from).map_err(Error::file(&from))? {
+            let entry = entry.map_err(Error::file(&from))?;
+            let to = state.join(entry.file_name());
+            fs::rename(entry.path(), &to).map_err(Error::file(&to))?;
         }
+        // The moves must be durable before the directory that they came from is removed.
+        sync_dir(&state).map_err(Error::file(&state))?;
+    }
+
+    for leftover in [state.join(EXTRACTED), state.join(UNFINISHED)] {
         if_present(fs::remove_dir_all(&leftover)).map_err(Error::file(&leftover))?;
     }
     Ok(())
+}
+
+/// Whether a directory on `device` can be renamed to `path`. That can replace an empty directory, but not a symbolic
+/// link or a mount point.
+fn is_replaceable(path: &Path, device: u64) -> bool {
+    let is_plain_directory = fs::symlink_metadata(path)
+        .is_ok_and(|metadata| metadata.is_dir() && metadata.dev() == device);
+    is_plain_directory && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
 }
 
 fn check_empty(state: &Path) -> Result<(), Error> {
@@ -124,15 +134,7 @@ fn check_empty(state: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(state).map_err(Error::file(state))? {
         let entry = entry.map_err(Error::file(state))?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        let path = entry.path();
-        // A symbolic link or a mount point cannot be replaced.
-        let is_plain = || {
-            fs::symlink_metadata(&path)
-                .is_ok_and(|metadata| metadata.is_dir() && metadata.dev() == device)
-        };
-        let is_empty = || fs::read_dir(&path).is_ok_and(|mut dir| dir.next().is_none());
-        let is_empty = IGNORED_NAMES.contains(&name.as_str()) || is_plain() && is_empty();
-        if !is_empty {
+        if !IGNORED_NAMES.contains(&name.as_str()) && !is_replaceable(&entry.path(), device) {
             found.push(name);
         }
     }

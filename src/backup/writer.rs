@@ -53,7 +53,8 @@ impl<W: Write> Writer<W> {
     }
 
     pub(super) fn json(&mut self, path: &str, content: &impl Serialize) -> Result<(), Error> {
-        let content = serde_json::to_vec_pretty(content).map_err(|e| Error::Write(e.into()))?;
+        let content =
+            serde_json::to_vec_pretty(content).map_err(|error| Error::Write(error.into()))?;
         self.bytes(path, &content)
     }
 
