@@ -50,12 +50,13 @@ impl AuthorMap {
     pub(super) fn signature(&self, revision: &SvnRevision) -> String {
         let account = property(revision, "svn:author");
         let account = if account.is_empty() { NO_AUTHOR } else { &account };
-        let who = self
-            .0
-            .get(account)
-            .cloned()
-            .unwrap_or_else(|| person(account, &format!("{account}@subversion")));
-        format!("{who} {} +0000", seconds(&property(revision, "svn:date")).unwrap_or(0).max(0))
+        let who = match self.0.get(account) {
+            Some(mapped) => mapped.clone(),
+            None => person(account, &format!("{account}@subversion")),
+        };
+        // Git has no times before 1970.
+        let time = seconds(&property(revision, "svn:date")).unwrap_or(0).max(0);
+        format!("{who} {time} +0000")
     }
 }
 
@@ -64,13 +65,19 @@ const NO_AUTHOR: &str = "(no author)";
 
 /// A revision's message, with a trailing newline.
 pub(super) fn message(revision: &SvnRevision) -> String {
-    let text: String =
-        property(revision, "svn:log").chars().filter(|c| *c != '\0').take(MAX_MESSAGE).collect();
+    let text: String = property(revision, "svn:log")
+        .chars()
+        .filter(|character| *character != '\0')
+        .take(MAX_MESSAGE)
+        .collect();
     if text.is_empty() || text.ends_with('\n') { text } else { text + "\n" }
 }
 
 fn person(name: &str, address: &str) -> String {
-    let plain = |text: &str| text.trim().replace(|c: char| c.is_control() || "<>".contains(c), "_");
+    let plain = |text: &str| {
+        text.trim()
+            .replace(|character: char| character.is_control() || "<>".contains(character), "_")
+    };
     format!("{} <{}>", plain(name), plain(address))
 }
 

@@ -64,13 +64,7 @@ impl SvnBranches {
         let message = authors::message(revision);
         for (path, directory) in self.changed(files)? {
             let tree = trees.branch_tree(&files.texts, directory)?;
-            let copied = || {
-                files
-                    .copies
-                    .get(&path)
-                    .and_then(|(from, number)| self.by_path.get(from)?.at(*number))
-            };
-            let parent = self.by_path.get(&path).map_or_else(copied, |own| own.at(revision.number));
+            let parent = self.parent(files, &path, revision.number);
             let parent = parent.map(|id| format!("parent {id}\n")).unwrap_or_default();
             let text = format!("tree {tree}\n{parent}author {who}\ncommitter {who}\n\n{message}");
             let commit = trees.pack.add(ObjectType::Commit, text.as_bytes(), None)?;
@@ -85,6 +79,15 @@ impl SvnBranches {
         Ok(())
     }
 
+    /// The parent of a branch's next commit. A new branch continues the one that it was copied from, if any.
+    fn parent(&self, files: &FileSystem, path: &str, revision: u64) -> Option<Oid> {
+        if let Some(branch) = self.by_path.get(path) {
+            return branch.at(revision);
+        }
+        let (source, source_revision) = files.copies.get(path)?;
+        self.by_path.get(source)?.at(*source_revision)
+    }
+
     /// The branches that the latest revision changed. Always includes `boot`, because its commit count is the revision
     /// number.
     fn changed(&mut self, files: &FileSystem) -> Result<SvnDirectory, Error> {
@@ -92,16 +95,15 @@ impl SvnBranches {
         let mut changed = SvnDirectory::new();
         for (name, node) in self.top.iter().filter(|(name, node)| before.get(*name) != Some(node)) {
             if CONTAINERS.contains(&name.as_str()) {
-                changed.extend(
-                    node.entries(&files.texts)?
-                        .into_iter()
-                        .map(|(below, node)| (join(name, &below), node)),
-                )
+                for (child_name, child) in node.entries(&files.texts)? {
+                    changed.insert(join(name, &child_name), child);
+                }
             } else {
-                _ = changed.insert(name.clone(), *node);
+                changed.insert(name.clone(), *node);
             }
         }
         let last = |path: &str| Some(self.by_path.get(path)?.commits.last()?.directory);
+        // If nodes check out the root, every directory is part of `boot`.
         let has_branches = !self.live.as_str().is_empty();
         changed
             .retain(|path, node| has_branches && node.is_directory() && last(path) != Some(*node));
@@ -122,9 +124,14 @@ impl SvnBranches {
 
     /// The reference for a path. Names that are invalid in git, reserved or taken are percent-encoded under `svn/`.
     fn name_for(&self, path: &str, running: &str) -> String {
+        if path == self.live.as_str() {
+            return BOOT.into();
+        }
+        if path == running {
+            return RUNNING.into();
+        }
+
         let (kind, name) = match path.split_once('/') {
-            _ if path == self.live.as_str() => return BOOT.into(),
-            _ if path == running => return RUNNING.into(),
             Some(("tags", name)) => ("tags", name),
             Some((_, name)) => ("heads", name),
             None => ("heads", path),
@@ -133,10 +140,14 @@ impl SvnBranches {
         let is_taken = name == "svn"
             || plain == IMPORT_TAG
             || self.by_path.values().any(|branch| branch.reference == plain);
+        if !is_taken && is_ordinary_ref(&plain) {
+            return plain;
+        }
+
         let encoded = format!("refs/{kind}/svn/{}", utf8_percent_encode(path, NON_ALPHANUMERIC));
-        let mut names = (!is_taken).then_some(plain).into_iter().chain([encoded]);
-        names
-            .find(|name| is_ordinary_ref(name))
-            .unwrap_or_else(|| format!("refs/{kind}/svn/number-{}", self.by_path.len()))
+        if is_ordinary_ref(&encoded) {
+            return encoded;
+        }
+        format!("refs/{kind}/svn/number-{}", self.by_path.len())
     }
 }

@@ -70,6 +70,7 @@ impl Conversion {
         let mut files = FileSystem::new(settings.temporary)?;
         let mut trees = Trees::new(DeltaPackWriter::new(settings.temporary)?, settings.subcluster);
         let mut branches = SvnBranches::new(settings.live.clone());
+
         let mut last = None;
         while let Some(revision) =
             files.read_revision(&mut dump).map_err(|error| dump.locate(error))?
@@ -80,6 +81,7 @@ impl Conversion {
             last = Some(revision);
         }
         let last = last.ok_or_else(|| Error::Rejected("the source has no revisions".into()))?;
+
         let survey = ImportSurvey::of(&files, &branches, &trees)?;
         let mut report = survey.lines();
         let newest = last.number;
@@ -90,12 +92,10 @@ impl Conversion {
             live: settings.live.clone(),
             empty_directories: survey.empty_directories,
         };
-        let tag = trees.pack.add(
-            ObjectType::Tag,
-            tag.encode(&settings.authors.signature(&last)).as_bytes(),
-            None,
-        )?;
-        let updates = destination.updates(&branches, newest, tag, &mut report)?;
+        let tag_text = tag.encode(&settings.authors.signature(&last));
+        let tag_id = trees.pack.add(ObjectType::Tag, tag_text.as_bytes(), None)?;
+        let updates = destination.updates(&branches, newest, tag_id, &mut report)?;
+
         let pack = trees.pack.finish()?;
         if settings.verifies {
             let verification = Verification {
@@ -104,7 +104,10 @@ impl Conversion {
                 seen: Default::default(),
             };
             let count = verification.run(&branches, pack.path(), settings)?;
-            report.push(format!("Verified: {count} file versions in {newest} revisions match Subversion's checksums."));
+            report.push(format!(
+                "Verified: {count} file versions in {newest} revisions \
+                 match Subversion's checksums."
+            ));
         }
         Ok(Self { pack, updates, last_imported, newest, report })
     }

@@ -30,17 +30,23 @@ impl Destination {
         for reference in repository.references()? {
             let reference = reference?;
             let name = String::from_utf8_lossy(reference.name_bytes()).into_owned();
-            refs.extend(reference.target().map(|id| (name, Id::from(id))));
+            if let Some(id) = reference.target() {
+                refs.insert(name, Id::from(id));
+            }
         }
         let head = refs.get(BOOT).map(|id| repository.find_commit((*id).into())).transpose()?;
         let is_unused = head.is_none_or(|head| is_from_templates(&head));
-        match ImportTag::read(&repository)? {
-            _ if settings.replaces => Ok(Self { refs, earlier: None, is_unused }),
-            None if !is_unused => {
-                Err(history_conflict("the subcluster has revisions that are not from Subversion"))
-            }
-            earlier => Ok(Self { refs, earlier, is_unused }),
+
+        let earlier = ImportTag::read(&repository)?;
+        if settings.replaces {
+            return Ok(Self { refs, earlier: None, is_unused });
         }
+        if earlier.is_none() && !is_unused {
+            return Err(history_conflict(
+                "the subcluster has revisions that are not from Subversion",
+            ));
+        }
+        Ok(Self { refs, earlier, is_unused })
     }
 
     /// The newest previously imported revision, or 0.
@@ -57,6 +63,7 @@ impl Destination {
         report: &mut Vec<String>,
     ) -> Result<Vec<RefUpdate>, Error> {
         let last_imported = self.last_imported();
+        // Conversion is deterministic, so this one commit ID vouches for all earlier revisions of `boot`.
         if branches.boot_at(last_imported) != self.earlier.as_ref().map(|tag| tag.commit) {
             return Err(history_conflict(&format!(
                 "the {last_imported} previously imported revisions do not match this source\n\
@@ -65,14 +72,15 @@ impl Destination {
         }
         let mut values = BTreeMap::from([(IMPORT_TAG.to_owned(), Id::from(tag))]);
         for branch in branches.by_path.values() {
-            let [before, after] = [last_imported, newest]
-                .map(|revision| branch.at(revision).map_or(Id::ZERO, Id::from));
+            let before = branch.at(last_imported).map_or(Id::ZERO, Id::from);
+            let after = branch.at(newest).map_or(Id::ZERO, Id::from);
             let name = &branch.reference;
             let here = self.value(&branch.reference);
             if before == after || here == after {
                 continue;
             }
-            if here != before && !(name == BOOT && self.is_unused) {
+            let is_sample = name == BOOT && self.is_unused;
+            if here != before && !is_sample {
                 if self.earlier.is_some() {
                     return Err(history_conflict(&format!(
                         "{name} has changed both here and in Subversion since revision {last_imported}"

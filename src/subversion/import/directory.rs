@@ -45,9 +45,10 @@ impl SvnNode {
     /// The line ending that a checkout on Linux converts this file to, if any.
     pub fn line_ending(self, texts: &TextStore) -> Result<Option<LineEnding>, Error> {
         let properties = self.properties(texts)?;
-        let style =
-            properties.get("svn:eol-style").filter(|_| !properties.contains_key("svn:special"));
-        Ok(style.and_then(|style| LineEnding::of_style(style)))
+        if properties.contains_key("svn:special") {
+            return Ok(None);
+        }
+        Ok(properties.get("svn:eol-style").and_then(|style| LineEnding::of_style(style)))
     }
 
     /// A directory's entries. Empty for a file.
@@ -78,8 +79,9 @@ fn decode_entry(input: &mut &[u8]) -> Option<(String, SvnNode)> {
     let length = number()? as usize;
     let name = str::from_utf8(input.split_off(..length)?).ok()?.to_owned();
     let is_file = *input.split_off_first()? == 1;
-    let md5 = is_file.then_some(input.split_off(..16)?.try_into().ok()?);
-    Some((name, SvnNode { text, properties, md5 }))
+    // A directory has these bytes too, as zeros.
+    let md5 = input.split_off(..16)?.try_into().ok()?;
+    Some((name, SvnNode { text, properties, md5: is_file.then_some(md5) }))
 }
 
 /// The path of an entry. The root's path is empty.

@@ -17,7 +17,7 @@ use super::directory::join;
 use super::dump::properties;
 use super::exported_secrets::{SecretFilter, SecretHandling};
 use super::import_tag::ImportTag;
-use super::trees::LINK_PREFIX;
+use super::trees::GitEntry;
 
 /// The revisions of `boot` that Subversion lacks. Preparing and writing are separate steps, so that an export that is
 /// refused has written nothing.
@@ -69,6 +69,7 @@ impl SvnExport {
         }
         let tree_of = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
         let imported_tree = imported.map(tree_of).transpose()?;
+
         let mut filter = SecretFilter::new(&repository, secrets);
         let mut revisions: Vec<ExportedRevision> = Vec::new();
         let mut omitted = BTreeSet::new();
@@ -106,9 +107,6 @@ impl SvnExport {
     }
 
     /// Writes the dump.
-    ///
-    /// # Errors
-    /// If the repository cannot be read or the dump cannot be written.
     pub fn write(self, to: &mut dyn Write) -> Result<(), Error> {
         to.write_all(b"SVN-fs-dump-format-version: 3\n\n")?;
         let repository = &self.repository;
@@ -120,8 +118,11 @@ impl SvnExport {
             let to: &mut dyn Write = if number > self.after { to } else { &mut io::sink() };
             let mut writer = Writer { repository, live: &live, empty: &mut empty, to };
             writer.revision_header(number, &repository.find_commit(commit)?)?;
-            let root = |tree| (FileMode::Tree.into(), tree);
-            writer.change("", previous.map(root), Some(root(tree)))?;
+            writer.change(
+                "",
+                previous.map(GitEntry::directory),
+                Some(GitEntry::directory(tree)),
+            )?;
             previous = Some(tree);
         }
         Ok(())
@@ -153,9 +154,6 @@ struct Writer<'a> {
     to: &'a mut dyn Write,
 }
 
-/// The mode and object ID of a file or directory.
-type Entry = (i32, Oid);
-
 impl Writer<'_> {
     fn revision_header(&mut self, number: u64, commit: &Commit<'_>) -> Result<(), Error> {
         let date = time::format_utc("%FT%T.000000Z", commit.time().seconds());
@@ -172,64 +170,84 @@ impl Writer<'_> {
         Ok(self.content(&properties::encode(&values.into()), b"")?)
     }
 
-    fn change(&mut self, path: &str, old: Option<Entry>, new: Option<Entry>) -> Result<(), Error> {
+    /// Writes the records that turn `old` into `new`. An entry whose mode changes is deleted and added again.
+    fn change(
+        &mut self,
+        path: &str,
+        old: Option<GitEntry>,
+        new: Option<GitEntry>,
+    ) -> Result<(), Error> {
         if old == new {
             return Ok(());
         }
         let directory = i32::from(FileMode::Tree);
-        let old_mode = old.map(|entry| entry.0).or(self.empty.remove(path).then_some(directory));
-        let stays = old_mode == new.map(|entry| entry.0);
+        let was_empty_directory = self.empty.remove(path);
+        let old_mode = match old {
+            Some(old) => Some(old.mode),
+            None => was_empty_directory.then_some(directory),
+        };
+        let stays = old_mode == new.map(|entry| entry.mode);
         if old_mode.is_some() && !stays {
             self.empty.retain(|other| !Path::new(other).starts_with(path));
             self.node(path, "Node-action: delete\n\n")?;
         }
-        let Some((mode, id)) = new else { return Ok(()) };
-        if mode != directory {
-            return self.file(path, (mode, id), old.filter(|_| stays));
+
+        let Some(new) = new else { return Ok(()) };
+        let kept = if stays { old } else { None };
+        if new.mode != directory {
+            return self.file(path, new, kept);
         }
+
         if !stays {
             self.node(path, "Node-kind: dir\nNode-action: add\n\n")?;
         }
-        let old = self.entries(old.filter(|_| stays))?;
-        let new = self.entries(new)?;
-        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-        names.into_iter().try_for_each(|name| {
-            self.change(&join(path, name), old.get(name).copied(), new.get(name).copied())
-        })
+        let before = self.entries(kept)?;
+        let after = self.entries(Some(new))?;
+        let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+        for name in names {
+            self.change(&join(path, name), before.get(name).copied(), after.get(name).copied())?;
+        }
+        Ok(())
     }
 
-    fn entries(&self, directory: Option<Entry>) -> Result<BTreeMap<String, Entry>, Error> {
-        let tree = directory.map(|(_, id)| self.repository.find_tree(id)).transpose()?;
-        let entries =
-            tree.iter().flatten().filter(|entry| !is_subversion_metadata(entry.name_bytes()));
-        Ok(entries
-            .map(|entry| {
-                (
-                    String::from_utf8_lossy(entry.name_bytes()).into_owned(),
-                    (entry.filemode(), entry.id()),
-                )
-            })
-            .collect())
+    fn entries(&self, directory: Option<GitEntry>) -> Result<BTreeMap<String, GitEntry>, Error> {
+        let mut entries = BTreeMap::new();
+        let Some(directory) = directory else { return Ok(entries) };
+        for entry in &self.repository.find_tree(directory.id)? {
+            if !is_subversion_metadata(entry.name_bytes()) {
+                let name = String::from_utf8_lossy(entry.name_bytes()).into_owned();
+                entries.insert(name, GitEntry::of(&entry));
+            }
+        }
+        Ok(entries)
     }
 
-    fn file(&mut self, path: &str, (mode, id): Entry, old: Option<Entry>) -> Result<(), Error> {
-        let prefix = if mode == i32::from(FileMode::Link) { LINK_PREFIX } else { b"" };
-        let text = [prefix, self.repository.find_blob(id)?.content()].concat();
+    fn file(&mut self, path: &str, new: GitEntry, old: Option<GitEntry>) -> Result<(), Error> {
+        let text = [new.text_prefix(), self.repository.find_blob(new.id)?.content()].concat();
         let action = if old.is_some() { "change" } else { "add" };
         let length = text.len();
         let md5 = HEXLOWER.encode(&Md5::digest(&text));
-        self.node(path, &format!("Node-kind: file\nNode-action: {action}\nText-content-length: {length}\nText-content-md5: {md5}\n"))?;
-        if let Some((_, old)) = old {
-            if satisfies_same_styles(self.repository.find_blob(old)?.content(), &text) {
+        let headers = format!(
+            "Node-kind: file\nNode-action: {action}\n\
+             Text-content-length: {length}\nText-content-md5: {md5}\n"
+        );
+        self.node(path, &headers)?;
+
+        if let Some(old) = old {
+            if satisfies_same_styles(self.repository.find_blob(old.id)?.content(), &text) {
                 return Ok(self.content(b"", &text)?);
             }
             // Old nodes would convert the line endings back and end up with different content from new nodes.
             writeln!(self.to, "Prop-delta: true")?;
             return Ok(self.content(b"D 13\nsvn:eol-style\nPROPS-END\n", &text)?);
         }
-        let flags = [(FileMode::Link, "svn:special"), (FileMode::BlobExecutable, "svn:executable")];
-        let flags = flags.into_iter().filter(|(of, _)| i32::from(*of) == mode);
-        let properties = flags.map(|(_, name)| (name.to_owned(), b"*".to_vec())).collect();
+
+        let mut properties = properties::Properties::new();
+        if new.mode == i32::from(FileMode::Link) {
+            properties.insert("svn:special".to_owned(), b"*".to_vec());
+        } else if new.mode == i32::from(FileMode::BlobExecutable) {
+            properties.insert("svn:executable".to_owned(), b"*".to_vec());
+        }
         Ok(self.content(&properties::encode(&properties), &text)?)
     }
 
@@ -247,7 +265,9 @@ impl Writer<'_> {
             writeln!(self.to, "Prop-content-length: {}", block.len())?;
         }
         writeln!(self.to, "Content-length: {}\n", block.len() + text.len())?;
-        [block, text, b"\n"].iter().try_for_each(|part| self.to.write_all(part))
+        self.to.write_all(block)?;
+        self.to.write_all(text)?;
+        self.to.write_all(b"\n")
     }
 }
 

@@ -98,8 +98,11 @@ impl FileSystem {
         }
         // The root does not belong to any branch, so its properties do not matter.
         let Some(name) = names.pop() else { return Ok(()) };
-        let parent =
-            names.into_iter().try_fold(root, |parent, name| parent.open(name, &self.texts))?;
+        let mut parent = root;
+        for directory in names {
+            parent = parent.open(directory, &self.texts)?;
+        }
+
         let node = match (record.headers.get("Node-action"), parent.entries.remove(name)) {
             (Some("change"), Some(node)) => node,
             (Some("add"), None) | (Some("replace"), Some(_)) => {
@@ -122,11 +125,9 @@ impl FileSystem {
     }
 
     fn new_node(&mut self, path: &str, headers: &Headers) -> Result<SvnNode, Error> {
-        let (source, revision) = match (
-            headers.get("Node-copyfrom-path"),
-            headers.number("Node-copyfrom-rev")?,
-            headers.get("Node-kind"),
-        ) {
+        let source = headers.get("Node-copyfrom-path");
+        let revision = headers.number("Node-copyfrom-rev")?;
+        let (source, revision) = match (source, revision, headers.get("Node-kind")) {
             (Some(source), Some(revision), _) => (source.trim_matches('/'), revision),
             (None, None, Some("dir")) => return Ok(SvnNode::EMPTY_DIRECTORY),
             (None, None, Some("file")) => return Ok(SvnNode::empty_file()),
@@ -174,12 +175,15 @@ impl FileSystem {
 }
 
 fn checked(node: SvnNode, expected: Option<&str>) -> Result<SvnNode, Error> {
-    match node.md5.zip(expected).filter(|_| node.text != TextId::TOO_LARGE) {
-        Some((md5, expected)) if HEXLOWER.encode(&md5) != expected => {
-            Err(Error::corrupt("checksum mismatch"))
-        }
-        _ => Ok(node),
+    // The checksum of a text that was too large to store has not been computed.
+    if node.text != TextId::TOO_LARGE
+        && let Some(md5) = node.md5
+        && let Some(expected) = expected
+        && HEXLOWER.encode(&md5) != expected
+    {
+        return Err(Error::corrupt("checksum mismatch"));
     }
+    Ok(node)
 }
 
 fn names_of(path: &str) -> impl Iterator<Item = &str> {
@@ -194,7 +198,10 @@ impl OpenDirectory {
     fn open(&mut self, name: &str, texts: &TextStore) -> Result<&mut Self, Error> {
         let node = self.entries.get(name).filter(|node| node.is_directory());
         let node = *node.ok_or_else(|| Error::corrupt(MISSING))?;
-        let opened = self.open.remove(name).map_or_else(|| Self::of(node, texts), Ok)?;
+        let opened = match self.open.remove(name) {
+            Some(opened) => opened,
+            None => Self::of(node, texts)?,
+        };
         Ok(self.open.entry(name.to_owned()).or_insert(opened))
     }
 

@@ -45,11 +45,13 @@ impl ImportTag {
     /// Serializes the tag object.
     pub fn encode(&self, tagger: &str) -> String {
         let Self { revision, commit, live, empty_directories } = self;
-        let live = (*live != LiveDirectory::default()).then(|| format!("{LIVE_DIRECTORY}{live}\n"));
-        let lines: String = live
-            .into_iter()
-            .chain(empty_directories.iter().map(|path| format!("{EMPTY_DIRECTORY}{path}\n")))
-            .collect();
+        let mut lines = String::new();
+        if *live != LiveDirectory::default() {
+            lines += &format!("{LIVE_DIRECTORY}{live}\n");
+        }
+        for path in empty_directories {
+            lines += &format!("{EMPTY_DIRECTORY}{path}\n");
+        }
         format!(
             "object {commit}\ntype commit\ntag svn-import\ntagger {tagger}\n\n{REVISION}{revision}\n\n{lines}"
         )

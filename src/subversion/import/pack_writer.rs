@@ -20,6 +20,10 @@ use super::text_store::{TextId, TextStore, common_ends};
 const MAX_DEPTH: u8 = 20;
 /// Objects larger than this many bytes are stored without a delta. One delta instruction can copy twice this size.
 const MAX_WITH_DELTA: usize = 8 << 20;
+/// Maximum number of bytes that one delta instruction inserts.
+const MAX_INSERT: usize = 0x7f;
+/// The position of the object count in the header, after the signature and the version.
+const COUNT_OFFSET: u64 = 8;
 
 pub struct DeltaPackWriter {
     file: BufWriter<NamedTempFile>,
@@ -69,9 +73,11 @@ impl DeltaPackWriter {
         let id = Oid::hash_object(kind, content)?;
         let kind = kind.raw() as u8;
         if self.seen.insert(id) && !self.is_skipping {
-            match path.filter(|_| content.len() <= MAX_WITH_DELTA) {
-                Some(path) => self.write_version(kind, content, path)?,
-                None => self.write(kind, &[], content)?,
+            match path {
+                Some(path) if content.len() <= MAX_WITH_DELTA => {
+                    self.write_version(kind, content, path)?
+                }
+                _ => self.write(kind, &[], content)?,
             }
         }
         Ok(id)
@@ -82,11 +88,15 @@ impl DeltaPackWriter {
         let offset = self.offset;
         let base = self.bases.remove(&key).filter(|base| base.depth < MAX_DEPTH);
         let before = base.map_or(TextId::EMPTY, |base| base.text);
-        let depth = match base.zip(delta(&self.texts.get(before)?, content)) {
-            Some((base, delta)) => self
-                .write(OFS_DELTA, &distance(offset - base.offset), &delta)
-                .map(|()| base.depth + 1)?,
-            None => self.write(kind, &[], content).map(|()| 0)?,
+        let delta = delta(&self.texts.get(before)?, content);
+        let depth = if let Some(base) = base
+            && let Some(delta) = delta
+        {
+            self.write(OFS_DELTA, &distance(offset - base.offset), &delta)?;
+            base.depth + 1
+        } else {
+            self.write(kind, &[], content)?;
+            0
         };
         self.bases.insert(key, Base { text: self.texts.put(content, before)?, offset, depth });
         Ok(())
@@ -94,8 +104,9 @@ impl DeltaPackWriter {
 
     fn write(&mut self, kind: u8, base: &[u8], content: &[u8]) -> io::Result<()> {
         // The type goes between the low four bits of the length and the remaining bits.
-        let header =
-            number((content.len() >> 4) << 7 | usize::from(kind) << 4 | content.len() & 0xf);
+        let low_bits = content.len() & 0xf;
+        let high_bits = content.len() >> 4;
+        let header = number(high_bits << 7 | usize::from(kind) << 4 | low_bits);
         self.encoder.write_all(content)?;
         for part in [&header[..], base, &self.encoder.reset(Vec::new())?] {
             self.file.write_all(part)?;
@@ -108,7 +119,7 @@ impl DeltaPackWriter {
     /// Completes the pack with its object count and checksum.
     pub fn finish(self) -> io::Result<NamedTempFile> {
         let mut file = self.file.into_inner()?;
-        file.as_file().write_all_at(&self.count.to_be_bytes(), 8)?;
+        file.as_file().write_all_at(&self.count.to_be_bytes(), COUNT_OFFSET)?;
         file.rewind()?;
         let mut hash = Sha1::new();
         let mut reader = BufReader::new(&file);
@@ -127,17 +138,24 @@ fn delta(old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
     if prefix + suffix <= new.len() / 4 {
         return None;
     }
-    let copy = |from: usize, length: usize| match length {
-        0 => Vec::new(),
-        _ => [&[0xff], &from.to_le_bytes()[..4], &length.to_le_bytes()[..3]].concat(),
-    };
-    let mut delta = [number(old.len()), number(new.len()), copy(0, prefix)].concat();
-    for inserted in new[prefix..new.len() - suffix].chunks(0x7f) {
+
+    let mut delta = [number(old.len()), number(new.len()), copy_instruction(0, prefix)].concat();
+    for inserted in new[prefix..new.len() - suffix].chunks(MAX_INSERT) {
         delta.push(inserted.len() as u8);
         delta.extend_from_slice(inserted);
     }
-    delta.extend(copy(old.len() - suffix, suffix));
+    delta.extend(copy_instruction(old.len() - suffix, suffix));
     Some(delta)
+}
+
+/// The delta instruction that copies a range of the base.
+fn copy_instruction(from: usize, length: usize) -> Vec<u8> {
+    // Git would read a length of zero as 64 KiB.
+    if length == 0 {
+        return Vec::new();
+    }
+    // The first byte says that all four offset bytes and all three length bytes follow.
+    [&[0xff], &from.to_le_bytes()[..4], &length.to_le_bytes()[..3]].concat()
 }
 
 /// Encodes a little-endian base-128 integer.

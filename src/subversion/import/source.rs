@@ -65,8 +65,8 @@ impl DumpSource {
 
     /// The latest revision of an FSFS repository.
     pub fn newest_revision(repository: &Path) -> Option<u64> {
-        let text =
-            io::read_to_string(File::open(repository.join("db/current")).ok()?.take(64)).ok()?;
+        let current = File::open(repository.join("db/current")).ok()?;
+        let text = io::read_to_string(current.take(64)).ok()?;
         text.split_whitespace().next()?.parse().ok()
     }
 }
@@ -79,6 +79,7 @@ struct Program {
 }
 
 impl Program {
+    /// Runs `name dump`, as the owner of the file `owned` if one is given.
     fn start(
         name: &'static str,
         source: &Path,
@@ -86,6 +87,7 @@ impl Program {
         owned: Option<&Path>,
     ) -> Result<Self, Error> {
         let bundled = Path::new(VENDOR_PROGRAMS).join(name);
+        // Root must not run a program that another user could have replaced.
         let has_bundled = bundled.exists() && is_controlled_by_root(&bundled)?;
         let mut command = Command::new(if has_bundled { &bundled } else { Path::new(name) });
         command.args(["dump", "--quiet"]).args(options).arg(source).stdout(Stdio::piped());
@@ -104,11 +106,11 @@ impl Program {
 
 impl Read for Program {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match self.output.read(buffer)? {
-            0 if !buffer.is_empty() && !self.child.wait()?.success() => {
-                Err(io::Error::other(format!("{} failed", self.name)))
-            }
-            length => Ok(length),
+        let length = self.output.read(buffer)?;
+        let is_at_end = length == 0 && !buffer.is_empty();
+        if is_at_end && !self.child.wait()?.success() {
+            return Err(io::Error::other(format!("{} failed", self.name)));
         }
+        Ok(length)
     }
 }

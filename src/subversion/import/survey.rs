@@ -69,10 +69,9 @@ impl ImportSurvey {
         for (what, paths) in &self.findings {
             lines.push(format!("{what}:"));
             lines.extend(paths.iter().take(MAX_LISTED).map(|path| format!("    {path}")));
-            lines.extend(
-                (paths.len() > MAX_LISTED)
-                    .then(|| format!("    and {} more", paths.len() - MAX_LISTED)),
-            );
+            if paths.len() > MAX_LISTED {
+                lines.push(format!("    and {} more", paths.len() - MAX_LISTED));
+            }
         }
         lines.iter().map(|line| line.chars().map(printable_char).collect()).collect()
     }

@@ -19,17 +19,45 @@ impl TextId {
     pub const TOO_LARGE: Self = Self(u64::MAX);
 }
 
-/// Immutable texts, each stored as a delta against an earlier one. A header of five numbers gives the base, the chain
-/// length, and the lengths of the common prefix, the stored middle and the common suffix.
+/// Immutable texts, each stored as a delta against an earlier one: a [`Header`], followed by the bytes that differ.
 pub struct TextStore {
     file: File,
     end: u64,
 }
 
-type Header = [[u8; 8]; 5];
+/// A text is the first `prefix` bytes of `base`, then `middle` stored bytes, then the last `suffix` bytes of `base`.
+struct Header {
+    base: TextId,
+    /// The length of the delta chain. Reading the text reads all of it.
+    depth: u64,
+    prefix: usize,
+    middle: usize,
+    suffix: usize,
+}
+
+type EncodedHeader = [[u8; 8]; 5];
+
+impl Header {
+    fn encode(&self) -> EncodedHeader {
+        [self.base.0, self.depth, self.prefix as u64, self.middle as u64, self.suffix as u64]
+            .map(u64::to_ne_bytes)
+    }
+
+    fn decode(encoded: EncodedHeader) -> Self {
+        let [base, depth, prefix, middle, suffix] = encoded.map(u64::from_ne_bytes);
+        Self {
+            base: TextId(base),
+            depth,
+            prefix: prefix as usize,
+            middle: middle as usize,
+            suffix: suffix as usize,
+        }
+    }
+}
 
 impl TextStore {
     pub fn new(directory: &Path) -> io::Result<Self> {
+        // Offset 0 is left unused, because it stands for the empty text.
         Ok(Self { file: tempfile::tempfile_in(directory)?, end: 1 })
     }
 
@@ -39,13 +67,12 @@ impl TextStore {
             return Ok(TextId::EMPTY);
         }
         let (base, depth) = match self.header(base)? {
-            Some([_, depth @ ..MAX_DEPTH, ..]) => (base, depth + 1),
+            Some(header) if header.depth < MAX_DEPTH => (base, header.depth + 1),
             _ => (TextId::EMPTY, 0),
         };
         let (prefix, suffix) = common_ends(&self.get(base)?, text);
         let middle = &text[prefix..text.len() - suffix];
-        let header: Header = [base.0, depth, prefix as u64, middle.len() as u64, suffix as u64]
-            .map(u64::to_ne_bytes);
+        let header = Header { base, depth, prefix, middle: middle.len(), suffix }.encode();
         let id = TextId(self.end);
         for part in [header.as_flattened(), middle] {
             self.file.write_all_at(part, self.end)?;
@@ -56,31 +83,31 @@ impl TextStore {
 
     /// Reads a text. [`TextId::TOO_LARGE`] reads as empty.
     pub fn get(&self, id: TextId) -> io::Result<Vec<u8>> {
-        let Some([base, _, prefix, middle, suffix]) = self.header(id)? else {
+        let Some(Header { base, prefix, middle, suffix, .. }) = self.header(id)? else {
             return Ok(Vec::new());
         };
-        let mut text = self.get(TextId(base))?;
-        let end = text.split_off(text.len() - suffix as usize);
-        text.resize((prefix + middle) as usize, 0);
-        self.file.read_exact_at(&mut text[prefix as usize..], id.0 + size_of::<Header>() as u64)?;
+        let mut text = self.get(base)?;
+        let end = text.split_off(text.len() - suffix);
+        text.resize(prefix + middle, 0);
+        self.file.read_exact_at(&mut text[prefix..], id.0 + size_of::<EncodedHeader>() as u64)?;
         text.extend_from_slice(&end);
         Ok(text)
     }
 
-    fn header(&self, id: TextId) -> io::Result<Option<[u64; 5]>> {
+    fn header(&self, id: TextId) -> io::Result<Option<Header>> {
         if id == TextId::EMPTY || id == TextId::TOO_LARGE {
             return Ok(None);
         }
-        let mut header = Header::default();
+        let mut header = EncodedHeader::default();
         self.file.read_exact_at(header.as_flattened_mut(), id.0)?;
-        Ok(Some(header.map(u64::from_ne_bytes)))
+        Ok(Some(Header::decode(header)))
     }
 }
 
 /// The lengths of the common prefix and suffix of two texts, rounded down to full blocks.
 pub fn common_ends(old: &[u8], new: &[u8]) -> (usize, usize) {
     const BLOCK: usize = 16;
-    let is_same = |(one, other): &(&[u8], &[u8])| one == other;
+    let is_same = |(old_block, new_block): &(&[u8], &[u8])| old_block == new_block;
     let prefix =
         BLOCK * old.chunks_exact(BLOCK).zip(new.chunks_exact(BLOCK)).take_while(is_same).count();
     let ends = old[prefix..].rchunks_exact(BLOCK).zip(new[prefix..].rchunks_exact(BLOCK));

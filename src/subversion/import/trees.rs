@@ -13,7 +13,29 @@ use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
 
 /// The prefix of the link target in a file with the property `svn:special`.
-pub const LINK_PREFIX: &[u8] = b"link ";
+const LINK_PREFIX: &[u8] = b"link ";
+
+/// A file or directory in a git tree.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct GitEntry {
+    pub(super) mode: i32,
+    pub(super) id: Oid,
+}
+
+impl GitEntry {
+    pub(super) fn of(entry: &git2::TreeEntry<'_>) -> Self {
+        Self { mode: entry.filemode(), id: entry.id() }
+    }
+
+    pub(super) fn directory(id: Oid) -> Self {
+        Self { mode: FileMode::Tree.into(), id }
+    }
+
+    /// What Subversion's text of this file has before the content of the blob.
+    pub(super) fn text_prefix(self) -> &'static [u8] {
+        if self.mode == i32::from(FileMode::Link) { LINK_PREFIX } else { b"" }
+    }
+}
 
 /// Converts each version of a file or directory once.
 pub struct Trees {
@@ -55,9 +77,11 @@ impl Trees {
             return Ok(Some("is larger than 64 MiB, or is a delta against such a file".into()));
         }
         let may_be_link = node.properties != TextId::EMPTY && !self.converted.contains_key(&node);
-        let (mode, content) = match may_be_link || path.ends_with(".gitattributes") {
-            true if !node.is_directory() => git_file(texts, node)?,
-            _ => (FileMode::Blob, Vec::new()),
+        let needs_content = may_be_link || path.ends_with(".gitattributes");
+        let (mode, content) = if needs_content && !node.is_directory() {
+            git_file(texts, node)?
+        } else {
+            (FileMode::Blob, Vec::new())
         };
         if content.len() > MAX_TEXT {
             return Ok(Some("is larger than 64 MiB after line ending conversion".into()));
@@ -78,19 +102,21 @@ impl Trees {
         if let Some(known) = self.converted.get(&node) {
             return Ok(*known);
         }
-        let omitted = self.omitted.len();
-        let (kind, (mode, content)) = if node.is_directory() {
-            (ObjectType::Tree, (FileMode::Tree, self.tree_content(texts, node, path)?))
+
+        let omitted_before = self.omitted.len();
+        let converted = if node.is_directory() {
+            let content = self.tree_content(texts, node, path)?;
+            if content.is_empty() {
+                None
+            } else {
+                Some((FileMode::Tree, self.pack.add(ObjectType::Tree, &content, Some(path))?))
+            }
         } else {
-            (ObjectType::Blob, git_file(texts, node)?)
-        };
-        let converted = if node.is_directory() && content.is_empty() {
-            None
-        } else {
-            Some((mode, self.pack.add(kind, &content, Some(path))?))
+            let (mode, content) = git_file(texts, node)?;
+            Some((mode, self.pack.add(ObjectType::Blob, &content, Some(path))?))
         };
         // Do not cache a partial result: entries that are too deep here may be allowed after a move.
-        if self.omitted.len() == omitted {
+        if self.omitted.len() == omitted_before {
             self.converted.insert(node, converted);
         }
         Ok(converted)

@@ -5,13 +5,13 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use git2::{FileMode, Indexer, Odb, Oid, Repository};
+use git2::{Indexer, Odb, Oid, Repository};
 use md5::{Digest, Md5};
 
 use super::branches::SvnBranches;
 use super::directory::{SvnNode, join};
 use super::text_store::TextStore;
-use super::trees::LINK_PREFIX;
+use super::trees::GitEntry;
 use super::{Error, ImportSettings};
 
 pub struct Verification<'a> {
@@ -40,18 +40,19 @@ impl Verification<'_> {
             odb.add_disk_alternate(&directory.to_string_lossy())?;
         }
         let repository = Repository::from_odb(odb)?;
-        for (branch, revision) in branches
-            .by_path
-            .iter()
-            .flat_map(|(path, branch)| branch.commits.iter().map(move |revision| (path, revision)))
-        {
-            let tree = (FileMode::Tree.into(), repository.find_commit(revision.commit)?.tree_id());
-            if let Some(path) = self.difference(&repository, revision.directory, Some(tree), "")? {
-                return Err(Error::corrupt(format!(
-                    "verification failed: {:?} in revision {} differs from Subversion",
-                    join(branch, &path),
-                    revision.number
-                )));
+
+        for (directory, branch) in &branches.by_path {
+            for revision in &branch.commits {
+                let tree = GitEntry::directory(repository.find_commit(revision.commit)?.tree_id());
+                if let Some(path) =
+                    self.difference(&repository, revision.directory, Some(tree), "")?
+                {
+                    return Err(Error::corrupt(format!(
+                        "verification failed: {:?} in revision {} differs from Subversion",
+                        join(directory, &path),
+                        revision.number
+                    )));
+                }
             }
         }
         Ok(self.seen.iter().filter(|(node, _)| !node.is_directory()).count())
@@ -67,30 +68,33 @@ impl Verification<'_> {
         Ok(Some(Md5::digest(ending.apply(&stored)).into()))
     }
 
-    /// The first path that differs. `found` is the mode and object ID that git has for `node`.
+    /// The first path that differs. `found` is what git has for `node`.
     fn difference(
         &mut self,
         repository: &Repository,
         node: SvnNode,
-        found: Option<(i32, Oid)>,
+        found: Option<GitEntry>,
         path: &str,
     ) -> Result<Option<String>, Error> {
-        if found.is_none() && self.omitted.contains_key(path)
-            || !self.seen.insert((node, found.map(|entry| entry.1)))
-        {
+        if found.is_none() && self.omitted.contains_key(path) {
             return Ok(None);
         }
+        let is_new = self.seen.insert((node, found.map(|entry| entry.id)));
+        if !is_new {
+            return Ok(None);
+        }
+
         if !node.is_directory() {
-            let md5 = found.map(|(mode, id)| checksum(repository, mode, id)).transpose()?;
+            let md5 = found.map(|file| checksum(repository, file)).transpose()?;
             return Ok((md5 != self.expected_checksum(node)?).then(|| path.to_owned()));
         }
-        let tree = found.map(|(_, id)| repository.find_tree(id)).transpose()?;
+        let tree = found.map(|directory| repository.find_tree(directory.id)).transpose()?;
         let mut unmatched = tree.as_ref().map_or(0, git2::Tree::len);
         for (name, child) in node.entries(self.texts)? {
             let found = tree
                 .as_ref()
                 .and_then(|tree| tree.get_name(&name))
-                .map(|entry| (entry.filemode(), entry.id()));
+                .map(|entry| GitEntry::of(&entry));
             unmatched -= usize::from(found.is_some());
             if let Some(path) = self.difference(repository, child, found, &join(path, &name))? {
                 return Ok(Some(path));
@@ -100,10 +104,8 @@ impl Verification<'_> {
     }
 }
 
-fn checksum(repository: &Repository, mode: i32, id: Oid) -> Result<[u8; 16], Error> {
-    let prefix = if mode == i32::from(FileMode::Link) { LINK_PREFIX } else { b"" };
-    Ok(Md5::new_with_prefix(prefix)
-        .chain_update(repository.find_blob(id)?.content())
-        .finalize()
-        .into())
+fn checksum(repository: &Repository, file: GitEntry) -> Result<[u8; 16], Error> {
+    let mut md5 = Md5::new_with_prefix(file.text_prefix());
+    md5.update(repository.find_blob(file.id)?.content());
+    Ok(md5.finalize().into())
 }

@@ -17,10 +17,11 @@ pub fn apply(mut properties: Properties, mut block: &[u8]) -> Result<Properties,
         let name = field(&mut block, if is_deleted { "D " } else { "K " }).ok_or_else(corrupt)?;
         let name = String::from_utf8_lossy(name).into_owned();
         if is_deleted {
-            properties.remove(&name)
+            properties.remove(&name);
         } else {
-            properties.insert(name, field(&mut block, "V ").ok_or_else(corrupt)?.to_vec())
-        };
+            let value = field(&mut block, "V ").ok_or_else(corrupt)?;
+            properties.insert(name, value.to_vec());
+        }
     }
     Ok(properties)
 }

@@ -73,12 +73,11 @@ impl<R: BufRead> DumpReader<R> {
         while let Some(headers) = self.headers()? {
             if let Some(number) = headers.number("Revision-number")? {
                 self.revision = number;
-                let block = self.record(headers)?.properties;
-                let properties = block.map(|block| properties::apply(Properties::new(), &block));
-                return Ok(Some(SvnRevision {
-                    number,
-                    properties: properties.transpose()?.unwrap_or_default(),
-                }));
+                let properties = match self.record(headers)?.properties {
+                    Some(block) => properties::apply(Properties::new(), &block)?,
+                    None => Properties::new(),
+                };
+                return Ok(Some(SvnRevision { number, properties }));
             }
             // These headers also appear between concatenated incremental dumps.
             if headers.get("UUID").or(headers.get(VERSION)).is_none() {
@@ -124,14 +123,18 @@ impl<R: BufRead> DumpReader<R> {
             Some(MAX_PROPERTIES..) => {
                 return Err(Error::corrupt("property block too large"));
             }
-            length => length.map(|length| self.copy(length, Vec::new())).transpose()?,
+            Some(length) => Some(self.copy(length, Vec::new())?),
+            None => None,
         };
         let text = match headers.number("Text-content-length")? {
             None => NodeText::Unchanged,
             Some(length) if length <= MAX_TEXT as u64 => {
                 NodeText::New(self.copy(length, Vec::new())?)
             }
-            Some(length) => self.copy(length, io::sink()).map(|_| NodeText::TooLarge)?,
+            Some(length) => {
+                self.copy(length, io::sink())?;
+                NodeText::TooLarge
+            }
         };
         match headers.number("Content-length")? {
             Some(length) if length != self.offset - start => {

@@ -6,6 +6,11 @@ use crate::import::Error;
 /// Maximum output of one window, in bytes. Subversion's own limit is 100 KiB.
 const MAX_WINDOW: usize = 1 << 20;
 
+// The operations, in the two high bits of an instruction's first byte.
+const COPY_FROM_SOURCE: u8 = 0;
+const COPY_FROM_TARGET: u8 = 1;
+const COPY_FROM_NEW_DATA: u8 = 2;
+
 /// Applies a delta to `base`. Returns `None` if the result exceeds [`MAX_TEXT`].
 pub fn apply(base: &[u8], delta: &[u8]) -> Result<Option<Vec<u8>>, Error> {
     let corrupt = || Error::corrupt("malformed delta");
@@ -20,27 +25,36 @@ pub fn apply(base: &[u8], delta: &[u8]) -> Result<Option<Vec<u8>>, Error> {
     Ok(Some(text))
 }
 
+/// Consumes one window of a delta, and returns the text that it produces. `None` if it is malformed.
 fn window(base: &[u8], input: &mut &[u8]) -> Option<Vec<u8>> {
-    let source = match (number(input)?, number(input)?) {
-        (_, 0) => &[],
-        (offset, length) => base.get(offset..)?.get(..length)?,
-    };
+    let source_offset = number(input)?;
+    let source_length = number(input)?;
+    let source =
+        if source_length == 0 { &[] } else { base.get(source_offset..)?.get(..source_length)? };
     let length = number(input).filter(|length| *length <= MAX_WINDOW)?;
     let instruction_bytes = number(input)?;
     let new_bytes = number(input)?;
     let mut instructions = input.split_off(..instruction_bytes)?;
     let mut new = input.split_off(..new_bytes)?;
+
     let mut target = Vec::with_capacity(length);
     while let Some(&first) = instructions.split_off_first() {
+        // The six low bits are the length, or zero if it follows as a number.
         let count = match first & 0x3f {
             0 => number(&mut instructions)?,
             count => count.into(),
         };
+        // Checked before the copy, because a few bytes could otherwise demand any amount of memory.
+        if count > length - target.len() {
+            return None;
+        }
         match first >> 6 {
-            _ if count > length - target.len() => return None,
-            0 => target.extend_from_slice(source.get(number(&mut instructions)?..)?.get(..count)?),
-            1 => repeat(&mut target, number(&mut instructions)?, count)?,
-            2 => target.extend_from_slice(new.split_off(..count)?),
+            COPY_FROM_SOURCE => {
+                let offset = number(&mut instructions)?;
+                target.extend_from_slice(source.get(offset..)?.get(..count)?);
+            }
+            COPY_FROM_TARGET => repeat(&mut target, number(&mut instructions)?, count)?,
+            COPY_FROM_NEW_DATA => target.extend_from_slice(new.split_off(..count)?),
             _ => return None,
         }
     }
@@ -49,7 +63,9 @@ fn window(base: &[u8], input: &mut &[u8]) -> Option<Vec<u8>> {
 
 /// Appends a range of the target to itself. The range may overlap the appended bytes.
 fn repeat(target: &mut Vec<u8>, from: usize, count: usize) -> Option<()> {
-    target.get(from)?;
+    if from >= target.len() {
+        return None;
+    }
     let end = target.len() + count;
     while target.len() < end {
         let step = (target.len() - from).min(end - target.len());
