@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -38,11 +38,27 @@ pub struct OriginalSite {
     /// Its users, converted to accounts and rules.
     pub rights: MigratedRights,
     /// The contents of its key and certificate files.
-    pub pair: Option<[String; 2]>,
+    pub pair: Option<OriginalPair>,
     /// The paths to back up.
     pub paths: Vec<PathBuf>,
     /// One line for each item that is not migrated.
     pub not_migrated: Vec<String>,
+}
+
+/// The contents of the original's key and certificate files, which may be unusable.
+pub struct OriginalPair {
+    pub(super) key: String,
+    pub(super) certificate: String,
+}
+
+impl OriginalPair {
+    /// `None` if either file is missing.
+    fn read(key: &Path, certificate: &Path, conf: &Path) -> Result<Option<Self>, Error> {
+        let (Some(key), Some(certificate)) = (read(key, conf)?, read(certificate, conf)?) else {
+            return Ok(None);
+        };
+        Ok(Some(Self { key, certificate }))
+    }
 }
 
 /// The repository of one subcluster.
@@ -72,11 +88,9 @@ impl OriginalSite {
         let conf_path = layout.etc().join("ecconfigd.conf");
         let conf = ApacheConf::parse(&read(&conf_path, &conf_path)?.unwrap_or_default());
         let configured_path = |names: &[&str], default: PathBuf| {
-            let named = conf
-                .get(names)
-                .map(|path| Path::new(conf.get(&["ServerRoot"]).unwrap_or("/")).join(path));
-            named
-                .map_or(default, |path| layout.root().join(path.strip_prefix("/").unwrap_or(&path)))
+            let Some(named) = conf.get(names) else { return default };
+            let path = Path::new(conf.get(&["ServerRoot"]).unwrap_or("/")).join(named);
+            layout.root().join(path.strip_prefix("/").unwrap_or(&path))
         };
         let parent = configured_path(&["SVNParentPath"], layout.repositories());
         let passwords = configured_path(&["AuthUserFile", "AuthDigestFile"], layout.htdigest());
@@ -85,11 +99,13 @@ impl OriginalSite {
             configured_path(&["SSLCertificateKeyFile"], layout.certificates().join("server.key"));
         let certificate =
             configured_path(&["SSLCertificateFile"], layout.certificates().join("server.crt"));
+        // A file that is configured but missing is an error, or its accounts or rules would be dropped silently.
         for (named, default) in [(&passwords, layout.htdigest()), (&access, layout.svn_access())] {
             if *named != default {
                 fs::metadata(named).map_err(Error::file(named))?;
             }
         }
+
         let mut not_migrated: Vec<String> = conf.not_migrated().collect();
         let repositories = repositories(&parent, options, &mut not_migrated)?;
         let subclusters: Vec<_> = repositories
@@ -100,22 +116,27 @@ impl OriginalSite {
             .collect();
         let live: Vec<&Path> = subclusters.iter().map(|(_, live)| live.as_path()).collect();
         let rights = MigratedRights::new(
-            (&read(&passwords, &conf_path)?.unwrap_or_default(), conf.get(&["AuthName"])),
+            &read(&passwords, &conf_path)?.unwrap_or_default(),
+            conf.get(&["AuthName"]),
             read(&access, &conf_path)?.map(|text| SvnAccess::parse(&text, &live)).as_ref(),
             &subclusters,
             &options.administrators,
             &mut not_migrated,
         )?;
-        let pair =
-            read(&key, &conf_path).and_then(|key| Ok(key.zip(read(&certificate, &conf_path)?)));
-        let pair =
-            pair.inspect_err(|error| not_migrated.push(error.to_string())).unwrap_or_default();
+
+        let pair = match OriginalPair::read(&key, &certificate, &conf_path) {
+            Ok(pair) => pair,
+            Err(error) => {
+                not_migrated.push(error.to_string());
+                None
+            }
+        };
         let paths = outermost(
             [layout.state(), layout.etc(), parent, passwords, access, key, certificate]
                 .into_iter()
                 .chain(repositories.iter().map(|repository| repository.path.clone())),
         );
-        Ok(Self { repositories, rights, pair: pair.map(Into::into), paths, not_migrated })
+        Ok(Self { repositories, rights, pair, paths, not_migrated })
     }
 
     /// Whether both sites have the same subclusters, accounts and permissions.
@@ -147,23 +168,25 @@ fn repositories(
             continue;
         }
         let live = options.live_directories.get(&name).cloned().unwrap_or_default();
-        let hooks = fs::read_dir(path.join("hooks"))
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path());
-        not_migrated.extend(hooks.filter(|hook| hook.extension().is_none()).map(|hook| {
-            format!("{}: hooks are not run (see approvals.md and notifications.md)", hook.display())
-        }));
-        match SubclusterName::new(&name) {
-            _ if DumpSource::newest_revision(&path) == Some(0) => {
-                not_migrated.push(format!("{}: no revisions", path.display()))
-            }
-            Some(name) => found.push(OriginalRepository { name, path, live }),
-            None => not_migrated.push(format!(
-                "{}: invalid subcluster name (import it under another name with `ecconfigd import-svn SOURCE NAME`)",
-                path.display()
-            )),
+        let shown = path.display();
+        // Subversion's samples end in `.tmpl`.
+        for hook in readable_entries(&path.join("hooks")).filter(|hook| hook.extension().is_none())
+        {
+            not_migrated.push(format!(
+                "{}: hooks are not run (see approvals.md and notifications.md)",
+                hook.display()
+            ));
+        }
+
+        if DumpSource::newest_revision(&path) == Some(0) {
+            not_migrated.push(format!("{shown}: no revisions"));
+        } else if let Some(name) = SubclusterName::new(&name) {
+            found.push(OriginalRepository { name, path, live });
+        } else {
+            not_migrated.push(format!(
+                "{shown}: invalid subcluster name \
+                 (import it under another name with `ecconfigd import-svn SOURCE NAME`)"
+            ));
         }
     }
     Ok(found)
@@ -177,12 +200,8 @@ fn read(path: &Path, conf: &Path) -> Result<Option<String>, Error> {
             owned.map(|dir| files::act_as_owner(&fs::symlink_metadata(dir)?)).transpose()?;
         fs::read(path)
     };
-    match read() {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        content => {
-            Ok(Some(String::from_utf8_lossy(&content.map_err(Error::file(path))?).into_owned()))
-        }
-    }
+    let content = files::if_present(read()).map_err(Error::file(path))?;
+    Ok(content.map(|content| String::from_utf8_lossy(&content).into_owned()))
 }
 
 /// Canonicalizes the paths, and drops those that are inside others.
@@ -194,13 +213,18 @@ fn outermost(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
 }
 
 fn bytes_below(path: &Path) -> u64 {
-    match fs::symlink_metadata(path) {
-        Ok(metadata) if metadata.is_dir() => fs::read_dir(path)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| bytes_below(&entry.path()))
-            .sum(),
-        other => other.map_or(0, |metadata| metadata.blocks() * 512),
+    /// The unit of `st_blocks` (stat(2)).
+    const BLOCK_BYTES: u64 = 512;
+    let Ok(metadata) = fs::symlink_metadata(path) else { return 0 };
+    if metadata.is_dir() {
+        readable_entries(path).map(|entry| bytes_below(&entry)).sum()
+    } else {
+        metadata.blocks() * BLOCK_BYTES
     }
+}
+
+/// The paths in a directory, ignoring errors.
+fn readable_entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten();
+    entries.filter_map(Result::ok).map(|entry| entry.path())
 }

@@ -38,9 +38,6 @@ pub struct TakeoverRecord {
 
 impl TakeoverRecord {
     /// Reads the record. Returns `None` if there is nothing to undo.
-    ///
-    /// # Errors
-    /// If the record cannot be read.
     pub fn read(layout: &Layout) -> Result<Option<Self>, Error> {
         match fs::read(path(layout)).and_then(|text| Ok(serde_json::from_slice(&text)?)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -82,6 +79,7 @@ impl TakeoverRecord {
         let exchange = || -> io::Result<()> {
             let from = File::open(staging.layout.state())?;
             let to = File::open(&state)?;
+            // The service user could have replaced the path with a link to someone else's directory.
             if from.metadata()?.uid() != staging.metadata.uid() {
                 return Err(ErrorKind::PermissionDenied.into());
             }
@@ -98,20 +96,13 @@ impl TakeoverRecord {
     }
 
     /// The subclusters that have new revisions since the takeover.
-    ///
-    /// # Errors
-    /// If a repository cannot be read.
     pub fn changed(&self, layout: &Layout) -> Result<Vec<String>, Error> {
-        let now = if self.names.is_some() && layout.repositories().exists() {
-            heads(layout)?
-        } else {
-            BTreeMap::new()
-        };
-        Ok(now
-            .into_iter()
-            .filter(|(name, id)| self.heads.get(name) != Some(id))
-            .map(|(name, _)| name)
-            .collect())
+        if self.names.is_none() || !layout.repositories().exists() {
+            return Ok(Vec::new());
+        }
+        let mut current = heads(layout)?;
+        current.retain(|name, id| self.heads.get(name) != Some(id));
+        Ok(current.into_keys().collect())
     }
 
     /// Restores the original's directories and returns where the new files were moved. Both servers must be stopped.
@@ -119,7 +110,8 @@ impl TakeoverRecord {
     /// # Errors
     /// If a rename fails. It is safe to call this again.
     pub fn restore_original(&self, layout: &Layout) -> Result<Option<PathBuf>, Error> {
-        let (state, Some(before)) = (layout.state(), &self.names) else { return Ok(None) };
+        let Some(before) = &self.names else { return Ok(None) };
+        let state = layout.state();
         let now = names(&state)?;
         let undone =
             (1..).map(|number| format!("undone-{number}")).find(|name| !now.contains(name));
@@ -129,31 +121,28 @@ impl TakeoverRecord {
         let exchange = || -> io::Result<()> {
             let from = File::open(&state)?;
             let to = create_private(&undone)?;
-            for name in now.iter().filter(|name| {
-                is_aside(name) || !before.contains(*name) && !name.ends_with(ORIGINAL)
-            }) {
-                renameat(&from, name.as_str(), &to, name.as_str())?;
+            // The new server's files move out first, because they occupy the names of the original's.
+            for name in &now {
+                let is_new = !before.contains(name) && !name.ends_with(ORIGINAL);
+                if is_new || is_aside(name) {
+                    renameat(&from, name.as_str(), &to, name.as_str())?;
+                }
             }
             for name in SHARED.into_iter().filter(|name| is_aside(name)) {
                 fs::rename(aside(&state, name), state.join(name))?;
             }
             from.sync_all()
         };
-        exchange().map_err(Error::file(&state)).map(|()| Some(undone))
+        exchange().map_err(Error::file(&state))?;
+        Ok(Some(undone))
     }
 
     /// Records that the original is about to be stopped.
-    ///
-    /// # Errors
-    /// If the record cannot be written.
     pub fn begin(layout: &Layout) -> Result<(), Error> {
         Self::default().write(layout)
     }
 
     /// Records that the new server is running.
-    ///
-    /// # Errors
-    /// If the record cannot be written.
     pub fn complete(layout: &Layout) -> Result<(), Error> {
         Self { is_complete: true, ..Self::read(layout)?.unwrap_or_default() }.write(layout)
     }
@@ -163,13 +152,11 @@ impl TakeoverRecord {
         let had_them = self.names.as_ref().is_some_and(|names| names.contains("repo"));
         let has_ours =
             self.heads.keys().any(|name| layout.repositories().join(name).join("HEAD").exists());
-        Some(aside(&layout.state(), "repo")).filter(|aside| had_them && has_ours && !aside.exists())
+        let original = aside(&layout.state(), "repo");
+        (had_them && has_ours && !original.exists()).then_some(original)
     }
 
     /// Removes the record, after which the takeover cannot be undone.
-    ///
-    /// # Errors
-    /// If the record cannot be removed.
     pub fn close(self, layout: &Layout) -> Result<(), Error> {
         files::remove_durably(&path(layout)).map_err(Error::file(&path(layout)))
     }
@@ -189,12 +176,14 @@ fn aside(state: &Path, name: &str) -> PathBuf {
 }
 
 fn names(directory: &Path) -> Result<BTreeSet<String>, Error> {
-    let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    Ok(entries
-        .map_err(Error::file(directory))?
-        .iter()
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .collect())
+    let mut names = BTreeSet::new();
+    for entry in fs::read_dir(directory).map_err(Error::file(directory))? {
+        let entry = entry.map_err(Error::file(directory))?;
+        if let Ok(name) = entry.file_name().into_string() {
+            names.insert(name);
+        }
+    }
+    Ok(names)
 }
 
 /// The head commits of the subclusters that contain more than the sample configuration.
@@ -205,7 +194,9 @@ fn heads(layout: &Layout) -> Result<BTreeMap<String, String>, Error> {
         if SubclusterName::new(&name).is_some() && path.join("HEAD").exists() {
             let repository = Repository::open_bare(path)?;
             let head = repository.find_commit(repository.refname_to_id(BOOT)?)?;
-            heads.extend((!is_from_templates(&head)).then(|| (name, head.id().to_string())));
+            if !is_from_templates(&head) {
+                heads.insert(name, head.id().to_string());
+            }
         }
     }
     Ok(heads)

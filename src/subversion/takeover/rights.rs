@@ -48,9 +48,23 @@ impl AccessPath<'_> {
 
     /// The pattern for `writers`, relative to the subcluster.
     fn pattern(&self) -> String {
-        let below =
-            self.path.strip_prefix(self.live).ok().filter(|rest| !rest.as_os_str().is_empty());
-        below.unwrap_or("*".as_ref()).display().to_string()
+        match self.path.strip_prefix(self.live) {
+            Ok(below) if !below.as_os_str().is_empty() => below.display().to_string(),
+            _ => "*".to_owned(),
+        }
+    }
+
+    /// The line of the settings that lets `writers` change this path, or `fallback` if there are none.
+    fn rule(&self, writers: Vec<&str>, fallback: &str) -> String {
+        let writers = if writers.is_empty() { vec![fallback] } else { writers };
+        let quoted: Vec<String> = writers.iter().map(|user| format!("{user:?}")).collect();
+        let accounts = quoted.join(" ");
+        let subcluster = match self.subcluster {
+            "" => String::new(),
+            name => format!("subcluster = {name:?} "),
+        };
+        let pattern = self.pattern();
+        format!("writers {pattern:?} {{ {subcluster}accounts = ( {accounts} ) }}")
     }
 }
 
@@ -64,7 +78,8 @@ impl MigratedRights {
     /// `realm` is Apache's realm, if known. Each subcluster is paired with its live directory. If any accounts are
     /// `named`, exactly those become administrators. Rules without an equivalent are added to `not_migrated`.
     pub(super) fn new(
-        (passwords, realm): (&str, Option<&str>),
+        passwords: &str,
+        realm: Option<&str>,
         access: Option<&SvnAccess>,
         subclusters: &[(&str, PathBuf)],
         named: &[String],
@@ -77,67 +92,68 @@ impl MigratedRights {
             named.iter(),
             known.into_iter().map(str::to_owned).collect(),
         )?;
-        let users = users.into_iter();
-        let source = match (named, access) {
-            ([_, ..], _) => RoleSource::Named,
-            ([], Some(_)) => RoleSource::SvnAccess,
-            ([], None) => RoleSource::Default,
+
+        let source = if !named.is_empty() {
+            RoleSource::Named
+        } else if access.is_some() {
+            RoleSource::SvnAccess
+        } else {
+            RoleSource::Default
         };
+        let mut rights = Self { accounts: Vec::new(), writers: Vec::new(), source };
         let Some(access) = access else {
-            let with_role = |line: HtDigestLine| {
+            for line in users {
                 let role = chosen_role(&line.user, Role::default_for(&line.user), named);
-                (line, role)
-            };
-            return Ok(Self {
-                accounts: users.map(with_role).collect(),
-                writers: Vec::new(),
-                source,
-            });
+                rights.accounts.push((line, role));
+            }
+            return Ok(rights);
         };
-        not_migrated.extend(
-            access
-                .other_lines
-                .iter()
-                .map(|(number, line)| format!("svn-access, line {number}: {line}")),
-        );
-        // The rules live in `global`, so it needs a rule too, even if the original had no such repository.
-        let global = subclusters
-            .iter()
-            .all(|(name, _)| *name != GLOBAL)
-            .then_some((GLOBAL, Path::new("/boot")));
-        let access_paths =
-            subclusters.iter().map(|(name, live)| (*name, live.as_path())).chain(global).flat_map(
-                |(subcluster, live)| {
-                    access.boundaries(subcluster, live).into_iter().map(move |path| AccessPath {
-                        subcluster,
-                        live,
-                        path,
-                    })
-                },
-            );
-        let access_paths: Vec<AccessPath<'_>> = access_paths.collect();
-        let accounts: Vec<_> = users
-            .filter_map(|line| {
-                role(&line.user, access, &access_paths, named, not_migrated)
-                    .map(|role| (line, role))
-            })
-            .collect();
-        let mut rights = Self { accounts, writers: Vec::new(), source };
-        let administrators: Vec<&str> = rights.with_role(Role::Administrator).collect();
+
+        for (number, line) in &access.other_lines {
+            not_migrated.push(format!("svn-access, line {number}: {line}"));
+        }
+        let access_paths = access_paths(access, subclusters);
+        for line in users {
+            if let Some(role) = role(&line.user, access, &access_paths, named, not_migrated) {
+                rights.accounts.push((line, role));
+            }
+        }
+        rights.writers = rights.writers_rules(access, &access_paths, not_migrated);
+        Ok(rights)
+    }
+
+    /// The rules that limit each administrator to the paths that `access` lets them change.
+    fn writers_rules(
+        &self,
+        access: &SvnAccess,
+        access_paths: &[AccessPath<'_>],
+        not_migrated: &mut Vec<String>,
+    ) -> Vec<String> {
+        let administrators: Vec<&str> = self.with_role(Role::Administrator).collect();
         // A rule must name at least one account.
-        let fallback = if rights.lacks_admin() || administrators.contains(&ADMIN) {
+        let fallback = if self.lacks_admin() || administrators.contains(&ADMIN) {
             ADMIN
         } else {
             administrators.first().copied().unwrap_or(ADMIN)
         };
-        let closed = access_paths.iter().filter(|access_path| {
-            allowed(&administrators, access, &access_paths, access_path).is_empty()
-        });
-        not_migrated.extend(closed.map(|access_path| {
-            format!("the rule that no one may change {access_path} ({fallback} can now change it)")
-        }));
-        rights.writers = writers(&administrators, fallback, access, &access_paths);
-        Ok(rights)
+
+        // The first rule covers subclusters that are created later.
+        let later = AccessPath { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() };
+        let writers = allowed(&administrators, access, access_paths, &later);
+        let mut rules = vec![later.rule(writers, fallback)];
+
+        let mut restricts_anyone = false;
+        for access_path in access_paths {
+            let writers = allowed(&administrators, access, access_paths, access_path);
+            if writers.is_empty() {
+                not_migrated.push(format!(
+                    "the rule that no one may change {access_path} ({fallback} can now change it)"
+                ));
+            }
+            restricts_anyone |= writers.len() != administrators.len();
+            rules.push(access_path.rule(writers, fallback));
+        }
+        if restricts_anyone { rules } else { Vec::new() }
     }
 
     /// The names of the accounts that get this role.
@@ -151,12 +167,34 @@ impl MigratedRights {
     }
 }
 
+fn access_paths<'a>(
+    access: &'a SvnAccess,
+    subclusters: &'a [(&str, PathBuf)],
+) -> Vec<AccessPath<'a>> {
+    let mut live_directories: Vec<(&str, &Path)> =
+        subclusters.iter().map(|(name, live)| (*name, live.as_path())).collect();
+    // The rules live in `global`, so it needs a rule too, even if the original had no such repository.
+    if subclusters.iter().all(|(name, _)| *name != GLOBAL) {
+        live_directories.push((GLOBAL, Path::new("/boot")));
+    }
+
+    let mut access_paths = Vec::new();
+    for (subcluster, live) in live_directories {
+        for path in access.boundaries(subcluster, live) {
+            access_paths.push(AccessPath { subcluster, live, path });
+        }
+    }
+    access_paths
+}
+
 /// Adjusts an account's default `role` for the administrators named on the command line.
 fn chosen_role(user: &str, role: Role, named: &[String]) -> Role {
-    match role {
-        _ if named.iter().any(|name| name == user) => Role::Administrator,
-        Role::Administrator if !named.is_empty() => Role::Reader,
-        role => role,
+    if named.iter().any(|name| name == user) {
+        Role::Administrator
+    } else if role == Role::Administrator && !named.is_empty() {
+        Role::Reader
+    } else {
+        role
     }
 }
 
@@ -166,21 +204,26 @@ fn users(
     not_migrated: &mut Vec<String>,
 ) -> Vec<HtDigestLine> {
     let mut users = Vec::new();
-    for (number, line) in (1..)
-        .zip(passwords.lines())
-        .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
-    {
+    for (number, line) in (1..).zip(passwords.lines()) {
+        if line.trim().is_empty() || line.starts_with('#') {
+            continue;
+        }
         match htdigest_lines(line).find(|entry| check_name(&entry.user).is_ok()) {
-            Some(entry) if realm.is_some_and(|realm| entry.realm != realm) => not_migrated.push(format!(
-                "password file, line {number}: the password for {} is for a realm that Apache did not use",
-                entry.user
-            )),
+            Some(entry) if realm.is_some_and(|realm| entry.realm != realm) => {
+                not_migrated.push(format!(
+                    "password file, line {number}: the password for {} \
+                     is for a realm that Apache did not use",
+                    entry.user
+                ))
+            }
             Some(user) => users.push(user),
-            None => not_migrated.push(format!("password file, line {number}: invalid digest or account name")),
+            None => not_migrated
+                .push(format!("password file, line {number}: invalid digest or account name")),
         }
     }
+    // A user with entries for several realms keeps the one for this server's realm.
     users.sort_by_key(|line| (line.user.clone(), line.realm != REALM));
-    users.dedup_by(|one, other| one.user == other.user);
+    users.dedup_by(|later, first| later.user == first.user);
     users
 }
 
@@ -203,19 +246,23 @@ fn role(
         SvnRight::Write => Role::Administrator,
     };
     let role = chosen_role(user, role, named);
-    let hidden =
-        access_paths.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::NoAccess);
-    not_migrated.extend(hidden.map(|(access_path, _)| {
-        format!(
-            "the rule that {user} may not read {access_path} (every account can read everything)"
-        )
-    }));
+
+    for (access_path, right) in access_paths.iter().zip(&rights) {
+        if *right == SvnRight::NoAccess {
+            not_migrated.push(format!(
+                "the rule that {user} may not read {access_path} \
+                 (every account can read everything)"
+            ));
+        }
+    }
     if named.is_empty()
         && role == Role::Administrator
         && rights.iter().any(|right| *right != SvnRight::Write)
     {
-        not_migrated.push(format!("the commit-only access of {user} (committers become administrators, who can also manage \
-             subclusters, nodes and servers)"));
+        not_migrated.push(format!(
+            "the commit-only access of {user} (committers become administrators, \
+             who can also manage subclusters, nodes and servers)"
+        ));
     }
     Some(role)
 }
@@ -237,34 +284,6 @@ fn allowed<'a>(
     administrators.iter().copied().filter(is_allowed).collect()
 }
 
-fn writers(
-    administrators: &[&str],
-    fallback: &str,
-    access: &SvnAccess,
-    access_paths: &[AccessPath<'_>],
-) -> Vec<String> {
-    let allowed =
-        |access_path: &AccessPath<'_>| allowed(administrators, access, access_paths, access_path);
-    if access_paths.iter().all(|access_path| allowed(access_path).len() == administrators.len()) {
-        return Vec::new();
-    }
-    let stanza = |access_path: &AccessPath<'_>| {
-        let users =
-            Some(allowed(access_path)).filter(|users| !users.is_empty()).unwrap_or(vec![fallback]);
-        let accounts: Vec<String> = users.iter().map(|user| format!("{user:?}")).collect();
-        let subcluster = match access_path.subcluster {
-            "" => String::new(),
-            name => format!("subcluster = {name:?} "),
-        };
-        let pattern = access_path.pattern();
-        let accounts = accounts.join(" ");
-        format!("writers {pattern:?} {{ {subcluster}accounts = ( {accounts} ) }}")
-    };
-    // The first rule covers subclusters that are created later.
-    let later = AccessPath { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() };
-    [later].iter().chain(access_paths).map(stanza).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -276,7 +295,8 @@ mod tests {
         let named: Vec<String> = named.iter().map(|name| (*name).to_owned()).collect();
         let subclusters = [("west", "/trunk".into())];
         MigratedRights::new(
-            (&passwords, None),
+            &passwords,
+            None,
             access.as_ref(),
             &subclusters,
             &named,

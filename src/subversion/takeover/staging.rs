@@ -1,12 +1,12 @@
 //! A separate root on the same disk, which holds the new server's files while the original is still serving.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::SystemTime;
 
-use ecconfigd_accounts::AccountsFile;
+use ecconfigd_accounts::{AccountsFile, StoredAccounts};
 use ecconfigd_base::files::{self, ActingAsOwner, Owner};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::libgit2;
@@ -17,6 +17,7 @@ use git2::{FileMode, Signature};
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use rustls::server::ParsedCertificate;
 
+use super::original_site::OriginalPair;
 use super::{Error, MigratedRights};
 
 /// The staging directory, which is removed on drop. Its files are written with its owner's privileges.
@@ -28,53 +29,44 @@ pub struct Staging {
 
 impl Staging {
     /// Creates the directory in `parent`, replacing any left by an interrupted takeover.
-    ///
-    /// # Errors
-    /// If it cannot be created, or its owner cannot be changed.
     pub fn create(parent: &Path, owner: Option<Owner>) -> Result<Self, Error> {
         let root = parent.join(".takeover");
         let create = || {
-            remove_if_present(&root)?;
+            files::if_present(fs::remove_dir_all(&root))?;
             let directory = create_private(&root)?;
-            owner.map_or(Ok(()), |owner| owner.chown(&directory))?;
+            if let Some(owner) = owner {
+                owner.chown(&directory)?;
+            }
             directory.metadata()
         };
         Ok(Self { metadata: create().map_err(Error::file(&root))?, layout: Layout::new(root) })
     }
 
     /// Temporarily drops root privileges.
-    ///
-    /// # Errors
-    /// If the switch fails.
     pub fn act_as_owner(&self) -> Result<Option<ActingAsOwner>, Error> {
         files::act_as_owner(&self.metadata).map_err(Error::file(self.layout.root()))
     }
 
     /// Writes the migrated accounts to the staged accounts file.
-    ///
-    /// # Errors
-    /// If they cannot be written.
     pub fn write_accounts(&self, rights: &MigratedRights) -> Result<(), Error> {
-        let accounts = rights
-            .accounts
-            .iter()
-            .map(|(line, role)| line.account(*role).map(|account| (line.user.clone(), account)));
-        Ok(AccountsFile::of(&self.layout).write(&accounts.collect::<Result<_, _>>()?)?)
+        let mut accounts = StoredAccounts::new();
+        for (line, role) in &rights.accounts {
+            accounts.insert(line.user.clone(), line.account(*role)?);
+        }
+        Ok(AccountsFile::of(&self.layout).write(&accounts)?)
     }
 
     /// Keeps the original key and certificate if modern clients accept them, and otherwise creates new ones. Returns a
     /// message describing the outcome.
-    ///
-    /// # Errors
-    /// If they cannot be written.
-    pub fn write_pair(&self, original: Option<&[String; 2]>) -> Result<&'static str, Error> {
+    pub fn write_pair(&self, original: Option<&OriginalPair>) -> Result<&'static str, Error> {
         let directory = self.layout.certificates();
         let now = SystemTime::now();
-        let [key, certificate] = ["server.key", "server.crt"].map(|name| directory.join(name));
+        let key = directory.join("server.key");
+        let certificate = directory.join("server.crt");
         let complete = || tls::ensure(&directory, &Names::for_this_machine()?, now);
-        if let Some([key_text, certificate_text]) = original {
-            files::replace_private(&key, key_text).map_err(Error::file(&key))?;
-            files::replace(&certificate, certificate_text, 0o644, None)
+        if let Some(original) = original {
+            files::replace_private(&key, &original.key).map_err(Error::file(&key))?;
+            files::replace(&certificate, &original.certificate, 0o644, None)
                 .map_err(Error::file(&certificate))?;
             // rustls rejects the X.509 version 1 certificates that old scripts create. The file is world-readable, so
             // it must not contain the key.
@@ -82,7 +74,7 @@ impl Staging {
                 !tls::is_due(&pair, now) && ParsedCertificate::try_from(&pair.chain()[0]).is_ok()
             };
             if Pair::load(&directory).is_ok_and(is_usable)
-                && !certificate_text.contains("PRIVATE KEY")
+                && !original.certificate.contains("PRIVATE KEY")
             {
                 return Ok(
                     "Kept the key and certificate. This certificate is not renewed automatically, unless \
@@ -103,9 +95,6 @@ impl Staging {
     }
 
     /// Commits the `writers` rules to the settings. Call it after the last import.
-    ///
-    /// # Errors
-    /// If the repository cannot be written.
     pub fn commit_writers(&self, writers: &[String]) -> Result<(), Error> {
         const FILE: &str = "ecconfigd.conf";
         let repository = libgit2::open(&self.layout.repositories().join(GLOBAL))?;
@@ -143,11 +132,4 @@ impl Drop for Staging {
 pub(super) fn create_private(path: &Path) -> io::Result<File> {
     DirBuilder::new().mode(0o700).create(path)?;
     File::options().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)
-}
-
-fn remove_if_present(directory: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
 }
