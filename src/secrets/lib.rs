@@ -96,9 +96,6 @@ impl SecretKey {
     }
 
     /// Decrypts an untrusted file, binary or armored.
-    ///
-    /// # Errors
-    /// Any [`SecretError`].
     pub fn decrypt(&self, ciphertext: &[u8]) -> Result<Vec<u8>, SecretError> {
         if ciphertext.len() > MAX_CIPHERTEXT_BYTES {
             return Err(SecretError::TooLarge);
@@ -112,10 +109,10 @@ impl SecretKey {
             })?;
         let mut plaintext = Vec::new();
         reader.read_to_end(&mut plaintext).map_err(|_| SecretError::Damaged)?;
-        match plaintext.len() {
-            ..=MAX_PLAINTEXT_BYTES => Ok(plaintext),
-            _ => Err(SecretError::TooLarge),
+        if plaintext.len() > MAX_PLAINTEXT_BYTES {
+            return Err(SecretError::TooLarge);
         }
+        Ok(plaintext)
     }
 }
 

@@ -71,7 +71,9 @@ fn after_help() -> String {
 pub fn main() -> ExitCode {
     process::harden();
     let arguments = Arguments::try_parse();
-    if let Ok(Err(error)) = arguments.as_ref().map(Arguments::check_state_format) {
+    if let Ok(arguments) = &arguments
+        && let Err(error) = arguments.check_state_format()
+    {
         print::error(error);
         return ExitCode::from(78);
     }
@@ -110,8 +112,10 @@ impl Arguments {
     fn check_state_format(&self) -> Result<(), StateFormatError> {
         let prefix = self.prefix.canonicalize().unwrap_or_default();
         let mut layouts = prefix.ancestors().map(Layout::new);
-        let server = layouts.find(|layout| layout.certificates() == prefix);
-        server.map_or(Ok(()), |layout| state_format::check(&layout))
+        match layouts.find(|layout| layout.certificates() == prefix) {
+            Some(layout) => state_format::check(&layout),
+            None => Ok(()),
+        }
     }
 
     /// Creates the certificate and returns a summary to print.
@@ -124,6 +128,7 @@ impl Arguments {
         let files = PairFiles::new(&prefix, owner);
         self.become_user(&prefix, &files)?;
         files.create_directory()?;
+
         let _lock = files.lock()?;
         if !self.force && has_operator_certificate(&files)? {
             return Err(Error::OperatorCertificate(files.certificate));
@@ -146,21 +151,23 @@ impl Arguments {
     /// symbolic link and trick root into reading or writing other files. A directory that only root can create is
     /// created first.
     fn become_user(&self, prefix: &Path, files: &PairFiles) -> Result<(), Error> {
-        let is_controlled_by_root =
-            || is_controlled_by_root(prefix).map_err(|e| Error::Write(prefix.to_owned(), e));
+        let is_controlled_by_root = || {
+            is_controlled_by_root(prefix).map_err(|error| Error::Write(prefix.to_owned(), error))
+        };
         if !geteuid().is_root() {
             return Ok(());
         }
         if is_controlled_by_root()? {
             files.create_directory()?;
         }
-        match is_controlled_by_root()? {
-            true => Ok(()),
-            false if files.owner.is_some_and(Owner::is_root) => {
-                Err(Error::Shared(prefix.to_owned()))
-            }
-            false => Ok(become_user_by_name(&self.user)?),
+        // Checked again, because a directory that was just created belongs to the user.
+        if is_controlled_by_root()? {
+            return Ok(());
         }
+        if files.owner.is_some_and(Owner::is_root) {
+            return Err(Error::Shared(prefix.to_owned()));
+        }
+        Ok(become_user_by_name(&self.user)?)
     }
 
     /// The key in use, or else the first one in the file. `None` if there is no key or a new one was requested.
@@ -176,7 +183,7 @@ impl Arguments {
     }
 
     fn report(&self, files: &PairFiles, pair: &Pair) -> String {
-        let lines = [
+        let mut lines = vec![
             format!("Certificate: {}", files.certificate.display()),
             format!("Key:         {}", files.key.display()),
             format!("Fingerprint: {}", pair.fingerprint()),
@@ -187,9 +194,9 @@ impl Arguments {
             },
             self.service.next_step().to_owned(),
         ];
-        let new_key = self.new_key && matches!(self.service, Service::Ecconfigd);
-        let lines =
-            lines.into_iter().chain(new_key.then(|| NEW_KEY.to_owned())).collect::<Vec<_>>();
+        if self.new_key && matches!(self.service, Service::Ecconfigd) {
+            lines.push(NEW_KEY.to_owned());
+        }
         lines.join("\n") + "\n"
     }
 }

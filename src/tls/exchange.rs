@@ -17,9 +17,6 @@ enum Step {
 
 /// Replaces the pair with `key` and its PEM `certificate`. A crash at any point leaves a valid pair if there was one
 /// before, and otherwise a key that the next run reuses. The caller must hold the lock.
-///
-/// # Errors
-/// If the files cannot be read or written.
 pub(super) fn exchange(
     files: &PairFiles,
     key: &PrivateKey,
@@ -37,14 +34,16 @@ fn steps(files: &PairFiles, key: &PrivateKey, certificate: &str) -> Result<Vec<S
         Err(Error::NoKey(_)) => Vec::new(),
         other => Error::if_present(other)?.unwrap_or_default(),
     };
-    let served = files.chain().ok().and_then(|c| LeafCertificate::parse(&c[0]).ok());
+    let served = files.chain().ok().and_then(|chain| LeafCertificate::parse(&chain[0]).ok());
     let in_use = served.and_then(|leaf| present.iter().find(|key| leaf.belongs_to(key)));
+
     let mut steps = Vec::new();
     if !present.contains(key) {
         let old = in_use.map_or("", PrivateKey::pem);
         steps.push(Step::Key(format!("{old}{}", key.pem())));
     }
     steps.push(Step::Certificate(certificate.to_owned()));
+    // Other keys can go only now that no certificate needs them. Rewriting also corrects the owner and mode.
     let is_changed = in_use.is_some_and(|old| old != key);
     if is_changed || present.len() > 1 || !files.key_is_owned() {
         steps.push(Step::Key(key.pem().to_owned()));

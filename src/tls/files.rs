@@ -44,7 +44,7 @@ impl PairFiles {
     /// If the file cannot be read or contains no certificate.
     pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         let path = || self.certificate.clone();
-        let text = fs::read(&self.certificate).map_err(|e| read_error(path(), e))?;
+        let text = fs::read(&self.certificate).map_err(|error| read_error(path(), error))?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
         match chain {
             Ok(chain) if chain.is_empty() => Err(Error::NoCertificate(path())),
@@ -58,41 +58,40 @@ impl PairFiles {
     /// # Errors
     /// If the file cannot be read or contains no key.
     pub(super) fn keys(&self) -> Result<Vec<PrivateKey>, Error> {
-        let text = self.key_text().map_err(|e| read_error(self.key.clone(), e))?;
-        match PrivateKey::all_in(&String::from_utf8_lossy(&text)) {
-            keys if keys.is_empty() => Err(Error::NoKey(self.key.clone())),
-            keys => Ok(keys),
+        let text = self.key_text().map_err(|error| read_error(self.key.clone(), error))?;
+        let keys = PrivateKey::all_in(&String::from_utf8_lossy(&text));
+        if keys.is_empty() {
+            return Err(Error::NoKey(self.key.clone()));
         }
+        Ok(keys)
     }
 
     /// Reads the key file, which an operator may have symlinked from elsewhere. Links are not followed when writing on
     /// behalf of another user, who could use one to trick root into reading someone else's key.
     fn key_text(&self) -> io::Result<Vec<u8>> {
-        let flags = self.owner.map_or(0, |_| O_NOFOLLOW);
+        let flags = if self.owner.is_some() { O_NOFOLLOW } else { 0 };
         let mut file = OpenOptions::new().read(true).custom_flags(flags).open(&self.key)?;
         let mut text = Vec::new();
-        file.read_to_end(&mut text).map(|_| text)
+        file.read_to_end(&mut text)?;
+        Ok(text)
     }
 
     /// Whether the key file has the requested owner and a safe mode.
     pub(super) fn key_is_owned(&self) -> bool {
-        self.owner.is_none_or(|owner| {
-            fs::symlink_metadata(&self.key)
-                .is_ok_and(|m| Owner::of(&m) == owner && m.mode() & 0o777 == KEY_MODE)
-        })
+        let Some(owner) = self.owner else { return true };
+        let Ok(metadata) = fs::symlink_metadata(&self.key) else { return false };
+        Owner::of(&metadata) == owner && metadata.mode() & 0o777 == KEY_MODE
     }
 
     /// Creates the directory and any missing parents.
-    ///
-    /// # Errors
-    /// [`Error::Write`].
     pub(super) fn create_directory(&self) -> Result<(), Error> {
         let mut missing: Vec<_> = self.directory.ancestors().collect();
         missing.retain(|path| !path.as_os_str().is_empty() && !path.exists());
-        missing.iter().rev().try_for_each(|path| {
-            let owner = self.owner.filter(|_| *path == self.directory);
-            create_directory(path, owner).map_err(|e| Error::Write(path.to_path_buf(), e))
-        })
+        for path in missing.into_iter().rev() {
+            let owner = if path == self.directory { self.owner } else { None };
+            create_directory(path, owner).map_err(|error| Error::Write(path.to_owned(), error))?;
+        }
+        Ok(())
     }
 
     /// Locks the pair against other processes until the returned file is dropped.
@@ -102,24 +101,19 @@ impl PairFiles {
     pub(super) fn lock(&self) -> Result<File, Error> {
         File::open(&self.directory)
             .and_then(|directory| directory.lock().map(|()| directory))
-            .map_err(|e| Error::Write(self.directory.clone(), e))
+            .map_err(|error| Error::Write(self.directory.clone(), error))
     }
 
     /// Replaces `server.key` atomically and durably. The caller must hold the lock.
-    ///
-    /// # Errors
-    /// [`Error::Write`].
     pub(super) fn replace_key(&self, pem: &str) -> Result<(), Error> {
-        replace(&self.key, pem, KEY_MODE, self.owner).map_err(|e| Error::Write(self.key.clone(), e))
+        replace(&self.key, pem, KEY_MODE, self.owner)
+            .map_err(|error| Error::Write(self.key.clone(), error))
     }
 
     /// Replaces `server.crt` atomically and durably. The caller must hold the lock.
-    ///
-    /// # Errors
-    /// [`Error::Write`].
     pub(super) fn replace_certificate(&self, pem: &str) -> Result<(), Error> {
         replace(&self.certificate, pem, CERTIFICATE_MODE, self.owner)
-            .map_err(|e| Error::Write(self.certificate.clone(), e))
+            .map_err(|error| Error::Write(self.certificate.clone(), error))
     }
 }
 
@@ -130,7 +124,10 @@ fn create_directory(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     let directory =
         OpenOptions::new().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)?;
     directory.set_permissions(Permissions::from_mode(DIRECTORY_MODE))?;
-    owner.map_or(Ok(()), |owner| owner.chown(&directory))
+    if let Some(owner) = owner {
+        owner.chown(&directory)?;
+    }
+    Ok(())
 }
 
 fn read_error(path: PathBuf, source: io::Error) -> Error {

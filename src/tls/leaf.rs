@@ -89,7 +89,8 @@ pub(super) struct LeafCertificate {
 impl LeafCertificate {
     /// Parses a certificate. The error describes what is wrong with it.
     pub(super) fn parse(certificate: &CertificateDer<'_>) -> Result<LeafCertificate, String> {
-        let (_, x509) = X509Certificate::from_der(certificate).map_err(|e| e.to_string())?;
+        let (_, x509) =
+            X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
         Ok(LeafCertificate {
             fingerprint: Fingerprint::of(certificate),
             names: names(&x509),
@@ -121,9 +122,8 @@ impl LeafCertificate {
 
     /// Whether `key` is the certificate's private key.
     pub(super) fn belongs_to(&self, key: &PrivateKey) -> bool {
-        key.signer()
-            .and_then(|signer| signer.public_key().map(|spki| *spki == *self.public_key))
-            .unwrap_or(false)
+        let Some(signer) = key.signer() else { return false };
+        signer.public_key().is_some_and(|public_key| *public_key == *self.public_key)
     }
 }
 
@@ -136,7 +136,7 @@ fn names(x509: &X509Certificate<'_>) -> Names {
     let mut common = x509.subject().iter_common_name();
     let common = common.find_map(|name| name.as_str().ok()).unwrap_or_default();
     let extension = x509.subject_alternative_name().ok().flatten();
-    let alternatives = extension.iter().flat_map(|e| &e.value.general_names);
+    let alternatives = extension.iter().flat_map(|extension| &extension.value.general_names);
     Names::given(common.to_owned(), alternatives.filter_map(alternative))
 }
 

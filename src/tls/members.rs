@@ -32,9 +32,6 @@ pub trait KnownKeys: Debug + Send + Sync {
 
 impl ServerTls {
     /// The configuration for connections from members. Rejects clients whose key is not `known`.
-    ///
-    /// # Errors
-    /// [`Error::Tls`] if TLS cannot be set up.
     pub fn for_members(&self, known: Arc<dyn KnownKeys>) -> Result<ServerConfig, Error> {
         let mut config =
             config_for_keys(known, usize::MAX, self.presented.clone(), MEMBER_PROTOCOL)?;
@@ -45,9 +42,6 @@ impl ServerTls {
     }
 
     /// The configuration for a connection to the member with this key.
-    ///
-    /// # Errors
-    /// [`Error::Tls`] if TLS cannot be set up.
     pub fn to_member(&self, key: KeyId) -> Result<ClientConfig, Error> {
         let mut config = trust_key_with_client_auth(key, self.presented.clone())?;
         config.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec()];

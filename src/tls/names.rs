@@ -47,8 +47,7 @@ impl Names {
             Ok(_) => host.clone(),
             Err(_) => return Err(Error::HostName(host)),
         };
-        let is_short = host.len() <= COMMON_NAME_MAX;
-        let common = if is_short { &host } else { &short };
+        let common = if host.len() <= COMMON_NAME_MAX { &host } else { &short };
         let mut names = Names::given(common.clone(), []);
         names.add([host, short, "localhost".to_owned()]);
         let loopback = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
@@ -65,9 +64,6 @@ impl Names {
 
     /// Adds this machine's current names, since the certificate may have been created on a VM template. Never removes
     /// any, because a service name or address may have moved to another machine temporarily.
-    ///
-    /// # Errors
-    /// [`Error::HostName`].
     pub(super) fn refreshed(mut self) -> Result<Names, Error> {
         self.add(Names::for_machine(&self.common)?.alternatives);
         self.add(Names::for_this_machine()?.alternatives);
@@ -105,7 +101,7 @@ fn machine_addresses() -> Vec<IpAddr> {
         tracing::warn!(%error, "cannot list this machine's IP addresses, so the certificate covers only its host names; \
              clients that connect by address will reject it");
     });
-    let addresses = interfaces.into_iter().flatten().filter_map(|i| i.address);
+    let addresses = interfaces.into_iter().flatten().filter_map(|interface| interface.address);
     addresses.filter_map(|address| ip_address(&address)).collect()
 }
 

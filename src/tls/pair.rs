@@ -43,9 +43,7 @@ impl Pair {
             // The pair may have been replaced between the two reads. If it was not, the key is missing.
             let current = files.chain()?;
             if current == chain {
-                let key = files.key.clone();
-                let certificate = files.certificate.clone();
-                return Err(Error::Mismatch(key, certificate));
+                return Err(Error::Mismatch(files.key.clone(), files.certificate.clone()));
             }
             chain = current;
         }

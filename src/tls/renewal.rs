@@ -58,11 +58,9 @@ pub fn ensure(prefix: &Path, names: &Names, now: SystemTime) -> Result<(Pair, Ma
 }
 
 fn present(files: &PairFiles, now: SystemTime) -> Result<Option<(Pair, Maintenance)>, Error> {
-    let pair = Error::if_present(Pair::read(files))?;
-    Ok(pair.map(|pair| {
-        let days_left = pair.days_left(now);
-        (pair, Maintenance::Current { days_left })
-    }))
+    let Some(pair) = Error::if_present(Pair::read(files))? else { return Ok(None) };
+    let days_left = pair.days_left(now);
+    Ok(Some((pair, Maintenance::Current { days_left })))
 }
 
 fn complete(files: &PairFiles, names: &Names, now: SystemTime) -> Result<Maintenance, Error> {

@@ -30,51 +30,33 @@ pub fn fingerprint(prefix: &Path) -> Result<Fingerprint, Error> {
 }
 
 /// The key ID of the certificate in `prefix`.
-///
-/// # Errors
-/// See [`fingerprint`].
 pub fn key_of(prefix: &Path) -> Result<KeyId, Error> {
     KeyId::of(&PairFiles::new(prefix, None).chain()?[0])
 }
 
 /// Accepts only this certificate, regardless of its names and dates.
-///
-/// # Errors
-/// [`Error::Tls`] if TLS cannot be set up.
 pub fn trust_only(certificate: Fingerprint) -> Result<ClientConfig, Error> {
     pinned(Accepted::Certificate(certificate))
 }
 
 /// Accepts certificates with one of these keys, regardless of their names and dates. Any other key fails the handshake
 /// with [`UnknownKey`].
-///
-/// # Errors
-/// [`Error::Tls`] if TLS cannot be set up.
 pub fn trust_keys(keys: Vec<KeyId>) -> Result<ClientConfig, Error> {
     pinned(Accepted::Keys(keys))
 }
 
 /// Accepts any certificate so that it can be inspected. Never send data over such a connection.
-///
-/// # Errors
-/// [`Error::Tls`] if TLS cannot be set up.
 pub fn trust_any_for_inspection() -> Result<ClientConfig, Error> {
     pinned(Accepted::ForInspection)
 }
 
 /// Accepts certificates that are signed by one of these CAs, match the host name and are currently valid.
-///
-/// # Errors
-/// [`Error::Tls`] if TLS cannot be set up.
 pub fn trust_authorities(authorities: RootCertStore) -> Result<ClientConfig, Error> {
     let builder = builder(default_provider().into())?;
     Ok(builder.with_root_certificates(authorities).with_no_client_auth())
 }
 
 /// Accepts certificates with this key, and presents a client certificate.
-///
-/// # Errors
-/// [`Error::Tls`] if TLS cannot be set up.
 pub(super) fn trust_key_with_client_auth(
     key: KeyId,
     certificate: Arc<dyn ResolvesClientCert>,
@@ -107,8 +89,8 @@ pub fn authorities(text: &[u8]) -> Result<RootCertStore, Error> {
     let bad = |reason: String| Error::Authority(format!("cannot parse a certificate: {reason}"));
     let mut store = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(text) {
-        let certificate = certificate.map_err(|e| bad(e.to_string()))?;
-        store.add(certificate).map_err(|e| bad(e.to_string()))?;
+        let certificate = certificate.map_err(|error| bad(error.to_string()))?;
+        store.add(certificate).map_err(|error| bad(error.to_string()))?;
     }
     if store.is_empty() {
         Err(Error::Authority("no PEM certificate found".into()))
