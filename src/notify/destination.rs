@@ -1,12 +1,16 @@
 //! Restricts webhook destinations (SSRF): local services and cloud metadata endpoints trust any caller.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
+use std::time::Duration;
 
 use ipnet::IpNet;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::TIME_LIMIT;
+
+/// A part of the request's time limit, so that an address that never responds leaves time for the next.
+const CONNECT_TIMEOUT: Duration = TIME_LIMIT.checked_div(3).expect("the divisor is not zero");
 
 /// Connects to the host's first allowed and reachable address. The name is resolved only once, so that the address
 /// cannot change after the check.
@@ -17,6 +21,7 @@ pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<T
     let mut rejection = format!("{host} has no address");
     let mut failure = None;
     for address in addresses {
+        // An IPv4 address that is written as `::ffff:127.0.0.1` would otherwise pass the check.
         let ip = address.ip().to_canonical();
         if is_internal(ip) && !listed.iter().any(|network| network.contains(&ip)) {
             rejection = format!(
@@ -24,7 +29,7 @@ pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<T
             );
             continue;
         }
-        match timeout(TIME_LIMIT / 3, TcpStream::connect(address)).await {
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => failure = Some(format!("cannot connect to {address}: {error}")),
             Err(_) => failure = Some(format!("connection to {address} timed out")),
@@ -49,7 +54,9 @@ fn is_internal(address: IpAddr) -> bool {
             [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..] => true,
             // NAT64 (RFC 6052) forwards to the embedded IPv4 address.
             [0x64, 0xff9b, ..] => is_internal(IpAddr::V4((address.to_bits() as u32).into())),
-            _ => address <= Ipv6Addr::LOCALHOST || address.is_unicast_link_local(),
+            _ => {
+                address.is_unspecified() || address.is_loopback() || address.is_unicast_link_local()
+            }
         },
     }
 }

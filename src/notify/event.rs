@@ -3,9 +3,9 @@
 use std::time::UNIX_EPOCH;
 
 use ecconfigd_api::Event;
-use ecconfigd_base::message::shorten;
-use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::masking::mask;
+
+use super::printable_line;
 
 /// Maximum length of an event's text, in characters.
 const MAX_TEXT: usize = 600;
@@ -18,14 +18,15 @@ pub fn new_event(kind: impl Into<&'static str>, server: &str, text: &str) -> Eve
         event: kind.into().to_owned(),
         time: now.as_secs().cast_signed(),
         server: server.to_owned(),
-        text: shorten(&mask(text).chars().map(printable_char).collect::<String>(), MAX_TEXT),
+        text: printable_line(&mask(text), MAX_TEXT),
         ..Event::default()
     }
 }
 
 /// The event's text, followed by its effective changes.
 pub(super) fn full_text(event: &Event) -> String {
-    let changes: String = event.effective_changes.iter().map(|it| format!("\n  {it}")).collect();
+    let changes: String =
+        event.effective_changes.iter().map(|change| format!("\n  {change}")).collect();
     let heading = if changes.is_empty() { "" } else { "\n\nEffective changes include:" };
     format!("{}{heading}{changes}", event.text)
 }

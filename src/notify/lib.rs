@@ -47,22 +47,29 @@ pub async fn send(
         EventChannel::Webhook(to) => webhook::send(to, &event).await,
         EventChannel::Mail(to) => blocking(move || mail::send(&to, &event, &details(&event))).await,
     };
-    sent.map_err(|reason| {
-        shorten(&reason.chars().map(printable_char).collect::<String>(), MAX_REASON)
-    })
+    sent.map_err(|reason| printable_line(&reason, MAX_REASON))
+}
+
+/// Replaces control characters, including line breaks, and shortens the text to `max_chars`.
+fn printable_line(text: &str, max_chars: usize) -> String {
+    let printable: String = text.chars().map(printable_char).collect();
+    shorten(&printable, max_chars)
 }
 
 /// Reads up to [`MAX_FILE`] bytes of a non-empty regular file. Blocks.
 fn read(path: &str) -> Result<Vec<u8>, String> {
+    read_regular_file(path).map_err(|error| format!("cannot read {path}: {error}"))
+}
+
+fn read_regular_file(path: &str) -> io::Result<Vec<u8>> {
+    // Checked before the file is opened, because opening a FIFO would block.
+    let metadata = fs::metadata(path)?;
+    if !metadata.is_file() || metadata.len() == 0 {
+        return Err(io::Error::other("file is empty or not a regular file"));
+    }
     let mut content = Vec::new();
-    let read = fs::metadata(path).and_then(|file| {
-        if file.is_file() && file.len() > 0 {
-            File::open(path)?.take(MAX_FILE).read_to_end(&mut content)
-        } else {
-            Err(io::Error::other("file is empty or not a regular file"))
-        }
-    });
-    read.map(|_| content).map_err(|error| format!("cannot read {path}: {error}"))
+    File::open(path)?.take(MAX_FILE).read_to_end(&mut content)?;
+    Ok(content)
 }
 
 async fn blocking<T: Send + 'static>(

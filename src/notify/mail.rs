@@ -1,19 +1,19 @@
 //! Sends an event over SMTP to a mail server that relays for this host.
 
-use ecconfigd_base::message::shorten;
 use ecconfigd_base::print::printable_char;
 use ecconfigd_settings::Mail;
 use lettre::address::Envelope;
-use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::message::{Mailbox, MessageBuilder};
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 use lettre::{Message, SmtpTransport, Transport};
 
 use super::event::full_text;
-use super::{Event, TIME_LIMIT, read};
+use super::{Event, TIME_LIMIT, printable_line, read};
 
+const SMTP_PORT: u16 = 25;
 /// How many characters of the event's text go into the subject. It also limits the names of mailboxes.
 const MAX_SUBJECT: usize = 120;
 /// Maximum length of a line without its CRLF, in bytes (RFC 5321, 4.5.3.1.6).
@@ -27,10 +27,10 @@ const LOGIN_FAILURES: [u16; 4] = [530, 534, 535, 538];
 
 /// Sends the event as a mail message. Blocks.
 pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), String> {
-    let (host, port) = mail
-        .server
-        .as_ref()
-        .map_or(("localhost", 25), |relay| (&relay.host, relay.port.unwrap_or(25)));
+    let (host, port) = match &mail.server {
+        Some(relay) => (relay.host.as_str(), relay.port.unwrap_or(SMTP_PORT)),
+        None => ("localhost", SMTP_PORT),
+    };
     let mut transport = SmtpTransport::builder_dangerous(host).port(port).timeout(Some(TIME_LIMIT));
     if mail.requires_tls {
         transport = transport.tls(Tls::Required(tls(mail, host)?));
@@ -41,17 +41,17 @@ pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), Stri
         }
     }
     let transport = transport.hello_name(ClientId::Domain(event.server.clone())).build();
+
     let message = message(mail, event, details)
         .map_err(|error| format!("cannot compose the mail: {error}"))?;
     let Err(error) = transport.send(&message) else { return Ok(()) };
     // Repeating a failed login for each recipient could lock the account.
     let is_login = error.status().is_some_and(|code| LOGIN_FAILURES.contains(&code.into()));
-    if error.is_permanent() && !is_login && mail.to.len() > 1 && send_to_each(&transport, &message)
-    {
-        Ok(())
-    } else {
-        Err(format!("{host}:{port}: {error}"))
+    let may_be_one_recipient = error.is_permanent() && !is_login && mail.to.len() > 1;
+    if may_be_one_recipient && send_to_each(&transport, &message) {
+        return Ok(());
     }
+    Err(format!("{host}:{port}: {error}"))
 }
 
 fn tls(mail: &Mail, host: &str) -> Result<TlsParameters, String> {
@@ -85,38 +85,59 @@ fn message(
     details: &str,
 ) -> Result<Message, Box<dyn std::error::Error>> {
     let Event { id, server, text, .. } = event;
-    let short =
-        |text: &str| shorten(&text.chars().map(printable_char).collect::<String>(), MAX_SUBJECT);
-    let mailbox = |of: &Mailbox| Mailbox::new(of.name.as_deref().map(short), of.email.clone());
-    let from = mail.from.as_ref().map(mailbox);
-    let from = from.map_or_else(|| format!("ecconfigd@{server}").parse(), Ok)?;
-    // RFC 3834: suppresses out-of-office replies.
-    let automatic =
-        HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".into());
-    // Some relays take a bare CR for a line break, and then a following dot for the end of the mail.
-    let body = format!("{}\n\n{details}", full_text(event)).replace("\r\n", "\n");
-    let shown = |c| if matches!(c, '\n' | '\t') { c } else { printable_char(c) };
-    let addresses: Vec<_> = mail.to.iter().map(|to| to.email.clone()).collect();
-    let list = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let message = Message::builder().envelope(Envelope::new(Some(from.email.clone()), addresses)?);
-    // lettre folds a plain header, but not a list of mailboxes.
-    let message = match mail.to.iter().map(|to| to.to_string().len()).sum::<usize>() {
-        ..=MAX_UNFOLDED => mail.to.iter().map(mailbox).fold(message, |message, to| message.to(to)),
-        _ => message.raw_header(HeaderValue::new(HeaderName::new_from_ascii_str("To"), list)),
+    let from = match &mail.from {
+        Some(from) => printable_mailbox(from),
+        None => format!("ecconfigd@{server}").parse()?,
     };
-    let message = message
+    let addresses = mail.to.iter().map(|to| to.email.clone()).collect();
+    let envelope = Envelope::new(Some(from.email.clone()), addresses)?;
+
+    let message = with_recipients(Message::builder().envelope(envelope), &mail.to)
         .from(from)
-        .subject(format!("[ecconfigd] {}", short(text)))
+        .subject(format!("[ecconfigd] {}", printable_line(text, MAX_SUBJECT)))
         .message_id(Some(format!("<{id}@{server}>")))
-        .raw_header(automatic)
+        // RFC 3834: suppresses out-of-office replies.
+        .raw_header(header("Auto-Submitted", "auto-generated".into()))
         .header(ContentType::TEXT_PLAIN)
-        // With CRLF in place, lettre need not insert each CR, which takes quadratic time.
-        .body(body.chars().map(shown).collect::<String>().replace('\n', "\r\n"))?;
+        .body(body(event, details))?;
     if has_valid_lines(&message.formatted()) {
         Ok(message)
     } else {
         Err("a line is too long or has a bare CR or LF".into())
     }
+}
+
+fn with_recipients(mut message: MessageBuilder, recipients: &[Mailbox]) -> MessageBuilder {
+    let length: usize = recipients.iter().map(|to| to.to_string().len()).sum();
+    // lettre folds a plain header, but not a list of mailboxes.
+    if length > MAX_UNFOLDED {
+        let addresses: Vec<String> = recipients.iter().map(|to| to.email.to_string()).collect();
+        return message.raw_header(header("To", addresses.join(", ")));
+    }
+    for recipient in recipients {
+        message = message.to(printable_mailbox(recipient));
+    }
+    message
+}
+
+fn printable_mailbox(mailbox: &Mailbox) -> Mailbox {
+    let name = mailbox.name.as_deref().map(|name| printable_line(name, MAX_SUBJECT));
+    Mailbox::new(name, mailbox.email.clone())
+}
+
+fn header(name: &'static str, value: String) -> HeaderValue {
+    HeaderValue::new(HeaderName::new_from_ascii_str(name), value)
+}
+
+fn body(event: &Event, details: &str) -> String {
+    let text = format!("{}\n\n{details}", full_text(event)).replace("\r\n", "\n");
+    // Some relays take a bare CR for a line break, and then a following dot for the end of the mail.
+    let printable = text.chars().map(|character| match character {
+        '\n' | '\t' => character,
+        _ => printable_char(character),
+    });
+    // With CRLF in place, lettre need not insert each CR, which takes quadratic time.
+    printable.collect::<String>().replace('\n', "\r\n")
 }
 
 fn has_valid_lines(message: &[u8]) -> bool {

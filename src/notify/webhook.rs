@@ -31,7 +31,8 @@ pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> 
     let event = event.clone();
     let (url, request, tls) = blocking(move || {
         let url = url(&webhook)?;
-        Ok((url.clone(), request(&webhook, &url, &event)?, tls(&webhook)?))
+        let request = request(&webhook, &url, &event)?;
+        Ok((url, request, tls(&webhook)?))
     })
     .await?;
     let sent = timeout(TIME_LIMIT, exchange(&url, request, tls, &allow)).await;
@@ -39,8 +40,11 @@ pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> 
 }
 
 fn url(webhook: &Webhook) -> Result<Uri, String> {
-    let text = webhook.url_file.as_deref().map(read).transpose()?;
-    let text = text.and_then(|text| String::from_utf8(text).ok()).or(webhook.url.clone());
+    let from_file = match &webhook.url_file {
+        Some(path) => String::from_utf8(read(path)?).ok(),
+        None => None,
+    };
+    let text = from_file.or(webhook.url.clone());
     text.filter(|text| Webhook::is_url(text))
         .and_then(|text| text.trim().parse().ok())
         .ok_or_else(|| "invalid URL: expected https://HOST/PATH".to_owned())
@@ -49,7 +53,9 @@ fn url(webhook: &Webhook) -> Result<Uri, String> {
 fn request(webhook: &Webhook, url: &Uri, event: &Event) -> Result<Request<Full<Bytes>>, String> {
     // Chat services interpret these three characters as links and mentions.
     let text = full_text(event).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    let body = if webhook.is_text { json!({ "text": text }) } else { json!(event) }.to_string();
+    let payload = if webhook.is_text { json!({ "text": text }) } else { json!(event) };
+    let body = payload.to_string();
+
     let mut request = Request::post(url.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, url.authority().map_or("", |host| host.as_str()))
         .header(CONTENT_TYPE, "application/json")
@@ -91,13 +97,12 @@ async fn exchange(
     let stream = stream.map_err(|error| {
         format!("TLS handshake with {host} failed ({error}); to trust a private CA, set ca_file")
     })?;
+
     let failed = |error: hyper::Error| format!("invalid HTTP response from {host}: {error}");
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
     // Dropping the set closes the connection, even if the peer is still sending.
     let mut running = JoinSet::new();
     running.spawn(connection);
-    match sender.send_request(request).await.map_err(failed)?.status() {
-        status if status.is_success() => Ok(()),
-        status => Err(format!("{host} returned {status}")),
-    }
+    let status = sender.send_request(request).await.map_err(failed)?.status();
+    if status.is_success() { Ok(()) } else { Err(format!("{host} returned {status}")) }
 }
