@@ -14,7 +14,7 @@ use hyper::header::{AUTHORIZATION, HeaderValue, SET_COOKIE};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use subtle::ConstantTimeEq;
 
-use crate::html::{ButtonStyle, HtmlForm, Page, see_other};
+use crate::html::{ButtonStyle, FieldKind, HtmlForm, Page, see_other};
 use crate::parameters::{Parameters, url};
 use crate::state::Activity;
 use crate::{Console, is_page};
@@ -163,9 +163,9 @@ fn page(form: &Parameters, failure: Option<(StatusCode, String)>) -> Response<Bo
     page.section(
         "",
         fields
-            .field("text", "account", "Account", form.get("account"))
+            .field(FieldKind::Text, "account", "Account", form.get("account"))
             .full_width()
-            .field("password", "password", "Password", "")
+            .field(FieldKind::Password, "password", "Password", "")
             .full_width()
             .button(ButtonStyle::Primary, "login", "Log in"),
     );

@@ -31,20 +31,50 @@ impl Display for ButtonStyle {
     }
 }
 
+/// How a field is shown.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum FieldKind {
+    Text,
+    Search,
+    Number,
+    Password,
+    Hidden,
+    /// Tells password managers whose password is asked for. It is neither shown nor sent.
+    Username,
+    /// A drop-down list.
+    Select,
+    /// A component that has its own fields.
+    Block,
+}
+
+impl FieldKind {
+    /// The `type` of the field's `input` element, if it has one.
+    fn input_type(self) -> &'static str {
+        match self {
+            Self::Text | Self::Username => "text",
+            Self::Search => "search",
+            Self::Number => "number",
+            Self::Password => "password",
+            Self::Hidden => "hidden",
+            Self::Select | Self::Block => "",
+        }
+    }
+}
+
 #[derive(Template)]
 #[template(
     ext = "html",
     source = r#"<form method="{{ method }}" action="{{ action }}">
-{%- for field in fields %}{% if field.kind == "hidden" %}<input type="hidden" name="{{ field.name }}" value="{{ field.value }}">
+{%- for field in fields %}{% if field.kind == FieldKind::Hidden %}<input type="hidden" name="{{ field.name }}" value="{{ field.value }}">
 {%- else if let Some(block) = field.block %}{{ block|safe }}
-{%- else if field.kind == "username" %}<input hidden autocomplete="username" value="{{ field.value }}">
+{%- else if field.kind == FieldKind::Username %}<input hidden autocomplete="username" value="{{ field.value }}">
 {%- else %}<label{% if field.is_full_width %} class="full"{% else if field.is_growing %} class="growing"{% endif %}>{{ field.label }}
-{% if field.kind == "select" %}<select name="{{ field.name }}">
+{% if field.kind == FieldKind::Select %}<select name="{{ field.name }}">
 {%- for (value, label) in field.choices %}<option value="{{ value }}"{% if field.is_chosen(value) %} selected{% endif %}>{{ label }}</option>{% endfor %}</select>
-{% else %}<input type="{{ field.kind }}" name="{{ field.name }}" value="{{ field.value }}"
+{% else %}<input type="{{ field.kind.input_type() }}" name="{{ field.name }}" value="{{ field.value }}"
 {%- if !field.choices.is_empty() %} list="{{ field.name }}-choices"{% endif %}
 {%- if field.name == "account" && method == "post" %} autocomplete="username" autocapitalize="none" autofocus{% endif %}
-{%- if field.kind == "password" %} autocomplete="current-password"{% endif %}>
+{%- if field.kind == FieldKind::Password %} autocomplete="current-password"{% endif %}>
 {%- if !field.choices.is_empty() %}<datalist id="{{ field.name }}-choices">
 {%- for (value, _) in field.choices %}<option value="{{ value }}"></option>{% endfor %}</datalist>{% endif %}
 {% endif %}</label>{% endif %}{% endfor %}
@@ -76,7 +106,7 @@ impl ButtonRow {
 }
 
 struct Field {
-    kind: &'static str,
+    kind: FieldKind,
     name: &'static str,
     label: &'static str,
     value: String,
@@ -105,10 +135,9 @@ impl HtmlForm {
         Self { method: "post", ..Self::get(page) }.hidden("token", token)
     }
 
-    /// Adds a field. `kind` is the `type` of an `input` element.
     pub(crate) fn field(
         mut self,
-        kind: &'static str,
+        kind: FieldKind,
         name: &'static str,
         label: &'static str,
         value: impl Display,
@@ -129,12 +158,17 @@ impl HtmlForm {
     }
 
     pub(crate) fn hidden(self, name: &'static str, value: impl Display) -> Self {
-        self.field("hidden", name, "", value)
+        self.field(FieldKind::Hidden, name, "", value)
     }
 
     /// Asks for the password of `account`. Password managers would otherwise fill the account into another field.
     pub(crate) fn password_of(self, account: &str) -> Self {
-        self.field("username", "", "", account).field("password", "password", "Your password", "")
+        self.field(FieldKind::Username, "", "", account).field(
+            FieldKind::Password,
+            "password",
+            "Your password",
+            "",
+        )
     }
 
     /// Adds a drop-down list of values and their labels.
@@ -147,7 +181,7 @@ impl HtmlForm {
     ) -> Self {
         let choices =
             choices.into_iter().map(|(choice, label)| (choice.to_string(), label.to_string()));
-        self.field("select", name, label, value)
+        self.field(FieldKind::Select, name, label, value)
             .with_last(|field| field.choices = choices.collect())
     }
 
@@ -169,7 +203,8 @@ impl HtmlForm {
 
     /// Adds a component that has its own fields.
     pub(crate) fn block(self, block: impl Template) -> Self {
-        self.field("", "", "", "").with_last(|field| field.block = Some(Phrase::of(block)))
+        self.field(FieldKind::Block, "", "", "")
+            .with_last(|field| field.block = Some(Phrase::of(block)))
     }
 
     fn with_last(mut self, change: impl FnOnce(&mut Field)) -> Self {

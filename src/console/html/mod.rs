@@ -22,7 +22,7 @@ pub(crate) use self::code::{SourceFile, SourceLines};
 pub(crate) use self::date_fields::DateFields;
 pub(crate) use self::diff::{DiffRows, DiffView};
 pub(crate) use self::editor::TextEditor;
-pub(crate) use self::form::{ButtonRow, ButtonStyle, HtmlForm};
+pub(crate) use self::form::{ButtonRow, ButtonStyle, FieldKind, HtmlForm};
 pub(crate) use self::navigation::{NavigationSection, Sidebar};
 pub(crate) use self::node_map::{MappedNodes, NodeMap};
 pub(crate) use self::page::{Page, see_other};

@@ -11,7 +11,7 @@ use hyper::Response;
 
 use super::rollouts::choice;
 use super::{preview, proposal};
-use crate::html::{ButtonStyle, Card, HtmlForm, Notice, Page, Phrase, Tone, see_other};
+use crate::html::{ButtonStyle, Card, FieldKind, HtmlForm, Notice, Page, Phrase, Tone, see_other};
 use crate::parameters::url;
 use crate::visit::Visit;
 
@@ -104,7 +104,7 @@ impl ConfirmationForm {
             !typed.is_empty() && visit.visitor.check_token(visit.parameters.get("token")).is_ok();
         let message = if is_typed { typed } else { &self.message };
         let form = self.form.hidden("newest", parent);
-        let form = form.field("text", "message", "Commit message", message);
+        let form = form.field(FieldKind::Text, "message", "Commit message", message);
         let mut form = form.growing();
         if let Some(subcluster) = rollout_of {
             form = choice::add(form, visit, subcluster, &draft.undone());

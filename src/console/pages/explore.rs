@@ -17,8 +17,8 @@ use tokio::runtime::Handle;
 
 use super::preview::source_link;
 use crate::html::{
-    ButtonStyle, Card, EmptyState, FactList, HtmlForm, HtmlTable, Notice, Page, Paragraph, Phrase,
-    Tone,
+    ButtonStyle, Card, EmptyState, FactList, FieldKind, HtmlForm, HtmlTable, Notice, Page,
+    Paragraph, Phrase, Tone,
 };
 use crate::parameters::url;
 use crate::visit::Visit;
@@ -79,8 +79,9 @@ fn form(
     subclusters: &[&str],
     nodes: &[NodeProfile],
 ) -> Result<HtmlForm, Error> {
-    let text =
-        |form: HtmlForm, name, label| form.field("text", name, label, visit.parameters.get(name));
+    let text = |form: HtmlForm, name, label| {
+        form.field(FieldKind::Text, name, label, visit.parameters.get(name))
+    };
     let [bindings, domains] = scope_names(&visit.app.store, name)?;
     let options = options::all().iter().filter(|spec| spec.value_type != ValueType::Stanza);
     let choices = subclusters.iter().map(|name| (name, name));

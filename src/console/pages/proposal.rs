@@ -21,8 +21,8 @@ use tokio::runtime::Handle;
 use super::changes::{badge, due};
 use super::preview;
 use crate::html::{
-    ButtonRow, ButtonStyle, Card, DiffView, FactList, HtmlForm, Notice, Page, Paragraph, Phrase,
-    Preformatted, Tone, see_other,
+    ButtonRow, ButtonStyle, Card, DiffView, FactList, FieldKind, HtmlForm, Notice, Page, Paragraph,
+    Phrase, Preformatted, Tone, see_other,
 };
 use crate::pages::rollouts::choice;
 use crate::parameters::url;
@@ -225,7 +225,8 @@ fn confirmation(visit: &Visit, status: &ProposalStatus) -> Card {
         Some(_) => ("Cancel this scheduled change?", "Cancel change"),
         None => ("Reject this proposal?", "Reject proposal"),
     };
-    let form = form(visit, status).field("text", "reason", "Reason (optional)", "").growing();
+    let form =
+        form(visit, status).field(FieldKind::Text, "reason", "Reason (optional)", "").growing();
     let buttons = vec![
         Phrase::of(form.button(ButtonStyle::Destructive, "reject", label)),
         Phrase::button(ButtonStyle::Plain, "Keep it", url_of(&status.subcluster, &status.name)),

@@ -12,7 +12,9 @@ use tokio::runtime::Handle;
 
 use super::ROWS_PER_PAGE;
 use super::tokens::{facts, list, table};
-use crate::html::{ButtonStyle, Card, HtmlForm, Page, Paragraph, Phrase, Preformatted, Tone};
+use crate::html::{
+    ButtonStyle, Card, FieldKind, HtmlForm, Page, Paragraph, Phrase, Preformatted, Tone,
+};
 use crate::parameters::url;
 use crate::visit::Visit;
 
@@ -76,7 +78,7 @@ fn form(visit: &Visit) -> HtmlForm {
     let days = Some(value("days")).filter(|days| !days.is_empty()).unwrap_or("90");
     HtmlForm::post("account", &visit.visitor.token)
         .hidden("shown", unix_now())
-        .field("text", "name", "Token name", value("name"))
+        .field(FieldKind::Text, "name", "Token name", value("name"))
         .select("role", "Role", value("role"), roles.iter().map(|role| (role, role)))
         .select("s", "Subcluster", value("s"), [("", "All")].into_iter().chain(subclusters))
         .select("days", "Expires in", days, LIFETIMES.map(|days| (days, format!("{days} days"))))

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::ROWS_PER_PAGE;
 use crate::date_filter::DateFilter;
-use crate::html::{ButtonStyle, HtmlForm, HtmlTable, Notice, Page, Phrase, Tone};
+use crate::html::{ButtonStyle, FieldKind, HtmlForm, HtmlTable, Notice, Page, Phrase, Tone};
 use crate::parameters::{Parameters, url};
 use crate::visit::Visit;
 
@@ -64,8 +64,8 @@ fn query(parameters: &Parameters, dates: &DateFilter) -> Result<AuditQuery, Erro
 fn filters(parameters: &Parameters, dates: &DateFilter) -> HtmlForm {
     let actions = [("", "all")].into_iter().chain(AuditAction::names().map(|name| (name, name)));
     HtmlForm::get("audit")
-        .field("search", "account", "Account", parameters.get("account"))
-        .field("search", "subcluster", "Subcluster", parameters.get("subcluster"))
+        .field(FieldKind::Search, "account", "Account", parameters.get("account"))
+        .field(FieldKind::Search, "subcluster", "Subcluster", parameters.get("subcluster"))
         .select("action", "Action", parameters.get("action"), actions)
         .block(dates.fields(parameters))
         .button(ButtonStyle::Plain, "", "Filter")

@@ -17,7 +17,8 @@ use hyper::Response;
 
 use super::{check_changeable, is_secret, page_at};
 use crate::html::{
-    ButtonStyle, Card, DiffRows, Page, Paragraph, SourceFile, SourceLines, TextEditor, Tone,
+    ButtonStyle, Card, DiffRows, FieldKind, Page, Paragraph, SourceFile, SourceLines, TextEditor,
+    Tone,
 };
 use crate::pages::draft::{ConsoleDraft, add_dry_run, add_failure};
 use crate::pages::history::changes::ROWS;
@@ -252,7 +253,10 @@ impl<'a> EditSession<'a> {
             ));
         }
         let form = if self.is_new() {
-            visit.form("create", &self.at).field("text", "name", "Path", &self.path).full_width()
+            visit
+                .form("create", &self.at)
+                .field(FieldKind::Text, "name", "Path", &self.path)
+                .full_width()
         } else {
             visit.form("edit", &self.at)
         };
@@ -263,7 +267,7 @@ impl<'a> EditSession<'a> {
         let label = self.confirmation.as_deref().unwrap_or("Commit");
         let form = form
             .block(TextEditor::new(text, &self.marks))
-            .field("text", "message", "Commit message", visit.parameters.get("message"))
+            .field(FieldKind::Text, "message", "Commit message", visit.parameters.get("message"))
             .growing();
         let form = choice::add(form, visit, self.at.name, &Default::default())
             .button(preview, "preview", "Preview")

@@ -9,7 +9,7 @@ use ecconfigd_repository::{BrowsedPath, browse};
 use hyper::Response;
 
 use super::{check_changeable, not_found, page_at};
-use crate::html::{ButtonStyle, HtmlForm, Page};
+use crate::html::{ButtonStyle, FieldKind, HtmlForm, Page};
 use crate::pages::draft::{ConfirmationForm, ConsoleDraft, add_failure, or_preview, previewed};
 use crate::visit::{BrowsedLocation, Visit};
 
@@ -93,7 +93,9 @@ fn preview_rename(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error>
     let (shown, style) =
         if to.is_empty() { (at.path, ButtonStyle::Primary) } else { (to, ButtonStyle::Plain) };
     let form = HtmlForm::get("rename").hidden("s", at.name).hidden("path", at.path);
-    page.add(form.field("text", "to", "New path", shown).growing().button(style, "", "Preview"));
+    page.add(
+        form.field(FieldKind::Text, "to", "New path", shown).growing().button(style, "", "Preview"),
+    );
     if to.is_empty() {
         return Ok(page);
     }

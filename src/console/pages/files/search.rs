@@ -7,7 +7,7 @@ use ecconfigd_repository::browse::{PatternOptions, SearchMode};
 use ecconfigd_validation::counted;
 
 use super::{ENTRIES, FILE_LINES, link, page_at};
-use crate::html::{ButtonStyle, HtmlForm, HtmlTable, Notice, Page, Phrase, Tone};
+use crate::html::{ButtonStyle, FieldKind, HtmlForm, HtmlTable, Notice, Page, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::{BrowsedLocation, Visit};
 
@@ -17,7 +17,7 @@ pub(super) fn form(at: Option<&BrowsedLocation<'_>>, wanted: &str) -> HtmlForm {
     if let Some(at) = at {
         form = at.in_form(form);
     }
-    let form = form.field("search", "q", "File name or text", wanted).growing();
+    let form = form.field(FieldKind::Search, "q", "File name or text", wanted).growing();
     form.button(ButtonStyle::Plain, "", "Search")
 }
 

@@ -9,7 +9,9 @@ use ecconfigd_git::diff::PatchEntry;
 use ecconfigd_repository::browse;
 
 use super::breadcrumbs;
-use crate::html::{ButtonStyle, Card, DiffRows, EmptyState, HtmlForm, Page, Paragraph, Phrase};
+use crate::html::{
+    ButtonStyle, Card, DiffRows, EmptyState, FieldKind, HtmlForm, Page, Paragraph, Phrase,
+};
 use crate::pages::preview;
 use crate::visit::{BrowsedLocation, Visit};
 
@@ -30,8 +32,8 @@ pub(crate) fn compare(visit: &Visit) -> Result<Page, Error> {
     page.breadcrumbs = breadcrumbs(at.name, ["Compare".into()]);
     let form = HtmlForm::get("compare").hidden("s", at.name).hidden("path", at.path);
     page.add(
-        form.field("number", "from", "From revision", from)
-            .field("number", "r", "To revision", at.revision)
+        form.field(FieldKind::Number, "from", "From revision", from)
+            .field(FieldKind::Number, "r", "To revision", at.revision)
             .button(ButtonStyle::Plain, "", "Compare"),
     );
     let entries = browse::changed_entries(&at.subcluster, from, at.revision)?;

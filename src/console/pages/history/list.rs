@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::{breadcrumbs, read, table};
 use crate::date_filter::DateFilter;
-use crate::html::{ButtonStyle, Card, HtmlForm, Notice, Page, Paragraph, Phrase, Tone};
+use crate::html::{ButtonStyle, Card, FieldKind, HtmlForm, Notice, Page, Paragraph, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::{BrowsedLocation, Visit};
 
@@ -155,11 +155,11 @@ fn filter_form(visit: &Visit, dates: &DateFilter) -> HtmlForm {
     let chosen = parameters.get("s");
     let mut form = HtmlForm::get("history").select("s", "Subcluster", chosen, choices);
     if !chosen.is_empty() {
-        form = form.field("text", "path", "Path", parameters.get("path"));
+        form = form.field(FieldKind::Text, "path", "Path", parameters.get("path"));
     }
-    form.field("search", "author", "Author", parameters.get("author"))
+    form.field(FieldKind::Search, "author", "Author", parameters.get("author"))
         .block(dates.fields(parameters))
-        .field("search", "q", "Message", parameters.get("q"))
+        .field(FieldKind::Search, "q", "Message", parameters.get("q"))
         .button(ButtonStyle::Plain, "", "Filter")
 }
 

@@ -7,7 +7,8 @@ use ecconfigd_momentum::is_node_name;
 use ecconfigd_validation::counted;
 
 use crate::html::{
-    ButtonStyle, EmptyState, HtmlForm, HtmlTable, MappedNodes, NodeMap, Notice, Page, Phrase, Tone,
+    ButtonStyle, EmptyState, FieldKind, HtmlForm, HtmlTable, MappedNodes, NodeMap, Notice, Page,
+    Phrase, Tone,
 };
 use crate::pages::phrases::{
     self, ago, hold_details, node_badge, node_link, node_tone, revision_of,
@@ -108,10 +109,10 @@ fn form(visit: &Visit) -> HtmlForm {
     let subclusters = subclusters.iter().map(|name| (name.as_str(), name.as_str()));
     let states = NodeState::ALL.map(|state| (state.word(), state.word()));
     HtmlForm::get("nodes")
-        .field("search", "q", "Name", value("q"))
+        .field(FieldKind::Search, "q", "Name", value("q"))
         .select("s", "Subcluster", value("s"), [("", "All")].into_iter().chain(subclusters))
         .select("state", "State", value("state"), [("", "All")].into_iter().chain(states))
-        .field("number", "r", "Revision", value("r"))
+        .field(FieldKind::Number, "r", "Revision", value("r"))
         .select("sort", "Sort by", value("sort"), ORDERS)
         .button(ButtonStyle::Plain, "", "Filter")
 }
