@@ -144,7 +144,8 @@ fn only_node(configuration: &Configuration) -> Result<NodeId, InspectionError> {
 /// # Errors
 /// If the node's name is malformed or unknown, or a file cannot be read.
 pub fn inspect_change(
-    sides: [&dyn Files; 2],
+    before: &dyn Files,
+    after: &dyn Files,
     changed: &[String],
     known: &[NodeProfile],
     node: Option<&str>,
@@ -152,30 +153,39 @@ pub fn inspect_change(
     let mut nodes = known.to_vec();
     let mut warnings = Vec::new();
     // The other nodes stay, so that their files are not reported as unused.
-    let selected = node.map(|name| profile_of(name, known, &sides, &mut warnings)).transpose()?;
+    let selected =
+        node.map(|name| profile_of(name, known, &[before, after], &mut warnings)).transpose()?;
     let node = selected.as_ref().map(|profile| profile.name.as_str());
     nodes.extend(selected.clone());
     let read = |files| Site::read_configuration(&ForNodes { files, nodes: &nodes, are_all: false });
-    let [before, after] = sides;
     let mut diff = effective_diff(&read(before)?, &read(after)?, changed, node);
     diff.notes.extend(warnings.into_iter().map(|text| DiffNote { code: "node".to_owned(), text }));
     Ok(diff)
 }
 
+/// One side of [`inspect_nodes`].
+#[derive(Clone, Copy)]
+pub struct ComparedNode<'a> {
+    /// The node's name and search path.
+    pub profile: &'a NodeProfile,
+    /// The files to evaluate for it.
+    pub files: &'a dyn Files,
+}
+
 /// The effective diff between two nodes, each with its own files. `different` lists the paths that differ for them.
 pub fn inspect_nodes(
-    sides: [&dyn Files; 2],
-    [first, second]: &[NodeProfile; 2],
+    first: ComparedNode<'_>,
+    second: ComparedNode<'_>,
     different: &[String],
 ) -> io::Result<EffectiveDiff> {
     // The diff pairs nodes by name. What a node reads depends only on the rest of its profile.
-    let first = NodeProfile { name: second.name.clone(), ..first.clone() };
+    let name = &second.profile.name;
+    let renamed = NodeProfile { name: name.clone(), ..first.profile.clone() };
     let read =
         |files, node| Site::read_configuration(&ForNodes { files, nodes: &[node], are_all: true });
-    let [first_files, second_files] = sides;
-    let before = read(first_files, first)?;
-    let after = read(second_files, second.clone())?;
-    Ok(effective_diff(&before, &after, different, Some(&second.name)))
+    let before = read(first.files, renamed)?;
+    let after = read(second.files, second.profile.clone())?;
+    Ok(effective_diff(&before, &after, different, Some(name)))
 }
 
 /// The names of the `known` nodes that are not known to read one of the `changed` paths on either side.
@@ -183,13 +193,14 @@ pub fn inspect_nodes(
 /// Only includes can be followed. Unless an included file has changed too, any node may read another file, except in
 /// another node's directory.
 pub fn unaffected_nodes(
-    sides: [&dyn Files; 2],
+    before: &dyn Files,
+    after: &dyn Files,
     changed: &BTreeSet<String>,
     known: &[NodeProfile],
 ) -> io::Result<BTreeSet<String>> {
     let mut unaffected: BTreeSet<String> = known.iter().map(|node| node.name.clone()).collect();
     let mut not_included = changed.clone();
-    for files in sides {
+    for files in [before, after] {
         let site = Site::read_configuration(&ForNodes { files, nodes: known, are_all: false })?;
         let configuration = site.configuration();
         let mut readers = NodeSet::default();
@@ -440,7 +451,7 @@ mod tests {
             ("README.md default/ecelerity.conf", "mta1"),
         ] {
             let changed = paths.split(' ').map(str::to_owned).collect();
-            let unaffected = unaffected_nodes([&before, &after], &changed, &known).unwrap();
+            let unaffected = unaffected_nodes(&before, &after, &changed, &known).unwrap();
             assert_eq!(Vec::from_iter(unaffected).join(" "), expected, "{paths}");
         }
     }

@@ -43,7 +43,7 @@ pub use drift::{
 pub use foreign::KeyFileSummary;
 pub use format::{Format, MAX_CONFIGURATION};
 pub use inspect::{
-    InspectionError, SiteQuery, UnknownNode, effective_diff, inspect, inspect_change,
+    ComparedNode, InspectionError, SiteQuery, UnknownNode, effective_diff, inspect, inspect_change,
     inspect_nodes, origins_to_blame, profile_of, unaffected_nodes,
 };
 pub use private_key::{MAX_KEY_SEARCH, new_private_key};

@@ -278,7 +278,7 @@ fn compare(
             };
             let before = list(|it| it.base)?;
             let after = before.with_versions(list(|it| it.source)?, &changed);
-            let diff = inspect_change([&before, &after], &changed, &[], None);
+            let diff = inspect_change(&before, &after, &changed, &[], None);
             Ok(diff.map_err(io::Error::other)?)
         })
     })

@@ -138,7 +138,7 @@ pub fn unaffected_by_release(
                 let global = RevisionTree::of(global, release.global)?;
                 SiteFiles::list(Some(own), Some(global), &store.checks.analyses)
             };
-            Ok(unaffected_nodes([&list(from)?, &list(to)?], changed, nodes)?)
+            Ok(unaffected_nodes(&list(from)?, &list(to)?, changed, nodes)?)
         })
     })
 }

@@ -14,8 +14,8 @@ use ecconfigd_momentum::include_path::WORKING_COPY;
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings, ValidationSettings};
 use ecconfigd_validation::{
-    Format, MAX_CONFIGURATION, MAX_KEY_SEARCH, Report, Site, inspect_change, inspect_nodes,
-    new_private_key, validate_all, validate_change,
+    ComparedNode, Format, MAX_CONFIGURATION, MAX_KEY_SEARCH, Report, Site, inspect_change,
+    inspect_nodes, new_private_key, validate_all, validate_change,
 };
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
@@ -120,7 +120,7 @@ impl<'r> Comparison<'r> {
             parsed_files,
             working_copy: None,
         });
-        inspect_change([&before, &after], &Vec::from_iter(changed.cloned()), known, node)
+        inspect_change(&before, &after, &Vec::from_iter(changed.cloned()), known, node)
             .map_err(|error| Error::refused(error.to_string(), []))
     }
 
@@ -145,9 +145,15 @@ impl<'r> Comparison<'r> {
             }
         }
         let different = Vec::from_iter(different);
-        sides[0]
-            .inspect(|first| {
-                sides[1].inspect(|second| inspect_nodes([first, second], nodes, &different))
+        let [first_side, second_side] = sides;
+        let [first_node, second_node] = nodes;
+        first_side
+            .inspect(|first_files| {
+                second_side.inspect(|second_files| {
+                    let first = ComparedNode { profile: first_node, files: first_files };
+                    let second = ComparedNode { profile: second_node, files: second_files };
+                    inspect_nodes(first, second, &different)
+                })
             })
             .map_err(Error::file("the configuration".as_ref()))
     }
