@@ -29,7 +29,7 @@ fn crates() -> Vec<Crate> {
         layer += usize::from(!cells[0].is_empty());
         Some(Crate { name, layer, is_pure: rest.contains("pure") })
     });
-    listed.filter(|it| manifest(it.name).exists()).collect()
+    listed.filter(|member| manifest(member.name).exists()).collect()
 }
 
 fn manifest(name: &str) -> PathBuf {
@@ -60,7 +60,9 @@ fn walk(dir: &Path) -> Vec<PathBuf> {
 fn sources() -> Vec<(PathBuf, String)> {
     let is_test = |path: &Path| path.iter().any(|part| part == "tests" || part == "tests.rs");
     let files = walk(Path::new("src")).into_iter();
-    let files = files.filter(|it| it.extension().is_some_and(|it| it == "rs") && !is_test(it));
+    let files = files.filter(|path| {
+        path.extension().is_some_and(|extension| extension == "rs") && !is_test(path)
+    });
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).unwrap();
         (path, text.split("#[cfg(test)]\nmod tests {").next().unwrap().to_owned())
@@ -70,7 +72,7 @@ fn sources() -> Vec<(PathBuf, String)> {
 
 #[test]
 fn crate_map_lists_every_crate() {
-    let listed: BTreeSet<_> = crates().iter().map(|it| manifest(it.name)).collect();
+    let listed: BTreeSet<_> = crates().iter().map(|member| manifest(member.name)).collect();
     let present = entries(Path::new("src")).into_iter().map(|dir| dir.join("Cargo.toml"));
     assert_eq!(listed, present.filter(|file| file.exists()).collect());
     let workspace = include_str!("../Cargo.toml").split("[workspace.package]").next().unwrap();
@@ -107,7 +109,8 @@ fn repository_depends_on_no_decision_crate() {
 
 #[test]
 fn pure_crates_link_no_runtime_database_or_libgit2() {
-    let pure: Vec<_> = crates().into_iter().filter(|it| it.is_pure).map(|it| it.name).collect();
+    let pure: Vec<_> =
+        crates().into_iter().filter(|member| member.is_pure).map(|member| member.name).collect();
     assert_eq!(pure.len(), 5, "{pure:?}");
     for name in pure {
         let linked = linked_packages(name);
@@ -119,7 +122,7 @@ fn pure_crates_link_no_runtime_database_or_libgit2() {
 
 #[test]
 fn clippy_keeps_clocks_and_files_out_of_pure_crates() {
-    for Crate { name, .. } in crates().into_iter().filter(|it| it.is_pure) {
+    for Crate { name, .. } in crates().into_iter().filter(|member| member.is_pure) {
         let rules = fs::read_to_string(format!("src/{name}/clippy.toml")).unwrap();
         for banned in ["Instant::now", "SystemTime::now", "std::fs::File"] {
             assert!(rules.contains(banned), "src/{name}/clippy.toml allows {banned}");
@@ -172,7 +175,7 @@ fn every_crate_states_its_invariant() {
 /// `src/` is exempt: it has one directory per crate, which the table in src/lib.rs explains.
 #[test]
 fn no_folder_has_too_many_entries() {
-    for dir in walk(Path::new("src")).into_iter().filter(|it| it.is_dir()) {
+    for dir in walk(Path::new("src")).into_iter().filter(|path| path.is_dir()) {
         let count = entries(&dir).len();
         assert!(count <= MAX_FOLDER_ENTRIES, "{} has {count} entries", dir.display());
     }
@@ -189,9 +192,10 @@ fn no_type_is_huge_or_scattered() {
             if head.contains(" for ") {
                 continue;
             }
-            let name = head.strip_prefix('<').map_or(head, |it| it.split_once("> ").unwrap().1);
+            let name =
+                head.strip_prefix('<').map_or(head, |generic| generic.split_once("> ").unwrap().1);
             let name = name.trim().split(['<', ' ', '\n']).next().unwrap().to_owned();
-            let methods = body.split("\n}").next().unwrap().lines().filter(|it| is_method(it));
+            let methods = body.split("\n}").next().unwrap().lines().filter(|line| is_method(line));
             let files = types.entry((package.clone(), name)).or_default();
             *files.entry(path.clone()).or_default() += methods.count();
         }
@@ -217,7 +221,8 @@ fn no_decision_depends_on_the_text_of_a_message() {
     for (path, text) in sources() {
         let lines: Vec<&str> = text.lines().collect();
         for (index, line) in lines.iter().enumerate().filter(|(_, line)| compares_prose(line)) {
-            if !lines[index.saturating_sub(5)..index].iter().any(|it| it.contains(EXCEPTION)) {
+            if !lines[index.saturating_sub(5)..index].iter().any(|above| above.contains(EXCEPTION))
+            {
                 found.push(format!("{}:{}: {}", path.display(), index + 1, line.trim()));
             }
         }
@@ -232,12 +237,13 @@ fn compares_prose(line: &str) -> bool {
     const MESSAGES: [&str; 6] =
         ["message()", "message", "detail", "reason", "why", "error.to_string()"];
     let is_prose = |rest: &str| {
-        let literal = rest.strip_prefix('"').and_then(|it| it.split('"').next()).unwrap_or("");
+        let literal =
+            rest.strip_prefix('"').and_then(|quoted| quoted.split('"').next()).unwrap_or("");
         let is_word = |word: &&str| word.len() > 1 && word.chars().all(char::is_alphabetic);
         literal.split(' ').filter(is_word).count() > 1 && literal.contains(char::is_lowercase)
     };
     let searches_message =
-        |search: &&str| MESSAGES.iter().any(|it| line.contains(&format!("{it}{search}")));
+        |search: &&str| MESSAGES.iter().any(|message| line.contains(&format!("{message}{search}")));
     let mut comparisons = SEARCHES.iter().chain(&[" == ", " != "]);
     !line.trim_start().starts_with("//")
         && (SEARCHES.iter().any(searches_message)
@@ -256,7 +262,8 @@ fn comparisons_of_prose_are_recognized() {
 #[test]
 fn every_path_on_the_architecture_page_exists() {
     let quoted = include_str!("../docs/architecture.md").split('`').skip(1).step_by(2);
-    let paths: Vec<_> = quoted.filter(|it| it.ends_with(".rs") || it.ends_with('/')).collect();
+    let paths: Vec<_> =
+        quoted.filter(|text| text.ends_with(".rs") || text.ends_with('/')).collect();
     assert!(paths.len() > 40, "{paths:?}");
     for path in paths {
         assert!(Path::new("src").join(path).exists() || Path::new(path).exists(), "{path}");

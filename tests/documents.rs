@@ -37,7 +37,9 @@ fn journal_catalog_explains_every_event() {
 fn public_type_names_are_unique() {
     let mut seen = BTreeSet::new();
     for file in sources(Path::new("src")) {
-        for line in fs::read_to_string(&file).unwrap().lines().filter(|it| it.starts_with("pub")) {
+        for line in
+            fs::read_to_string(&file).unwrap().lines().filter(|line| line.starts_with("pub"))
+        {
             let words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
             let kinds = ["struct", "enum", "trait", "type"];
             let name = words.skip_while(|word| !kinds.contains(word)).nth(1);
@@ -64,7 +66,7 @@ fn logging_page_lists_exactly_the_logged_fields() {
     // eccfg logs to the terminal, not to the journal.
     let eccfg_crates = ["src/eccfg", "src/agent", "src/client", "src/worktree"];
     let server = sources(Path::new("src")).into_iter();
-    for file in server.filter(|file| !eccfg_crates.iter().any(|it| file.starts_with(it))) {
+    for file in server.filter(|file| !eccfg_crates.iter().any(|dir| file.starts_with(dir))) {
         let source = fs::read_to_string(file).unwrap();
         for call in source.split("tracing::").skip(1).filter(|call| is_log_call(call)) {
             logged.extend(fields(call));

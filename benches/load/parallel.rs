@@ -45,7 +45,8 @@ pub async fn to_etcd(
 ) -> Result<Value, Failure> {
     let mut clients = Vec::new();
     for client in 0..count {
-        let (peer, connection) = (peer.clone(), peer.connect_http2().await?);
+        let peer = peer.clone();
+        let connection = peer.connect_http2().await?;
         clients.push(async move {
             for number in 0..each {
                 let key = format!("/config/{client}");

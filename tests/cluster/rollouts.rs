@@ -68,7 +68,8 @@ impl Node {
         let next = assignment(machines, member, &self.name, Some(report));
         // A member that is behind must not take the node back.
         if next.generation >= generation {
-            let revision = Some(next.release.own.revision).filter(|it| self.rejects != Some(*it));
+            let revision =
+                Some(next.release.own.revision).filter(|revision| self.rejects != Some(*revision));
             (self.revision, self.assignment) = (revision.unwrap_or(self.revision), next);
         }
     }

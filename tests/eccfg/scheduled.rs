@@ -286,7 +286,8 @@ fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
     node.write("draft.txt", "new\n");
     node.fails(11, &commit("--propose"));
     let draft = server.curl("/subclusters/default/proposals").send().json();
-    let draft = draft.as_array().unwrap().iter().find(|it| it["schedule"].is_null()).unwrap();
+    let draft =
+        draft.as_array().unwrap().iter().find(|proposal| proposal["schedule"].is_null()).unwrap();
     let refspec = format!("{}:refs/heads/proposals/stolen", draft["commit"].as_str().unwrap());
     let option = format!("at={}", format_utc("%FT%TZ", unix_now() + 3600));
     let stolen = server.git().clone_of("default").git(&["push", "-o", &option, "origin", &refspec]);

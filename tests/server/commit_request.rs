@@ -50,11 +50,14 @@ fn race((server, subcluster): Target<'_>, request: &Value) -> Value {
     let curls = [(); 3].map(|()| server.curl(&format!("/subclusters/{subcluster}/commits")));
     let responses = thread::scope(|scope| {
         let threads = curls.map(|curl| scope.spawn(|| curl.json("POST", request)));
-        threads.map(|it| serde_json::from_slice::<Value>(&it.join().unwrap().body).unwrap())
+        threads.map(|thread| serde_json::from_slice::<Value>(&thread.join().unwrap().body).unwrap())
     });
     let first = &responses[0];
-    assert!(responses.iter().all(|it| it["commit"] == first["commit"]), "{responses:?}");
-    assert!(responses.iter().any(|it| it["changed"] == true), "{responses:?}");
+    assert!(
+        responses.iter().all(|response| response["commit"] == first["commit"]),
+        "{responses:?}"
+    );
+    assert!(responses.iter().any(|response| response["changed"] == true), "{responses:?}");
     first.clone()
 }
 
@@ -174,6 +177,7 @@ fn request_follows_the_rules_of_a_push_and_a_dry_run_predicts_them() {
     let name = race(target, &protected)["proposal"].clone();
     assert_eq!(accepted(target, &protected, "proposed", false)["proposal"], name);
     let proposals = server.curl("/subclusters/default/proposals").send().json();
-    let changes = proposals.as_array().unwrap().iter().filter(|it| it["schedule"].is_null());
+    let changes =
+        proposals.as_array().unwrap().iter().filter(|proposal| proposal["schedule"].is_null());
     assert_eq!((changes.count(), server.revision("default")), (2, 3));
 }

@@ -366,7 +366,8 @@ impl Damage {
     /// Damages the repository, and returns a function that repairs it.
     fn apply(self) -> impl FnOnce() {
         let (Self::Remove(path) | Self::Write(path, _)) = &self;
-        let (path, content) = (path.clone(), fs::read(path).unwrap());
+        let path = path.clone();
+        let content = fs::read(&path).unwrap();
         fs::remove_file(&path).unwrap();
         if let Self::Write(_, content) = self {
             fs::write(&path, content + "\n").unwrap();

@@ -85,7 +85,8 @@ fn log_shows_the_author_and_reflog_shows_the_pusher() {
 fn every_branch_has_a_reflog_and_head_follows_boot() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let (old, _) = (clone.rev("boot"), clone.push_file("default/a.conf", "a\n"));
+    let old = clone.rev("boot");
+    clone.push_file("default/a.conf", "a\n");
     let new = clone.rev("boot");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic/one"]));
     let log = |name: &str| fs::read_to_string(server.repository("default").join("logs").join(name));

@@ -46,7 +46,7 @@ fn report_of(server: &Server, node: &str, runs: &str, failed: Option<&Value>) ->
     let generation = &assigned["generation"];
     let agent = json!({
         "handled": { "epoch": assigned["epoch"], "generation": generation, "release": id(&assigned["release"]) },
-        "failed": failed.map(|it| json!({ "release": id(it), "attempt": 0, "generation": generation })),
+        "failed": failed.map(|release| json!({ "release": id(release), "attempt": 0, "generation": generation })),
         "current": current, "loaded": current, "health": "healthy", "has_mail_server": true, "updates": "watch",
     });
     Report::of(node).with("agent", agent)
@@ -182,7 +182,7 @@ fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
     report(&server, "mta1", Some(&candidate));
     eventually("the rollout stops", || status(&server)["state"] == "stopped");
     let nodes = server.curl("/nodes").send().json();
-    let states: Vec<&Value> = nodes.as_array().unwrap().iter().map(|it| &it["state"]).collect();
+    let states: Vec<&Value> = nodes.as_array().unwrap().iter().map(|node| &node["state"]).collect();
     assert_eq!(states, ["failed", "pending"]);
     assert_eq!(nodes[0]["global"]["rejected"], candidate["global"]["revision"]);
     assert_eq!(nodes[0]["rejected"], Value::Null);

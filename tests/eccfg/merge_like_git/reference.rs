@@ -67,7 +67,9 @@ impl Reference {
         let mut merged = self.merge_in_style("diff3", local, upstream);
         let path = |line: &str| line.split_once('\t').unwrap().1.to_owned();
         // Links get no markers.
-        let (with_ancestor, open): (Vec<&String>, Vec<&String>) = (merged.unmerged.iter())
+        let (with_ancestor, open): (Vec<&String>, Vec<&String>) = merged
+            .unmerged
+            .iter()
             .partition(|line| line.contains(" 1\t") && !line.starts_with("120000"));
         let with_ancestor: Vec<String> = with_ancestor.into_iter().map(|line| path(line)).collect();
         let mut added: Vec<String> = open.into_iter().map(|line| path(line)).collect();

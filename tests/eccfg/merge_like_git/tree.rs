@@ -82,13 +82,12 @@ fn add(files: &mut Tree, directory: &Path, prefix: &str) {
             add(files, &entry.path(), &format!("{path}/"));
         } else if !metadata.is_dir() && path != ".git" {
             let executes = metadata.permissions().mode() & 0o100 != 0;
-            let (mode, content) = match metadata.is_symlink() {
-                true => {
-                    let target = fs::read_link(entry.path()).unwrap();
-                    (LINK, target.as_os_str().as_bytes().to_owned())
-                }
-                false if executes => (EXECUTABLE, fs::read(entry.path()).unwrap()),
-                false => (PLAIN, fs::read(entry.path()).unwrap()),
+            let (mode, content) = if metadata.is_symlink() {
+                let target = fs::read_link(entry.path()).unwrap();
+                (LINK, target.as_os_str().as_bytes().to_owned())
+            } else {
+                let mode = if executes { EXECUTABLE } else { PLAIN };
+                (mode, fs::read(entry.path()).unwrap())
             };
             files.insert(path, File { mode, content });
         }
