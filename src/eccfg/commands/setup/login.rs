@@ -36,13 +36,8 @@ pub fn log_in(
     let inherited = || variable(FINGERPRINT_VARIABLE).filter(|_| ca_file.is_none());
     let fingerprint = fingerprint.clone().or_else(inherited);
     directory.create_for(server)?;
-    trust_server(
-        session,
-        server,
-        &VerificationOptions { fingerprint, ca_file: None },
-        files,
-        &mut result.changed,
-    )?;
+    let verification = VerificationOptions { fingerprint, ca_file: None };
+    trust_server(session, server, &verification, files, &mut result.changed)?;
     let connected = session.connect_to(slice::from_ref(server), LoginAs::Password);
     // The usual hints about a missing password lead to this command.
     let mut remote = connected.map_err(|error| match error {
