@@ -108,7 +108,7 @@ pub struct CommitResult {
     /// If the diff is shown, the earlier revisions that would go out too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub includes: Vec<IncludedRevision>,
-    /// With `includes`, the ID for `--include`.
+    /// With `includes`, the ID for `--include`, or null if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest_waiting: Option<Option<String>>,
     /// The revision that `eccfg cherry-pick` applies.
@@ -172,7 +172,7 @@ pub struct BootstrapResult {
 pub struct BootstrappedNode {
     /// The subcluster of the working copy.
     pub subcluster: String,
-    /// The node's name, if it has one.
+    /// The node's name, or null if it has none.
     pub node: Option<String>,
     /// Whether the node has a key.
     pub registered: bool,

@@ -34,7 +34,8 @@ fn json_reference_is_up_to_date() {
 
 /// The Markdown, and the schema of each command and each type by name.
 fn generate() -> (String, Map<String, Value>) {
-    let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
+    let settings = SchemaSettings::draft2020_12().for_serialize();
+    let mut generator = settings.with_transform(RecursiveTransform(forbid_null)).into_generator();
     let mut schemas = Map::new();
     let mut page = "\n## Documents by command\n".to_owned();
     for (heading, entries) in [("Changes", commands::CHANGES), ("Reports", commands::REPORTS)] {
@@ -56,6 +57,28 @@ fn generate() -> (String, Map<String, Value>) {
         schemas.insert(name, schema);
     }
     (page, schemas)
+}
+
+/// schemars allows null for every `Option`, even one that is omitted instead. The few fields that can be both absent
+/// and null say so in their comments.
+fn forbid_null(schema: &mut Schema) {
+    let required = schema.as_value()["required"].clone();
+    let Some(Value::Object(fields)) = schema.get_mut("properties") else { return };
+    for (name, field) in fields {
+        let comment = field["description"].as_str().unwrap_or_default().to_owned();
+        let is_required = items(&required).iter().any(|required| required == name);
+        if is_required || comment.to_lowercase().contains("null") {
+            continue;
+        }
+        field["description"] =
+            comment.replace("; `None`", "; absent").replace("`None`", "Absent").into();
+        if let Some(Value::Array(types)) = field.get_mut("type") {
+            types.retain(|kind| kind != "null");
+        }
+        if let Some(Value::Array(alternatives)) = field.get_mut("anyOf") {
+            alternatives.retain(|alternative| alternative["type"] != "null");
+        }
+    }
 }
 
 /// The fields of a struct, or the values of an enum.
@@ -109,13 +132,19 @@ fn type_name(schema: &Value) -> String {
     names.join(" or ")
 }
 
-/// The doc comment on one line, without the sentences about Rust traits.
+/// The doc comment on one line, without the sentences about Rust code.
 fn description(schema: &Value) -> String {
     let comment = schema["description"].as_str().unwrap_or_default();
-    let line = Vec::from_iter(comment.split_whitespace()).join(" ");
-    let sentences = line.split_inclusive(". ").filter(|sentence| !sentence.contains("Display"));
+    let line = Vec::from_iter(comment.split_whitespace()).join(" ").replace("Self::", "");
+    let sentences = line
+        .split_inclusive(". ")
+        .filter(|sentence| !sentence.contains("Display") && !sentence.contains("::"));
     let text = String::from_iter(sentences);
-    text.trim_end().replace("[`", "`").replace("`]", "`").replace("Self::", "").replace('|', "\\|")
+    text.trim_end()
+        .replace("[`", "`")
+        .replace("`]", "`")
+        .replace("`None`", "`null`")
+        .replace('|', "\\|")
 }
 
 /// The values of a keyword that may be absent, a single value or an array.
