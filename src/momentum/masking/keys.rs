@@ -13,6 +13,8 @@ const MIN_LINE: usize = 24;
 const FULL_LINES: [usize; 3] = [64, 70, 76];
 /// Maximum distance between `BEGIN` and [`LABEL`], in bytes.
 const MAX_KIND: usize = 32;
+/// The checksum of PGP is `=` and four Base64 characters.
+const CHECKSUM_LENGTH: usize = 5;
 const HEADERS: [&[u8]; 5] = [b"Proc-Type:", b"DEK-Info:", b"Version:", b"Comment:", b"Charset:"];
 
 /// The byte ranges of the encoded lines of all private keys, in ascending order.
@@ -28,11 +30,15 @@ pub fn private_key_ranges(content: &[u8]) -> Vec<Range<usize>> {
         add_body(&content[..end.max(start)], start, context, &mut ranges);
     }
     for prefix in positions(content, AGE) {
-        let start = prefix + AGE.len();
-        let start = start + if content[start..].starts_with(b"PQ-") { 3 } else { 0 };
+        let mut start = prefix + AGE.len();
+        if content[start..].starts_with(b"PQ-") {
+            start += "PQ-".len();
+        }
         let length =
-            leading(&content[start..], |it| it.is_ascii_uppercase() || it.is_ascii_digit());
-        ranges.extend((length >= MIN_LINE).then_some(start..start + length));
+            leading(&content[start..], |byte| byte.is_ascii_uppercase() || byte.is_ascii_digit());
+        if length >= MIN_LINE {
+            ranges.push(start..start + length);
+        }
     }
     ranges.sort_unstable_by_key(|range| range.start);
     ranges
@@ -81,9 +87,13 @@ fn add_body(text: &[u8], mut at: usize, mut context: TextContext, ranges: &mut V
         context.advance(text, at);
         // A marker in a comment must not hide the value of an option.
         is_adjacent &= !is_comment || context.construct == Construct::LineComment;
-        is_adjacent = is_full_line(&rest[..length])
-            || is_adjacent && length > 0 && (length >= MIN_LINE || is_last(&rest[length..]));
-        ranges.extend(is_adjacent.then_some(at..at + length));
+        let continues_key =
+            is_adjacent && length > 0 && (length >= MIN_LINE || is_last(&rest[length..]));
+        let is_key_line = continues_key || is_full_line(&rest[..length]);
+        if is_key_line {
+            ranges.push(at..at + length);
+        }
+        is_adjacent = is_key_line;
         at += length.max(1);
     }
 }
@@ -91,8 +101,9 @@ fn add_body(text: &[u8], mut at: usize, mut context: TextContext, ranges: &mut V
 /// Whether the key ends here, apart from the checksum of PGP, or the text was cut off.
 fn is_last(rest: &[u8]) -> bool {
     let mut rest = &rest[separator_length(rest)..];
-    if rest.starts_with(b"=") && base64_length(rest) == 5 {
-        rest = &rest[5 + separator_length(&rest[5..])..];
+    if rest.starts_with(b"=") && base64_length(rest) == CHECKSUM_LENGTH {
+        rest = &rest[CHECKSUM_LENGTH..];
+        rest = &rest[separator_length(rest)..];
     }
     rest.is_empty() || is_end(rest)
 }
@@ -128,10 +139,12 @@ pub(super) fn base64_length(text: &[u8]) -> usize {
             _ => break,
         };
     }
-    match text.len() - rest.len() {
-        length if length == start => 0,
-        length => length + rest.iter().take(2).take_while(|&&byte| byte == b'=').count(),
+    let length = text.len() - rest.len();
+    if length == start {
+        return 0;
     }
+    let padding = rest.iter().take(2).take_while(|&&byte| byte == b'=').count();
+    length + padding
 }
 
 /// Whether a Base64 word looks like a whole line of a key, which hexadecimal digests do not.

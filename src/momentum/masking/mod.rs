@@ -27,6 +27,8 @@ pub const MASK: &str = "********";
 pub const CHANGED: &str = "**changed**";
 /// The beginning of every API token, by which servers and secret scanners recognize one.
 pub const API_TOKEN_PREFIX: &str = "ecct_";
+/// With fewer digits, a word only begins like a token.
+const MIN_TOKEN_DIGITS: usize = 16;
 
 /// Whether the content has a PEM, OpenSSH, PGP or age private key. This is fast for content without one.
 pub fn contains_private_key(content: &[u8]) -> bool {
@@ -52,9 +54,12 @@ pub fn masked_ranges(content: &[u8]) -> Vec<Range<usize>> {
 /// Finds the digits of API tokens. Part of a token counts too, but a short word that only begins like one does not.
 fn api_token_ranges(content: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let prefix = API_TOKEN_PREFIX.as_bytes();
-    let found = content.windows(prefix.len()).enumerate().filter(move |(_, it)| *it == prefix);
+    let found =
+        content.windows(prefix.len()).enumerate().filter(move |(_, window)| *window == prefix);
     let digits = |start| start..start + leading(&content[start..], |byte| byte.is_ascii_hexdigit());
-    found.map(move |(at, _)| digits(at + prefix.len())).filter(|range| range.len() >= 16)
+    found
+        .map(move |(at, _)| digits(at + prefix.len()))
+        .filter(|range| range.len() >= MIN_TOKEN_DIGITS)
 }
 
 /// Replaces each private key and password with [`MASK`]. Pass whole files: a part of a key is not recognized.
@@ -73,7 +78,8 @@ pub fn mask_bytes(content: &[u8]) -> Cow<'_, [u8]> {
 /// Masks both versions of a file, and marks the new values so that a change of a password is visible. Compute the diff
 /// from the original versions and show these lines instead: values that trade places look the same here.
 pub fn mask_change<'a>(old: &'a [u8], new: &'a [u8]) -> [Cow<'a, [u8]>; 2] {
-    let [before, after] = [old, new].map(masked_ranges);
+    let before = masked_ranges(old);
+    let after = masked_ranges(new);
     let known: HashSet<&[u8]> = before.iter().map(|range| &old[range.clone()]).collect();
     let label =
         |value: &[u8]| if known.is_empty() || known.contains(value) { MASK } else { CHANGED };
@@ -87,8 +93,10 @@ pub fn mask_patch(patch: &str) -> String {
         let lines = patch.split_inclusive('\n');
         lines.map(|line| line.split_at(usize::from(line.starts_with(['+', '-', ' ']))))
     };
+    // The signs are removed for masking, because they would interrupt keys and values that span lines.
     let text: String = lines().map(|(_, line)| line).collect();
     let text = mask(&text);
+
     let mut masked = String::new();
     let mut follows_key = false;
     let mut rest = text.split_inclusive('\n');
@@ -96,7 +104,10 @@ pub fn mask_patch(patch: &str) -> String {
         let line = rest.next().unwrap_or_default();
         masked.push_str(sign);
         // The header of a hunk quotes an earlier line of the file.
-        if let Some(end) = line.find(" @@ ").filter(|_| sign.is_empty() && line.starts_with("@@")) {
+        if sign.is_empty()
+            && line.starts_with("@@")
+            && let Some(end) = line.find(" @@ ")
+        {
             masked.extend([&line[..end], " @@", if line.ends_with('\n') { "\n" } else { "" }]);
             continue;
         }
@@ -104,7 +115,11 @@ pub fn mask_patch(patch: &str) -> String {
         let word = word.strip_suffix("\\n").unwrap_or(word);
         let is_base64 = !word.is_empty() && keys::base64_length(word.as_bytes()) == word.len();
         follows_key = is_base64 && (follows_key || keys::is_full_line(word.as_bytes()));
-        masked.push_str(&if follows_key { line.replacen(word, MASK, 1) } else { line.to_owned() });
+        if follows_key {
+            masked.push_str(&line.replacen(word, MASK, 1));
+        } else {
+            masked.push_str(line);
+        }
     }
     masked
 }
@@ -113,7 +128,12 @@ pub fn mask_patch(patch: &str) -> String {
 pub fn mask_in_place(text: &str) -> String {
     let mut masked = String::with_capacity(text.len());
     let mut done = 0;
-    let same_size = |c: char| ['*', '\u{b7}', '\u{2022}', '\u{1f784}'][c.len_utf8() - 1];
+    let same_size = |hidden: char| match hidden.len_utf8() {
+        1 => '*',
+        2 => '\u{b7}',
+        3 => '\u{2022}',
+        _ => '\u{1f784}',
+    };
     for range in masked_ranges(text.as_bytes()) {
         masked.push_str(&text[done..range.start]);
         done = range.end;

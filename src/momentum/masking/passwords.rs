@@ -49,6 +49,7 @@ pub(super) fn ranges(text: &[u8]) -> Vec<Range<usize>> {
             at += 1;
             continue;
         }
+
         let name = &text[start..at];
         is_in_webhook |= name.eq_ignore_ascii_case(b"webhook");
         let is_url = is_in_webhook && name.eq_ignore_ascii_case(b"url");
@@ -56,40 +57,47 @@ pub(super) fn ranges(text: &[u8]) -> Vec<Range<usize>> {
         if start < scanned || !(has_scheme || is_url || is_password_name(name)) {
             continue;
         }
+
         context.advance(text, at);
         let found = if has_scheme {
-            url_password(text, at + 3, context)
+            url_password(text, at + "://".len(), context)
         } else {
             assigned_value(text, start..at, context)
         };
         let Some(mut first) = found else { continue };
         if is_url && !has_scheme {
             // The path of a webhook's URL is often its only credential.
-            let slashes = first.range.clone().filter(|&at| text[at] == b'/');
-            first.range.start = slashes.map(|at| at + 1).nth(2).unwrap_or(first.range.end);
+            first.range = url_path(text, first.range);
         }
         let is_list = !has_scheme && !is_url && text[at..first.range.start].contains(&b'(');
-        let mut context = context;
-        let next =
-            |item: &Candidate| is_list.then(|| next_item(text, item.range.end, &mut context))?;
-        for Candidate { range, is_single_value } in std::iter::successors(Some(first), next) {
-            scanned = range.end;
-            let value = &text[range.clone()];
-            let is_keyword =
-                KEYWORDS.iter().any(|word| value.eq_ignore_ascii_case(word.as_bytes()));
-            if is_single_value && !value.is_empty() && !is_keyword && !runs_command(value) {
-                ranges.push(range);
+
+        // Looking ahead through a list must not move the context of this loop, which continues after the name.
+        let mut list_context = context;
+        let mut next = Some(first);
+        while let Some(candidate) = next {
+            scanned = candidate.range.end;
+            next = if is_list { next_item(text, scanned, &mut list_context) } else { None };
+            if candidate.should_mask(text) {
+                ranges.push(candidate.range);
             }
         }
     }
     ranges
 }
 
+/// The part of `scheme://host/path` after the third slash.
+fn url_path(text: &[u8], url: Range<usize>) -> Range<usize> {
+    let third_slash = url.clone().filter(|&at| text[at] == b'/').nth(2);
+    third_slash.map_or(url.end, |slash| slash + 1)..url.end
+}
+
 /// The list item after the one whose closing quotation mark is at `end`.
 fn next_item(text: &[u8], end: usize, context: &mut TextContext) -> Option<Candidate> {
     let rest = text[end..].strip_prefix(b"\"")?;
     let opening = end + 1 + leading(rest, |byte| b" \t\r\n,".contains(&byte));
-    text.get(opening).filter(|byte| **byte == b'"')?;
+    if text.get(opening) != Some(&b'"') {
+        return None;
+    }
     context.advance(text, opening);
     quoted_value(text, opening, *context)
 }
@@ -101,20 +109,32 @@ struct Candidate {
     is_single_value: bool,
 }
 
+impl Candidate {
+    /// Anything that could be code stays visible, or a mask could hide it from a reviewer.
+    fn should_mask(&self, text: &[u8]) -> bool {
+        let value = &text[self.range.clone()];
+        let is_keyword = KEYWORDS.iter().any(|word| value.eq_ignore_ascii_case(word.as_bytes()));
+        self.is_single_value && !value.is_empty() && !is_keyword && !runs_command(value)
+    }
+}
+
 fn is_name_byte(byte: u8) -> bool {
     matches!(byte, b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_' | b'-')
 }
 
 fn is_password_name(name: &[u8]) -> bool {
-    // Rejects most words cheaply.
-    if !matches!(name[name.len() - 1] | 0x20, b'd' | b'e' | b'w' | b't' | b'y' | b'n' | b'h' | b's')
-    {
+    // Rejects most words cheaply. These are the last letters of all `ENDINGS`.
+    let last = name[name.len() - 1].to_ascii_lowercase();
+    if !matches!(last, b'd' | b'e' | b'w' | b't' | b'y' | b'n' | b'h' | b's') {
         return false;
     }
     let letters = || name.iter().rev().filter(|byte| !matches!(byte, b'_' | b'-'));
     let has_ending = |ending: &&str| {
         let mut letters = letters();
-        ending.bytes().rev().all(|byte| letters.next().is_some_and(|it| it | 0x20 == byte))
+        ending
+            .bytes()
+            .rev()
+            .all(|byte| letters.next().is_some_and(|letter| letter.eq_ignore_ascii_case(&byte)))
     };
     let last_word = name.rsplit(|byte| matches!(byte, b'_' | b'-')).next().unwrap_or_default();
     last_word.eq_ignore_ascii_case(b"pass") || ENDINGS.iter().any(has_ending)
@@ -128,6 +148,7 @@ fn assigned_value(text: &[u8], name: Range<usize>, mut context: TextContext) -> 
         let end = start + leading(&text[start..], |byte| !b"<\r\n".contains(&byte));
         return Some(Candidate { range: start..end, is_single_value: is_inert(&text[start..end]) });
     }
+
     let after_name = skip(name.end, b"\"']");
     let operator = skip(after_name, b" \t");
     let is_spaced = operator > after_name;
@@ -142,6 +163,7 @@ fn assigned_value(text: &[u8], name: Range<usize>, mut context: TextContext) -> 
     if is_spaced || !context.is_in_string() {
         start = skip(start, b" \t");
     }
+
     let quote = match context.construct {
         Construct::Statement => skip(start, b" \t\r\n("),
         _ => start,
@@ -151,16 +173,20 @@ fn assigned_value(text: &[u8], name: Range<usize>, mut context: TextContext) -> 
         return quoted_value(text, quote, context);
     }
     if text[start..].starts_with(b"[[") {
+        // A long string of Lua.
         let end = start + 2 + leading(&text[start + 2..], |byte| !b"]\r\n".contains(&byte));
         let range = start + 2..end;
         return Some(Candidate { is_single_value: is_inert(&text[range.clone()]), range });
     }
-    match context.is_in_string() {
-        // These are prose and SQL.
-        _ if is_colon => None,
-        true if is_spaced => None,
-        true => Some(parameter_value(text, start, context.open_in_line)),
-        false => Some(bare_value(text, name.start, start, is_spaced)),
+
+    // These are prose and SQL.
+    if is_colon || (context.is_in_string() && is_spaced) {
+        return None;
+    }
+    if context.is_in_string() {
+        Some(parameter_value(text, start, context.open_in_line))
+    } else {
+        Some(bare_value(text, name.start, start, is_spaced))
     }
 }
 
@@ -180,10 +206,11 @@ fn quoted_value(text: &[u8], opening: usize, context: TextContext) -> Option<Can
     let end = start + leading(&text[start..], |byte| ![quote, b'\r', b'\n'].contains(&byte));
     let value = &text[start..end];
     let ends_string = open.iter().flatten().any(|open| *open == quote || value.contains(open));
-    let ends_comment = context.construct == Construct::BlockComment && contains(value, b"*/")
+    let ends_comment = (context.construct == Construct::BlockComment && contains(value, b"*/"))
         || [&b"]]"[..], b"=]", b"-->"].iter().any(|end| contains(value, end));
     // Otherwise the second quotation mark looks like the start of a string, and the text like the name of an option.
-    let is_single_value = is_inert(value) && is_closed(text, end) || !ends_string && !ends_comment;
+    let is_single_value =
+        (is_inert(value) && is_closed(text, end)) || (!ends_string && !ends_comment);
     let end = end_after_escapes(text, end, quote).unwrap_or(end);
     Some(Candidate { range: start..end, is_single_value })
 }
@@ -197,7 +224,8 @@ fn is_closed(text: &[u8], end: usize) -> bool {
 /// escapes, so the rest of the string must be harmless there.
 fn end_after_escapes(text: &[u8], mut end: usize, quote: u8) -> Option<usize> {
     while text.get(end) == Some(&quote) {
-        if text[..end].iter().rev().take_while(|&&byte| byte == b'\\').count() % 2 == 0 {
+        let backslashes = text[..end].iter().rev().take_while(|&&byte| byte == b'\\').count();
+        if backslashes % 2 == 0 {
             return is_closed(text, end).then_some(end);
         }
         let rest = &text[end + 1..];
@@ -236,7 +264,7 @@ fn parameter_value(text: &[u8], start: usize, quote: Option<u8>) -> Candidate {
 fn bare_value(text: &[u8], name: usize, start: usize, is_spaced: bool) -> Candidate {
     // Without spaces, this may be a line of a shell script.
     let operators: &[u8] = if is_spaced { b"#," } else { b"#,&|<>" };
-    let is_part = |byte| byte == b'=' || is_inert_byte(byte) && !operators.contains(&byte);
+    let is_part = |byte| byte == b'=' || (is_inert_byte(byte) && !operators.contains(&byte));
     let mut end = start;
     while text.get(end).is_some_and(|&byte| is_part(byte))
         && !matches!(text[end..], [b'/', b'*', ..] | [b'*', b'/', ..])
