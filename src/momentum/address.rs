@@ -60,7 +60,7 @@ fn split(text: &str) -> Option<(&str, Option<u16>)> {
 }
 
 fn port(digits: &str) -> Option<u16> {
-    let all_digits = digits.bytes().all(|b| b.is_ascii_digit());
+    let all_digits = digits.bytes().all(|byte| byte.is_ascii_digit());
     digits.parse().ok().filter(|port| all_digits && *port != 0)
 }
 
@@ -71,10 +71,10 @@ fn is_ipv6(text: &str) -> bool {
 /// Underscores are not valid in host names, but some nodes use them anyway. Dotted numbers are always treated as an
 /// IP address, so that a typo such as `192.0.2.300` is rejected.
 fn is_host(text: &str) -> bool {
-    if text.contains('.') && text.bytes().all(|b| b.is_ascii_digit() || b == b'.') {
+    if text.contains('.') && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
         return text.parse::<Ipv4Addr>().is_ok();
     }
-    let allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_');
+    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');
     !text.is_empty() && !text.starts_with(['-', '.']) && text.bytes().all(allowed)
 }
 

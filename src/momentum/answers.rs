@@ -67,7 +67,7 @@ pub fn reports_syntax_error(answer: &str) -> bool {
 /// server, which the cluster manager need not have.
 pub fn confirms_check(answer: &str, product: Product) -> bool {
     let has_nothing_to_check = product == Product::Manager && answer.contains(CHECK_FOUND_NOTHING);
-    has_nothing_to_check || answer.contains(CHECK_PASSED) && !reports_syntax_error(answer)
+    has_nothing_to_check || (answer.contains(CHECK_PASSED) && !reports_syntax_error(answer))
 }
 
 /// The value in the answer to `config eval OPTION`, without quotation marks.

@@ -93,9 +93,6 @@ pub enum ClusterBootError {
 
 impl ClusterBoot {
     /// Parses the file. If a key is set more than once, the last line wins.
-    ///
-    /// # Errors
-    /// If a line is invalid or `cluster_name` is missing.
     pub fn parse(text: &str) -> Result<Self, ClusterBootError> {
         let mut boot = Self::of_cluster("");
         for (index, line) in text.lines().enumerate() {
@@ -108,7 +105,7 @@ impl ClusterBoot {
     }
 
     /// The defaults, as if the file set only `cluster_name`.
-    pub fn of_cluster(cluster_name: &str) -> Self {
+    fn of_cluster(cluster_name: &str) -> Self {
         ClusterBoot {
             autoupdate: AutoUpdate::Always,
             node_name: None,

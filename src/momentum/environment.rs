@@ -39,9 +39,6 @@ pub struct BadLine {
 
 impl Environment {
     /// Reads the file at `path`. A missing file counts as empty, and invalid UTF-8 is replaced.
-    ///
-    /// # Errors
-    /// If the file exists and cannot be read.
     pub fn read(path: &Path) -> io::Result<Self> {
         match fs::read(path) {
             Ok(bytes) => Ok(Self::parse(&String::from_utf8_lossy(&bytes))),
@@ -56,11 +53,10 @@ impl Environment {
     pub fn parse(text: &str) -> Self {
         let mut environment = Self::default();
         let mut depth = 0_usize;
-        for (index, line) in text.lines().enumerate() {
-            match assignments(line).or_else(|problem| rest_of_line(line).ok_or(problem)) {
+        for (line, code) in (1..).zip(text.lines()) {
+            match assignments(code).or_else(|problem| rest_of_line(code).ok_or(problem)) {
                 Ok(assigned) => {
                     for (name, value) in assigned.iter().cloned() {
-                        let line = index + 1;
                         let is_conditional = depth > 0;
                         let assignment = VariableAssignment { line, name, value, is_conditional };
                         environment.assignments.push(assignment);
@@ -68,15 +64,14 @@ impl Environment {
                     environment.variables.extend(assigned);
                 }
                 Err(problem) => {
-                    for command in commands(line) {
+                    for command in commands(code) {
                         match command.first().copied() {
                             Some("if" | "case" | "for" | "while" | "until") => depth += 1,
                             Some("fi" | "esac" | "done") => depth = depth.saturating_sub(1),
                             _ => {}
                         }
                     }
-                    let (line, text) = (index + 1, line.to_owned());
-                    environment.bad_lines.push(BadLine { line, problem, text });
+                    environment.bad_lines.push(BadLine { line, problem, text: code.to_owned() });
                 }
             }
         }
@@ -90,38 +85,41 @@ impl Environment {
         let has_prefix = self.variables.keys().any(|name| name.starts_with(prefix));
         // An unfinished line continues on the next one.
         let is_doubtful =
-            |text: &str| text.contains(prefix) || has_prefix && shlex::split(text).is_none();
+            |text: &str| text.contains(prefix) || (has_prefix && shlex::split(text).is_none());
         if let Some(bad) = self.bad_lines.iter().find(|bad| is_doubtful(&bad.text)) {
             return Some((bad.line, bad.problem.clone()));
         }
-        let misplaced = self.assignments.iter().find_map(|assignment| {
-            let VariableAssignment { line, name, value, is_conditional } = assignment;
-            let problem = match name.starts_with(prefix) {
-                true if *is_conditional => format!("{name} is set inside a condition or a loop"),
-                false if value.contains(prefix) => format!("the value of {name} contains {prefix}"),
-                _ => return None,
-            };
-            Some((*line, problem))
-        });
-        misplaced.or_else(|| {
-            self.indirect_assignments().find_map(|(line, command)| {
-                let (path, text) = included_file(&command)?;
-                let is_code = |line: &&str| !line.trim_start().starts_with('#');
-                let is_doubtful = text.lines().filter(is_code).any(|line| line.contains(prefix));
-                is_doubtful
-                    .then(|| (line, format!("variables in the included file {path} are not used")))
-            })
-        })
+
+        for VariableAssignment { line, name, value, is_conditional } in &self.assignments {
+            let is_relevant = name.starts_with(prefix);
+            if is_relevant && *is_conditional {
+                return Some((*line, format!("{name} is set inside a condition or a loop")));
+            }
+            if !is_relevant && value.contains(prefix) {
+                return Some((*line, format!("the value of {name} contains {prefix}")));
+            }
+        }
+
+        for (line, command) in self.indirect_assignments() {
+            let Some((path, text)) = included_file(&command) else { continue };
+            let mut code = text.lines().filter(|included| !included.trim_start().starts_with('#'));
+            if code.any(|included| included.contains(prefix)) {
+                return Some((line, format!("variables in the included file {path} are not used")));
+            }
+        }
+        None
     }
 
     /// The number of a line that may set any variable in a shell, such as `eval`. An included file counts only if it is
     /// unreadable or has such lines or further includes.
     pub fn opaque_line(&self) -> Option<usize> {
-        let is_plain =
-            |(_, text): (_, String)| Self::parse(&text).indirect_assignments().count() == 0;
-        self.indirect_assignments()
-            .find(|(_, command)| !included_file(command).is_some_and(is_plain))
-            .map(|(line, _)| line)
+        for (line, command) in self.indirect_assignments() {
+            let Some((_, text)) = included_file(&command) else { return Some(line) };
+            if Self::parse(&text).indirect_assignments().next().is_some() {
+                return Some(line);
+            }
+        }
+        None
     }
 
     /// The commands that can set variables whose names are not on the line, each with its line number.
@@ -222,7 +220,7 @@ fn literal(line: &str, name: &str, value: &str) -> Result<(String, String), Stri
 /// Whether this is a POSIX name: letters, digits and underscores, not starting with a digit.
 fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
-        && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 #[cfg(test)]

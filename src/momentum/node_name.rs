@@ -12,14 +12,13 @@ pub fn is_node_name(text: &str) -> bool {
 }
 
 /// Whether two lower-case names are equal, or one of them is the other without its domain.
-pub fn is_same_node(one: &str, other: &str) -> bool {
-    let is_short_for = |short: &str, full: &str| {
-        full.strip_prefix(short).is_some_and(|domain| domain.len() > 1 && domain.starts_with('.'))
-    };
-    let is_short = |name: &str| !name.is_empty() && !name.contains('.');
-    one == other
-        || is_short(one) && is_short_for(one, other)
-        || is_short(other) && is_short_for(other, one)
+pub fn is_same_node(left: &str, right: &str) -> bool {
+    left == right || is_short_for(left, right) || is_short_for(right, left)
+}
+
+fn is_short_for(short: &str, full: &str) -> bool {
+    let Some((host, domain)) = full.split_once('.') else { return false };
+    host == short && !host.is_empty() && !domain.is_empty()
 }
 
 #[cfg(test)]

@@ -54,7 +54,8 @@ pub fn is_subversion_repository(path: &Path) -> bool {
 
 /// The Subversion repositories in a directory, sorted. Empty if the directory cannot be read.
 pub fn subversion_repositories(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
+    let paths = entries.flatten().map(|entry| entry.path());
     let mut found: Vec<PathBuf> = paths.filter(|path| is_subversion_repository(path)).collect();
     found.sort();
     found

@@ -6,6 +6,9 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::span::{Position, Span};
 
+/// Maximum number of characters of a value that a suggested fix repeats.
+pub(super) const MAX_SUGGESTED: usize = 60;
+
 /// An error, warning or note about a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {

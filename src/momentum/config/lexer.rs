@@ -1,6 +1,6 @@
 //! Splits configuration files into tokens.
 
-use super::diagnostic::{Code, Diagnostic};
+use super::diagnostic::{Code, Diagnostic, MAX_SUGGESTED};
 use super::span::Span;
 use super::token::{Kind, TYPOGRAPHIC, Token};
 
@@ -19,12 +19,21 @@ pub(crate) enum LexerLayout {
     Trusted,
 }
 
-/// Tokenizes a file. The last token is [`Kind::End`]. With `has_escapes`, a quotation mark after a backslash does not
-/// end a string. A file with too many tokens is a single blank one, with the error [`Code::TooLarge`].
+/// What a backslash before a quotation mark means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Escapes {
+    /// The quotation mark does not end the string.
+    Recognized,
+    /// It is an ordinary character.
+    Literal,
+}
+
+/// Tokenizes a file. The last token is [`Kind::End`]. A file with too many tokens is a single blank one, with the
+/// error [`Code::TooLarge`].
 pub(crate) fn tokens(
     text: &str,
     layout: LexerLayout,
-    has_escapes: bool,
+    escapes: Escapes,
 ) -> (Vec<Token>, Vec<Diagnostic>) {
     let mut lexer = Lexer {
         text,
@@ -35,7 +44,7 @@ pub(crate) fn tokens(
         is_in_conflict: false,
         last_invisible_line: None,
         layout,
-        has_escapes,
+        escapes,
         tokens: Vec::with_capacity(MAX_TOKENS.min(text.len() / 4) + 1),
         diagnostics: Vec::new(),
     };
@@ -61,7 +70,7 @@ struct Lexer<'t> {
     /// The last line on which an invisible character was reported.
     last_invisible_line: Option<u32>,
     layout: LexerLayout,
-    has_escapes: bool,
+    escapes: Escapes,
     tokens: Vec<Token>,
     diagnostics: Vec<Diagnostic>,
 }
@@ -104,13 +113,12 @@ impl<'t> Lexer<'t> {
         self.at = span.end;
         let consumed = &self.text[span.start..span.end];
         let may_have_lines = matches!(kind, Kind::Blank | Kind::Quoted);
-        match may_have_lines.then(|| consumed.rfind('\n')).flatten() {
-            Some(last) => {
-                self.line += consumed.bytes().filter(|&byte| byte == b'\n').count() as u32;
-                self.indent = indent(&self.text[span.start + last + 1..]);
-                self.starts_line = kind == Kind::Blank;
-            }
-            None => self.starts_line &= kind == Kind::Blank,
+        if may_have_lines && let Some(last) = consumed.rfind('\n') {
+            self.line += consumed.bytes().filter(|&byte| byte == b'\n').count() as u32;
+            self.indent = indent(&self.text[span.start + last + 1..]);
+            self.starts_line = kind == Kind::Blank;
+        } else {
+            self.starts_line &= kind == Kind::Blank;
         }
     }
 
@@ -141,16 +149,19 @@ impl<'t> Lexer<'t> {
         let rest = self.rest();
         let mut length = word_length(rest);
         while let Some(quote) = self.quote_in_word(&rest[length..]) {
-            let end = length + 1 + word_length(&rest[length + 1..]);
-            length = end;
+            length += 1 + word_length(&rest[length + 1..]);
+            // Building a suggestion for each further quotation mark would take quadratic time.
             if self.diagnostics.len() == MAX_ERRORS {
                 continue;
             }
             let message = "unmatched quotation mark inside a word";
-            let text =
-                if quote == '"' { rest[..end].replace('"', "") } else { rest[..end].to_owned() };
+            let text = if quote == '"' {
+                rest[..length].replace('"', "")
+            } else {
+                rest[..length].to_owned()
+            };
             self.report(
-                end,
+                length,
                 Code::QuoteInWord,
                 message,
                 format!("quote the entire value: \"{text}\""),
@@ -168,7 +179,7 @@ impl<'t> Lexer<'t> {
         let inner = &self.rest()[1..];
         let is_escaped = |at: usize| {
             let backslashes = inner[..at].bytes().rev().take_while(|&byte| byte == b'\\');
-            self.has_escapes && backslashes.count() % 2 == 1
+            self.escapes == Escapes::Recognized && backslashes.count() % 2 == 1
         };
         match inner.match_indices(quote).map(|(at, _)| at).find(|&at| !is_escaped(at)) {
             Some(end) if !self.is_likely_unterminated(inner, end) => {
@@ -208,7 +219,7 @@ impl<'t> Lexer<'t> {
         let message = "unterminated string";
         let help = format!(
             "add the closing quotation mark: {quote}{}{quote}",
-            text.chars().take(60).collect::<String>()
+            text.chars().take(MAX_SUGGESTED).collect::<String>()
         );
         self.report(length, Code::UnclosedQuote, message, help);
         self.push(Kind::Quoted, length);
@@ -253,7 +264,8 @@ impl<'t> Lexer<'t> {
             let message =
                 "file starts with a byte order mark, which becomes part of the first name";
             self.report(shown, Code::ByteOrderMark, message, "save the file as UTF-8 without BOM");
-        } else if self.last_invisible_line.replace(self.line) != Some(self.line) {
+        } else if self.last_invisible_line != Some(self.line) {
+            self.last_invisible_line = Some(self.line);
             let code = rest.chars().next().map_or(0, u32::from);
             let message = format!("invisible character U+{code:04X} is not treated as whitespace");
             self.report(
@@ -275,7 +287,7 @@ impl<'t> Lexer<'t> {
         }
         let line = &self.rest()[..line_length(self.rest())];
         let label = line.trim_start_matches(first);
-        let has_label = label.starts_with(' ') && first != '=' || label.trim_ascii().is_empty();
+        let has_label = (label.starts_with(' ') && first != '=') || label.trim_ascii().is_empty();
         line.len() - label.len() == LENGTH && has_label
     }
 
@@ -335,7 +347,9 @@ fn pattern_length(text: &str) -> usize {
     while let Some((at, c)) = chars.next() {
         match c {
             '/' => return at + 1,
-            '\\' => drop(chars.next()),
+            '\\' => {
+                chars.next();
+            }
             '{' | '}' | '#' | '"' | '\'' => return 0,
             _ if c.is_ascii_whitespace() => return 0,
             _ => {}

@@ -7,7 +7,7 @@
 //! | `tree`, `token` | the parser's output; every byte of the file belongs to a token |
 //! | `diagnostic` | errors with locations and fixes; most are reported by `parser/errors` |
 //!
-//! Checking option names and following includes is the job of `validation`.
+//! `validation` checks the names of options, and `evaluate` follows includes.
 
 mod diagnostic;
 mod encoding;
@@ -22,7 +22,7 @@ mod tree;
 pub(super) use diagnostic::excerpt;
 pub use diagnostic::{Code, Diagnostic, ParseError, Severity};
 pub use encoding::decode;
-pub(super) use lexer::{LexerLayout, tokens};
+pub(super) use lexer::{Escapes, LexerLayout, tokens};
 pub use parser::{MAX_DEPTH, Syntax, parse, parse_strict};
 pub use span::{Position, Span};
 pub use token::{Kind, Token};

@@ -36,6 +36,11 @@ pub enum Kind {
 pub(super) const TYPOGRAPHIC: [char; 11] = ['“', '”', '„', '‟', '‘', '’', '‚', '‹', '›', '«', '»'];
 
 impl Token {
+    /// Whether this is a word, with or without quotation marks.
+    pub(super) fn is_text(self) -> bool {
+        matches!(self.kind, Kind::Quoted | Kind::Word)
+    }
+
     /// The text of the token, without its quotation marks.
     pub fn text(self, file: &str) -> &str {
         let text = self.span.text(file);

@@ -1,7 +1,7 @@
 //! Parses `mbus.conf`, the older configuration file of the messaging bus.
 
 use super::{Peer, Peers, PeersError, invalid, read_file};
-use crate::config::{Diagnostic, Kind, LexerLayout, Token, excerpt, tokens};
+use crate::config::{Diagnostic, Escapes, Kind, LexerLayout, Token, excerpt, tokens};
 
 /// Reads the members of every `Spread_Segment`. All other settings belong to the Spread daemon and
 /// are ignored.
@@ -17,8 +17,8 @@ pub fn from_mbus(bytes: &[u8]) -> Result<Vec<Peer>, PeersError> {
 /// # Errors
 /// The first error in the file.
 pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
-    let (tokens, decode_errors) = tokens(text, LexerLayout::Ignored, false);
-    if let Some(error) = decode_errors.into_iter().next() {
+    let (tokens, errors) = tokens(text, LexerLayout::Ignored, Escapes::Literal);
+    if let Some(error) = errors.into_iter().next() {
         return Err(error);
     }
     let mut tokens = tokens.into_iter().filter(|token| token.kind != Kind::Blank).peekable();
@@ -37,8 +37,9 @@ fn segment(
     tokens: &mut impl Iterator<Item = Token>,
     peers: &mut Peers,
 ) -> Result<(), Diagnostic> {
-    let head = [tokens.next(), tokens.next()].map(|token| token.map(|token| token.kind));
-    if head != [Some(Kind::Word), Some(Kind::Mark('{'))] {
+    let has_address = tokens.next().is_some_and(|token| token.kind == Kind::Word);
+    let has_brace = tokens.next().is_some_and(|token| token.kind == Kind::Mark('{'));
+    if !has_address || !has_brace {
         return Err(invalid(start.span, "expected `Spread_Segment ADDRESS:PORT {`"));
     }
     loop {

@@ -34,9 +34,6 @@ pub struct PeersError {
 }
 
 /// Parses the peers from `msgc_server.conf`, or from the older `mbus.conf` if the former does not exist.
-///
-/// # Errors
-/// The same as for [`from_msgc_server`] and [`from_mbus`].
 pub fn from_files(
     msgc_server: Option<&[u8]>,
     mbus: Option<&[u8]>,
@@ -55,7 +52,10 @@ fn read_file(
     read: impl Fn(&str) -> Result<Vec<Peer>, Diagnostic>,
 ) -> Result<Vec<Peer>, PeersError> {
     let (text, decode_errors) = decode(bytes);
-    let peers = decode_errors.into_iter().next().map_or_else(|| read(&text), Err);
+    let peers = match decode_errors.into_iter().next() {
+        Some(error) => Err(error),
+        None => read(&text),
+    };
     peers.map_err(|error| PeersError { file, error: ParseError::new(&error, &text) })
 }
 

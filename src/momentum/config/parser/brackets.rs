@@ -4,6 +4,9 @@ use super::{Parsed, Parser};
 use crate::config::diagnostic::{Code, Diagnostic};
 use crate::config::token::{Kind, Token};
 
+const BRACKETS_HELP: &str =
+    "use `( \"a\" \"b\" )` for a list, or `[ NAME = VALUE ... ]` for a dictionary";
+
 /// Reports an unclosed list or dictionary, and resumes parsing at the next statement.
 pub(super) fn unclosed_value(parser: &mut Parser<'_>, opener: Token, closer: char) -> Parsed<()> {
     parser.is_value_unclosed = true;
@@ -12,15 +15,11 @@ pub(super) fn unclosed_value(parser: &mut Parser<'_>, opener: Token, closer: cha
     let text = opener.text(parser.text);
     let message = format!("unclosed `{text}`");
     let error = Diagnostic::error(opener.span, Code::UnclosedBracket, message);
-    parser.report(match next.kind {
-        Kind::End => error.with_help(format!("add `{closer}` after the last item")),
-        _ if next.line == opener.line => {
-            error.with_help(format!("add `{closer}` after the last item"))
-        }
-        _ => error
-            .with_help(format!("add `{closer}` before line {}", next.line + 1))
-            .with_related(next.span, "the next statement starts here"),
-    })
+    if next.kind == Kind::End || next.line == opener.line {
+        return parser.report(error.with_help(format!("add `{closer}` after the last item")));
+    }
+    let error = error.with_help(format!("add `{closer}` before line {}", next.line + 1));
+    parser.report(error.with_related(next.span, "the next statement starts here"))
 }
 
 /// Guesses which token starts the next statement, and returns its index. Picks the first line that is indented no
@@ -43,7 +42,7 @@ fn next_statement(parser: &Parser<'_>, opener: Token) -> usize {
 }
 
 /// Whether any enclosing bracket other than the innermost one is `mark`.
-pub(super) fn is_within(parser: &Parser<'_>, mark: char) -> bool {
+fn is_within(parser: &Parser<'_>, mark: char) -> bool {
     parser.brackets.iter().rev().skip(1).any(|&enclosing| enclosing == mark)
 }
 
@@ -60,6 +59,7 @@ pub(super) fn missing_opening_bracket(
 }
 
 /// Whether a mismatched closing bracket must be meant for the current value, because nothing else matches it.
+/// If so, a `}` no longer counts as surplus.
 pub(super) fn is_mismatched_closer(parser: &mut Parser<'_>, mark: char) -> bool {
     let is_wrong = match mark {
         '}' => parser.open_braces < 0,
@@ -78,7 +78,8 @@ pub(super) fn wrong_closer(
     found: Token,
     closer: char,
 ) -> Parsed<()> {
-    let [opened, closed] = [opener, found].map(|token| token.text(parser.text));
+    let opened = opener.text(parser.text);
+    let closed = found.text(parser.text);
     let message = format!("mismatched brackets: `{opened}` is closed by `{closed}`");
     let error = Diagnostic::error(found.span, Code::WrongBracket, message);
     let error = error.with_related(opener.span, "opened here");
@@ -94,20 +95,14 @@ pub(super) fn dictionary_in_parentheses(parser: &mut Parser<'_>, opener: Token) 
 pub(super) fn list_in_brackets(parser: &mut Parser<'_>, opener: Token) -> Parsed<()> {
     let message = "a list needs parentheses, not square brackets";
     let error = Diagnostic::error(opener.span, Code::WrongBracket, message);
-    parser.report(
-        error.with_help(
-            "use `( \"a\" \"b\" )` for a list, or `[ NAME = VALUE ... ]` for a dictionary",
-        ),
-    )
+    parser.report(error.with_help(BRACKETS_HELP))
 }
 
 /// Reports a value in braces, and skips it.
 pub(super) fn list_in_braces(parser: &mut Parser<'_>, opener: Token) -> Parsed<()> {
     let message = "a value cannot be enclosed in braces";
     let error = Diagnostic::error(opener.span, Code::WrongBracket, message);
-    parser.report(error.with_help(
-        "use `( \"a\" \"b\" )` for a list, or `[ NAME = VALUE ... ]` for a dictionary",
-    ))?;
+    parser.report(error.with_help(BRACKETS_HELP))?;
     let mut depth = 1;
     while depth > 0 && parser.peek().kind != Kind::End {
         match parser.bump().kind {

@@ -1,10 +1,13 @@
 //! Common syntax errors, each with a specific message and a suggested fix.
 
 use super::{Parsed, Parser};
-use crate::config::diagnostic::{Code, Diagnostic, excerpt};
+use crate::config::diagnostic::{Code, Diagnostic, MAX_SUGGESTED, excerpt};
 use crate::config::span::Span;
 use crate::config::token::{Kind, Token};
 use crate::config::tree::{Value, Word};
+
+/// Maximum number of edits by which a name may differ from `include` to count as a misspelling of it.
+const MAX_TYPOS: usize = 2;
 
 /// Whether a word starts a comment in other languages. The mail server would read it as an option name.
 pub(super) fn is_foreign_comment(word: &str) -> bool {
@@ -84,9 +87,7 @@ pub(super) fn colon_for_equals(parser: &mut Parser<'_>, name: Token) -> Parsed<(
     let (before, after) = text.split_once(':').unwrap_or((text, ""));
     let next = parser.peek();
     let value = match after {
-        "" if matches!(next.kind, Kind::Word | Kind::Quoted) && !next.starts_line => {
-            next.span.text(parser.text)
-        }
+        "" if next.is_text() && !next.starts_line => next.span.text(parser.text),
         "" => "VALUE",
         _ => after,
     };
@@ -100,27 +101,29 @@ pub(super) fn missing_equals(parser: &mut Parser<'_>, name: Token, value: Token)
     let name_text = name_text.trim_matches('"');
     let written: String = match value.kind {
         Kind::Mark(_) => "( ... )".to_owned(),
-        _ => value.span.text(parser.text).chars().take(60).collect(),
+        _ => value.span.text(parser.text).chars().take(MAX_SUGGESTED).collect(),
     };
-    match text.strip_prefix(':') {
-        Some(rest)
-            if value.kind == Kind::Word && !rest.starts_with(|c: char| c.is_ascii_digit()) =>
-        {
-            let message = format!("expected `=` after {name_text}, found `:`");
-            let help = format!("use `{name_text} = VALUE`");
-            error(parser, value.span, Code::ColonForEquals, message, help)
-        }
-        // The colon in `Max_Retries:` has already been reported.
-        _ if name_text.ends_with(':') => Ok(()),
-        _ => {
-            let message = format!("missing `=` between {name_text} and its value");
-            let help = match strsim::damerau_levenshtein(&name_text.to_lowercase(), "include") {
-                ..=2 => format!("did you mean `include {written}`?"),
-                _ => format!("use `{name_text} = {written}`"),
-            };
-            error(parser, name.span.to(value.span), Code::MissingEquals, message, help)
-        }
+    // A colon before a digit belongs to an endpoint, such as `:25`.
+    if value.kind == Kind::Word
+        && let Some(rest) = text.strip_prefix(':')
+        && !rest.starts_with(|first: char| first.is_ascii_digit())
+    {
+        let message = format!("expected `=` after {name_text}, found `:`");
+        let help = format!("use `{name_text} = VALUE`");
+        return error(parser, value.span, Code::ColonForEquals, message, help);
     }
+    // The colon in `Max_Retries:` has already been reported.
+    if name_text.ends_with(':') {
+        return Ok(());
+    }
+
+    let message = format!("missing `=` between {name_text} and its value");
+    let help = if strsim::damerau_levenshtein(&name_text.to_lowercase(), "include") <= MAX_TYPOS {
+        format!("did you mean `include {written}`?")
+    } else {
+        format!("use `{name_text} = {written}`")
+    };
+    error(parser, name.span.to(value.span), Code::MissingEquals, message, help)
 }
 
 pub(super) fn equals_before_argument(
@@ -185,8 +188,7 @@ pub(super) fn missing_opening_brace(
 
 pub(super) fn name_with_space(parser: &mut Parser<'_>, first: Token, second: Token) -> Parsed<()> {
     let span = first.span.to(second.span);
-    let [a, b] = [first, second].map(|t| t.text(parser.text));
-    let help = format!("did you mean {a}_{b}?");
+    let help = format!("did you mean {}_{}?", first.text(parser.text), second.text(parser.text));
     error(parser, span, Code::UnexpectedText, "option names cannot contain spaces", help)
 }
 
@@ -208,6 +210,7 @@ pub(super) fn expect_line_end<'t>(
     if parser.is_at_line_end() || parser.is_statement_at(0) || is_comment {
         return Ok(());
     }
+
     let mut last = next;
     while !parser.is_at_line_end() && !parser.is_statement_at(0) {
         last = parser.bump();

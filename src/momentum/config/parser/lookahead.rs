@@ -7,14 +7,15 @@ use crate::config::token::{Kind, Token};
 pub(super) fn missing_opener(parser: &Parser<'_>) -> Option<char> {
     let is_within_value = parser.brackets.last().is_some_and(|&enclosing| enclosing != '{');
     let rest = &parser.tokens[parser.next..];
-    let is_text = |token: &&Token| matches!(token.kind, Kind::Word | Kind::Quoted);
     let has_names = rest.get(1).is_some_and(|token| token.kind == Kind::Mark('='));
-    let is_part = |token: &&Token| is_text(token) || has_names && token.kind == Kind::Mark('=');
+    let is_part = |token: &Token| token.is_text() || (has_names && token.kind == Kind::Mark('='));
     let closer = rest.iter().find(|token| !is_part(token))?;
     // A closing bracket on its own line may be meant to close the stanza.
     let closes_stanza = parser.open_braces > 0 && closer.starts_line;
+    if is_within_value || closes_stanza || !parser.peek().is_text() {
+        return None;
+    }
     match closer.kind {
-        _ if is_within_value || closes_stanza || !is_text(&&rest[0]) => None,
         Kind::Mark(')') if !has_names => Some('('),
         Kind::Mark(']') if has_names => Some('['),
         _ => None,
@@ -26,13 +27,13 @@ pub(super) fn is_list(parser: &Parser<'_>, key: Token) -> bool {
     let ends = |token: &&Token| matches!(token.kind, Kind::Mark(_) | Kind::End);
     let end = parser.tokens[parser.next..].iter().find(ends);
     let is_closed = end.is_some_and(|token| token.kind == Kind::Mark(']'));
-    let is_pair = key.starts_line && !parser.peek().starts_line && {
-        let third = parser.peek_at(1);
-        third.starts_line || third.kind == Kind::Mark(']')
-    };
-    is_closed
-        && !is_pair
-        && matches!(parser.peek().kind, kind if kind == key.kind || kind == Kind::Mark(']'))
+    let second = parser.peek();
+    let third = parser.peek_at(1);
+    // Two words alone on a line are more likely an entry without its `=`.
+    let is_pair = key.starts_line
+        && !second.starts_line
+        && (third.starts_line || third.kind == Kind::Mark(']'));
+    is_closed && !is_pair && (second.kind == key.kind || second.kind == Kind::Mark(']'))
 }
 
 /// Whether the parentheses that start at `opener` are closed and appear to hold dictionary entries.

@@ -12,7 +12,7 @@ mod tolerated;
 mod value;
 
 use super::diagnostic::{Code, Diagnostic};
-use super::lexer::{LexerLayout, tokens};
+use super::lexer::{Escapes, LexerLayout, tokens};
 use super::span::Span;
 use super::token::{Kind, Token};
 use super::tree::{Scope, Word};
@@ -59,7 +59,8 @@ enum Dialect {
 /// examples: commas between quoted list items, `Stanza = {`, and escaped quotation marks.
 pub fn parse(text: &str) -> Syntax<'_> {
     let escaped = parse_in(text, Dialect::WithEscapes);
-    if escaped.diagnostics.is_empty() || !text.contains("\\\"") && !text.contains("\\'") {
+    let has_escapes = || text.contains("\\\"") || text.contains("\\'");
+    if escaped.diagnostics.is_empty() || !has_escapes() {
         return escaped;
     }
     // Only one tree is in memory at a time.
@@ -85,8 +86,11 @@ fn parse_in(text: &str, dialect: Dialect) -> Syntax<'_> {
     if strict.diagnostics.is_empty() {
         return strict;
     }
-    drop((strict.tokens, strict.scope));
+    // Only one tree is in memory at a time.
+    drop(strict.tokens);
+    drop(strict.scope);
     let mut lenient = parse_with(text, LexerLayout::Trusted, dialect);
+    // The layout must not make an invalid file valid.
     if lenient.diagnostics.is_empty() {
         lenient.diagnostics = strict.diagnostics;
     }
@@ -95,7 +99,9 @@ fn parse_in(text: &str, dialect: Dialect) -> Syntax<'_> {
 }
 
 fn parse_with(text: &str, layout: LexerLayout, dialect: Dialect) -> Syntax<'_> {
-    let (tokens, diagnostics) = tokens(text, layout, dialect == Dialect::WithEscapes);
+    let escapes =
+        if dialect == Dialect::WithEscapes { Escapes::Recognized } else { Escapes::Literal };
+    let (tokens, diagnostics) = tokens(text, layout, escapes);
     let mut parser = Parser::new(text, &tokens, layout, dialect, diagnostics);
     let scope = parser.file().unwrap_or_default();
     Syntax { scope, diagnostics: parser.diagnostics, warnings: parser.warnings, tokens }
@@ -132,8 +138,9 @@ impl<'t> Parser<'t> {
         diagnostics: Vec<Diagnostic>,
     ) -> Self {
         let is_blank = |token: &Token| token.kind == Kind::Blank;
-        let tokens: Vec<Token> = tokens.iter().filter(|t| !is_blank(t)).copied().collect();
-        let count = |mark| tokens.iter().filter(|t| t.kind == Kind::Mark(mark)).count() as isize;
+        let tokens: Vec<Token> = tokens.iter().filter(|token| !is_blank(token)).copied().collect();
+        let count =
+            |mark| tokens.iter().filter(|token| token.kind == Kind::Mark(mark)).count() as isize;
         let open_braces = count('{') - count('}');
         Self {
             text,
@@ -224,14 +231,17 @@ impl<'t> Parser<'t> {
 
     /// Whether a statement begins `distance` tokens after the next one.
     fn is_statement_at(&self, distance: usize) -> bool {
-        let [name, second, third] = [0, 1, 2].map(|further| self.peek_at(distance + further));
-        let is_text = matches!(second.kind, Kind::Word | Kind::Quoted) && !second.starts_line;
-        name.kind == Kind::Word
-            && match second.kind {
-                Kind::Mark('=' | '{' | '[') => true,
-                _ if is_include(name.text(self.text)) => is_text,
-                _ => is_text && third.kind == Kind::Mark('{'),
-            }
+        let name = self.peek_at(distance);
+        let second = self.peek_at(distance + 1);
+        let third = self.peek_at(distance + 2);
+        if name.kind != Kind::Word {
+            return false;
+        }
+        if matches!(second.kind, Kind::Mark('=' | '{' | '[')) {
+            return true;
+        }
+        let has_argument = second.is_text() && !second.starts_line;
+        has_argument && (is_include(name.text(self.text)) || third.kind == Kind::Mark('{'))
     }
 }
 

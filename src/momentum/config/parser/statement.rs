@@ -41,7 +41,7 @@ impl<'t> Parser<'t> {
             errors::equals_before_argument(self, keyword, equals)?;
         }
         let path = self.peek();
-        let is_path = matches!(path.kind, Kind::Word | Kind::Quoted) && !self.is_statement_at(0);
+        let is_path = path.is_text() && !self.is_statement_at(0);
         if !is_path || path.text(self.text).is_empty() {
             errors::missing_path(self, keyword)?;
             self.skip_line();
@@ -71,12 +71,13 @@ impl<'t> Parser<'t> {
         if let Some(mark) = lookahead::missing_opener(self) {
             return self.unopened_option(name, equals, mark);
         }
+
         let next = self.peek();
-        if self.is_statement_at(0) && next.starts_line || !self.begins_value(next) {
+        if (self.is_statement_at(0) && next.starts_line) || !self.begins_value(next) {
             errors::missing_value(self, name, equals)?;
             return Ok(None);
         }
-        if matches!(next.kind, Kind::Word | Kind::Quoted) && self.opens_body_at(1) {
+        if next.is_text() && self.is_before_body() {
             errors::equals_before_argument(self, name, equals)?;
             return self.with_argument(name);
         }
@@ -127,6 +128,8 @@ impl<'t> Parser<'t> {
             }
             return self.assignment(name);
         }
+
+        // The argument was really the value of an option, so it is read again.
         self.next -= 1;
         errors::missing_equals(self, name, argument)?;
         if argument.text(self.text) == ":" {
@@ -138,9 +141,11 @@ impl<'t> Parser<'t> {
         self.option(name)
     }
 
-    /// Whether the token at this distance is a brace that opens a stanza body, rather than part of a value.
-    fn opens_body_at(&self, distance: usize) -> bool {
-        let [word, brace, next] = [0, 1, 2].map(|further| self.peek_at(distance - 1 + further));
+    /// Whether the next token is followed by a brace that opens a stanza body, unlike the one in `%{name}`.
+    fn is_before_body(&self) -> bool {
+        let word = self.peek();
+        let brace = self.peek_at(1);
+        let next = self.peek_at(2);
         let is_adjacent = brace.span.start == word.span.end && !next.starts_line;
         brace.kind == Kind::Mark('{') && !is_adjacent
     }
@@ -165,6 +170,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Whether the next line is the body of a stanza whose opening brace is missing.
+    /// If so, it counts the brace as present, so that one surplus `}` explains only one error.
     fn is_brace_missing(&mut self, name: Token) -> bool {
         let next = self.peek();
         let is_body = match next.kind {

@@ -17,6 +17,7 @@ pub(super) fn is_separator(parser: &Parser<'_>) -> bool {
 
 /// Warns about the first comma of the list whose opening parenthesis is the token at index `opener`.
 pub(super) fn separator(parser: &mut Parser<'_>, opener: usize, comma: Token) {
+    // The option's name and `=` precede the parenthesis.
     let name = parser.tokens[opener.saturating_sub(2)].text(parser.text);
     if !name.eq_ignore_ascii_case("headerlist") {
         let message = "commas between list items are documented only for headerlist";
@@ -27,9 +28,11 @@ pub(super) fn separator(parser: &mut Parser<'_>, opener: usize, comma: Token) {
 
 /// Whether a stanza follows `name` and `equals`, as in `ESMTP_Listener = {` and `Replicate = "inbound_cidr" {`.
 pub(super) fn stanza_after_equals(parser: &mut Parser<'_>, name: Token, equals: Token) -> bool {
+    if parser.dialect == Dialect::Strict {
+        return false;
+    }
     let text = name.text(parser.text);
     let is_stanza = match (parser.peek().kind, parser.peek_at(1).kind) {
-        _ if parser.dialect == Dialect::Strict => false,
         // Anything else is a list in the wrong brackets.
         (Kind::Mark('{'), next) => next == Kind::Mark('}') || parser.is_statement_at(1),
         (Kind::Quoted, Kind::Mark('{')) => text.eq_ignore_ascii_case("replicate"),

@@ -43,6 +43,7 @@ impl<'t> Parser<'t> {
                 }
                 Kind::Mark('=') if values.len() == 1 && lookahead::has_entries(self, opener) => {
                     brackets::dictionary_in_parentheses(self, opener)?;
+                    // The first item was really a key, so it is read again.
                     self.next -= 1;
                     return self.dictionary(opener, ')');
                 }
@@ -56,7 +57,8 @@ impl<'t> Parser<'t> {
                 }
                 _ if tolerated::is_separator(self) => {
                     self.bump();
-                    if !std::mem::replace(&mut has_commas, true) {
+                    if !has_commas {
+                        has_commas = true;
                         tolerated::separator(self, start, next);
                     }
                 }
@@ -106,6 +108,7 @@ impl<'t> Parser<'t> {
         if !self.bump_if('=') {
             if is_first && lookahead::is_list(self, key) {
                 brackets::list_in_brackets(self, opener)?;
+                // The key was really the first item, so it is read again.
                 self.next -= 1;
                 return self.rest_of_list(opener);
             }
@@ -115,21 +118,20 @@ impl<'t> Parser<'t> {
             }
             errors::missing_equals(self, key, next)?;
         } else if !self.begins_value(self.peek())
-            || self.peek().starts_line && self.peek_at(1).kind == Kind::Mark('=')
+            || (self.peek().starts_line && self.peek_at(1).kind == Kind::Mark('='))
         {
             errors::missing_value(self, key, next)?;
             return Ok(Entry::Skipped);
         }
         let name = self.word(key);
-        Ok(self
-            .value()?
-            .map_or(Entry::Skipped, |value| Entry::Read(OptionAssignment { name, value })))
+        let Some(value) = self.value()? else { return Ok(Entry::Skipped) };
+        Ok(Entry::Read(OptionAssignment { name, value }))
     }
 
     /// Parses a list that is wrongly enclosed in square brackets.
     fn rest_of_list(&mut self, opener: Token) -> Parsed<Entry<'t>> {
         let mut values = Vec::new();
-        while matches!(self.peek().kind, Kind::Word | Kind::Quoted) {
+        while self.peek().is_text() {
             values.extend(self.value()?);
         }
         let last = self.peek();
@@ -139,9 +141,9 @@ impl<'t> Parser<'t> {
 
     /// Whether the next tokens open a stanza.
     fn begins_stanza(&self) -> bool {
-        let [second, third] = [self.peek_at(1), self.peek_at(2)];
-        second.kind == Kind::Mark('{')
-            || matches!(second.kind, Kind::Word | Kind::Quoted) && third.kind == Kind::Mark('{')
+        let second = self.peek_at(1);
+        let brace = if second.is_text() { self.peek_at(2) } else { second };
+        brace.kind == Kind::Mark('{')
     }
 }
 

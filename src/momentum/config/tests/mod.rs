@@ -91,7 +91,7 @@ fn forms_from_the_vendors_examples_are_accepted() {
     ] {
         let Statement::Stanza(stanza) = &read(text).statements[0] else { panic!("{text}") };
         assert_eq!(
-            (stanza.argument.map(|it| it.text), stanza.body.statements.len()),
+            (stanza.argument.map(|word| word.text), stanza.body.statements.len()),
             (argument, 1)
         );
         assert_eq!(parse(text).warnings.len(), warnings);
@@ -101,7 +101,7 @@ fn forms_from_the_vendors_examples_are_accepted() {
 #[test]
 fn string_can_end_with_a_backslash() {
     let scope = read("a = \"b\\\"\nc = \"d\"\n");
-    assert_eq!(scope.options("a").map(|it| words(&it.value)).collect::<Vec<_>>(), ["b\\"]);
+    assert_eq!(scope.options("a").map(|option| words(&option.value)).collect::<Vec<_>>(), ["b\\"]);
     assert_eq!(scope.statements.len(), 2);
 }
 
@@ -206,7 +206,7 @@ fn any_name() -> impl Strategy<Value = String> {
 
 /// A string that needs no escapes. A final backslash could be read as one.
 fn any_text() -> impl Strategy<Value = String> {
-    prop_oneof!["[^\"]{0,12}", "[^']{0,12}"].prop_map(|it| it.trim_end_matches('\\').to_owned())
+    prop_oneof!["[^\"]{0,12}", "[^']{0,12}"].prop_map(|text| text.trim_end_matches('\\').to_owned())
 }
 
 fn any_value() -> impl Strategy<Value = Generated> {
