@@ -41,13 +41,13 @@ impl ActiveSettings {
     ///
     /// The search stops at a revision without the file, because the defaults would disable every rule in the invalid
     /// file, and any older versions were removed on purpose.
-    ///
-    /// # Errors
-    /// If `versions` yields an error before the search ends.
     pub fn select<E>(
         mut versions: impl Iterator<Item = Result<(Id, CommittedFile), E>>,
     ) -> Result<Self, E> {
-        let newest = versions.next().transpose()?.map_or(CommittedFile::Missing, |(_, file)| file);
+        let newest = match versions.next().transpose()? {
+            Some((_, file)) => file,
+            None => CommittedFile::Missing,
+        };
         let error = match Settings::from_file(&newest) {
             Ok(settings) => return Ok(Self { settings, problem: None }),
             Err(error) => error,
@@ -96,12 +96,14 @@ impl fmt::Display for SettingsProblem {
         match self {
             Self::Invalid { error, fallback: Some(commit) } => write!(
                 f,
-                "{SETTINGS_FILE} is invalid, so its last valid version (commit {:.7}) applies until it is fixed: {error}",
+                "{SETTINGS_FILE} is invalid, so its last valid version (commit {:.7}) applies \
+                 until it is fixed: {error}",
                 commit.to_string()
             ),
             Self::Invalid { error, fallback: None } => write!(
                 f,
-                "{SETTINGS_FILE} is invalid and has no earlier valid version, so other changes and the shared node password are rejected until it is fixed: {error}"
+                "{SETTINGS_FILE} is invalid and has no earlier valid version, so other changes \
+                 and the shared node password are rejected until it is fixed: {error}"
             ),
             Self::Unreadable => write!(f, "{SETTINGS_FILE} cannot be read"),
         }

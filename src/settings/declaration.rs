@@ -65,14 +65,20 @@ pub(crate) struct StanzaDeclaration {
 
 impl StanzaDeclaration {
     pub fn option(&self, name: &str) -> Option<&'static str> {
-        self.options.iter().map(|option| option.name).find(|it| it.eq_ignore_ascii_case(name))
+        self.options.iter().map(|option| option.name).find(|known| known.eq_ignore_ascii_case(name))
     }
 }
 
 pub(crate) struct OptionDeclaration {
     pub name: &'static str,
     pub doc: &'static [&'static str],
-    pub describe: fn() -> [String; 2],
+    pub describe: fn() -> FormDescription,
+}
+
+/// The accepted values and the default of an option, in Markdown.
+pub(crate) struct FormDescription {
+    pub values: String,
+    pub default: String,
 }
 
 /// The values that an option accepts, and its default.
@@ -83,33 +89,37 @@ pub(crate) trait ValueForm {
 
     fn read(&self, option: &OptionAssignment<'_>) -> Result<Self::Value, Diagnostic>;
 
-    /// The accepted values and the default, in Markdown.
-    fn describe(&self) -> [String; 2];
+    fn describe(&self) -> FormDescription;
 }
 
-/// A choice of keywords. Holds each keyword with its value, followed by the default value.
-pub(crate) struct OneOf<T: 'static>(pub &'static [(&'static str, T)], pub T);
+/// A choice of keywords, each with its value.
+pub(crate) struct OneOf<T: 'static> {
+    pub choices: &'static [(&'static str, T)],
+    pub default: T,
+}
 
 impl<T: Copy + PartialEq> ValueForm for OneOf<T> {
     type Value = T;
 
     fn default_value(&self) -> T {
-        self.1
+        self.default
     }
 
     fn read(&self, option: &OptionAssignment<'_>) -> Result<T, Diagnostic> {
-        let found = self.0.iter().find(|(word, _)| text(&option.value) == Some(*word));
+        let found = self.choices.iter().find(|(word, _)| text(&option.value) == Some(*word));
         found.map(|(_, value)| *value).ok_or_else(|| {
-            let words: Vec<&str> = self.0.iter().map(|(word, _)| *word).collect();
+            let words: Vec<&str> = self.choices.iter().map(|(word, _)| *word).collect();
             expected(option, &format!("one of {}", words.join(", ")))
                 .with_help(format!("for example, `{} = {}`", option.name.text, words[0]))
         })
     }
 
-    fn describe(&self) -> [String; 2] {
+    fn describe(&self) -> FormDescription {
         let quoted = |(word, _): &(&str, T)| format!("`{word}`");
-        let default = self.0.iter().filter(|(_, value)| *value == self.1).map(quoted).collect();
-        [self.0.iter().map(quoted).collect::<Vec<_>>().join(", "), default]
+        let default =
+            self.choices.iter().filter(|(_, value)| *value == self.default).map(quoted).collect();
+        let keywords: Vec<_> = self.choices.iter().map(quoted).collect();
+        FormDescription { values: keywords.join(", "), default }
     }
 }
 
@@ -136,8 +146,11 @@ impl ValueForm for Integer {
         })
     }
 
-    fn describe(&self) -> [String; 2] {
-        [format!("{} to {}", self.from, self.to), self.default.to_string()]
+    fn describe(&self) -> FormDescription {
+        FormDescription {
+            values: format!("{} to {}", self.from, self.to),
+            default: self.default.to_string(),
+        }
     }
 }
 
@@ -159,21 +172,28 @@ impl ValueForm for Seconds {
         let limits = self.from.into()..=self.to.into();
         let seconds = text(&option.value).and_then(|text| parse_duration(text, limits).ok());
         seconds.and_then(|seconds| seconds.try_into().ok()).ok_or_else(|| {
-            let [range, default] = self.describe();
+            let FormDescription { values: range, default } = self.describe();
             expected(option, &format!("a duration from {range}"))
                 .with_help(format!("for example, `{} = {default}`", option.name.text))
         })
     }
 
-    fn describe(&self) -> [String; 2] {
+    fn describe(&self) -> FormDescription {
         let from = format_duration(self.from.into());
         let to = format_duration(self.to.into());
-        [format!("{from} to {to}"), format_duration(self.default.into())]
+        FormDescription {
+            values: format!("{from} to {to}"),
+            default: format_duration(self.default.into()),
+        }
     }
 }
 
-/// An optional string. Holds its parser and a description of the accepted values.
-pub(crate) struct StringOf<T>(pub fn(&str) -> Option<T>, pub &'static str);
+/// An optional string.
+pub(crate) struct StringOf<T> {
+    pub parse: fn(&str) -> Option<T>,
+    /// Describes the accepted values.
+    pub expected: &'static str,
+}
 
 impl<T> ValueForm for StringOf<T> {
     type Value = Option<T>;
@@ -183,23 +203,29 @@ impl<T> ValueForm for StringOf<T> {
     }
 
     fn read(&self, option: &OptionAssignment<'_>) -> Result<Option<T>, Diagnostic> {
-        text(&option.value).and_then(self.0).map(Some).ok_or_else(|| expected(option, self.1))
+        let value = text(&option.value).and_then(self.parse);
+        value.map(Some).ok_or_else(|| expected(option, self.expected))
     }
 
-    fn describe(&self) -> [String; 2] {
-        [self.1.to_owned(), "not set".to_owned()]
+    fn describe(&self) -> FormDescription {
+        FormDescription { values: self.expected.to_owned(), default: "not set".to_owned() }
     }
 }
 
-/// A list. Holds the item parser, a description of the accepted items, and the default (no items or all of them).
-/// Lists are reference-counted, because each per-subcluster stanza starts as a copy of the cluster-wide one.
-pub(crate) struct ListOf<T: 'static>(pub fn(&str) -> Option<T>, pub &'static str, pub &'static [T]);
+/// A list. It is reference-counted, because each per-subcluster stanza starts as a copy of the cluster-wide one.
+pub(crate) struct ListOf<T: 'static> {
+    pub parse: fn(&str) -> Option<T>,
+    /// Describes the accepted items.
+    pub expected: &'static str,
+    /// Either no items or all of them.
+    pub default: &'static [T],
+}
 
 impl<T: Clone> ValueForm for ListOf<T> {
     type Value = Arc<[T]>;
 
     fn default_value(&self) -> Arc<[T]> {
-        self.2.into()
+        self.default.into()
     }
 
     fn read(&self, option: &OptionAssignment<'_>) -> Result<Arc<[T]>, Diagnostic> {
@@ -209,17 +235,19 @@ impl<T: Clone> ValueForm for ListOf<T> {
             return Err(expected(option, "a list of strings").with_help(help));
         };
         let item = |value: &Value<'_>| {
-            let wrong = || invalid(value.span(), format!("{name} must be a list of {}", self.1));
-            text(value).and_then(self.0).ok_or_else(wrong)
+            let wrong =
+                || invalid(value.span(), format!("{name} must be a list of {}", self.expected));
+            text(value).and_then(self.parse).ok_or_else(wrong)
         };
         values.iter().map(item).collect()
     }
 
-    fn describe(&self) -> [String; 2] {
-        [
-            format!("a list of {}", self.1),
-            if self.2.is_empty() { "empty" } else { "all" }.to_owned(),
-        ]
+    fn describe(&self) -> FormDescription {
+        let default = if self.default.is_empty() { "empty" } else { "all" };
+        FormDescription {
+            values: format!("a list of {}", self.expected),
+            default: default.to_owned(),
+        }
     }
 }
 

@@ -32,13 +32,10 @@ pub use reference::{EXAMPLE_FILE, help_page, reference};
 pub use rule_warnings::RuleSurvey;
 pub use stanzas::{
     ApprovalSettings, ClusterSettings, EventChannel, EventKind, EventReceiver, GateMode,
-    InconclusivePolicy, MAX_BAKE, Mail, MetricsSettings, NodeGroup, NodeSettings, PerSubcluster,
-    RolloutSettings, Settings, SignerSettings, ValidationAction, ValidationSettings, Webhook,
-    WriterSettings, wave_percent,
-};
-pub use stanzas::{
-    MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, ProbeSettings, is_helo_name, is_probe_address,
-    probe_endpoint,
+    InconclusivePolicy, MAX_BAKE, MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, Mail, MetricsSettings,
+    NodeGroup, NodeSettings, PerSubcluster, ProbeSettings, RolloutSettings, Settings,
+    SignerSettings, ValidationAction, ValidationSettings, Webhook, WriterSettings, is_helo_name,
+    is_probe_address, probe_endpoint, wave_percent,
 };
 pub use window::MaintenanceWindow;
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeSet, HashSet};
 
 use ecconfigd_git::file_history::CommittedFile;
 use ecconfigd_momentum::config::{
-    Diagnostic, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode, parse_strict,
+    Diagnostic, OptionAssignment, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode,
+    parse_strict,
 };
 
 use crate::declaration::{Declared, invalid, text};
@@ -23,6 +24,9 @@ const MAX_RECEIVERS: usize = 16;
 const MAX_WINDOWS: usize = 32;
 /// Names in messages are truncated to this many characters.
 const MAX_QUOTED: usize = 40;
+/// A known name is suggested within one edit for this many characters, and within [`MAX_TYPOS`] edits.
+const CHARACTERS_PER_TYPO: usize = 4;
+const MAX_TYPOS: usize = 2;
 
 /// Why a version of the file cannot be used. `Display` prints the first error with its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,9 +53,6 @@ impl InvalidSettings {
 
 impl Settings {
     /// Parses the file as stored in a commit. A missing file counts as empty.
-    ///
-    /// # Errors
-    /// If the file is not a regular file, or if [`Self::parse`] fails.
     pub fn from_file(file: &CommittedFile) -> Result<Self, InvalidSettings> {
         match file {
             CommittedFile::Missing => Ok(Self::default()),
@@ -64,17 +65,16 @@ impl Settings {
     }
 
     /// Parses the content of the file.
-    ///
-    /// # Errors
-    /// If the file is too large, or has any error in its syntax, names or values.
     pub fn parse(content: &[u8]) -> Result<Self, InvalidSettings> {
         if content.len() > MAX_SETTINGS_SIZE {
             return Err(InvalidSettings::too_large());
         }
         let (text, mut errors) = decode(content);
         let syntax = parse_strict(&text);
+        // Invalid UTF-8 in a comment cannot change a setting.
         errors.retain(|error| !syntax.is_in_comment(error.span));
         errors.extend_from_slice(&syntax.diagnostics);
+
         let mut reader = Reader { file: &syntax.scope, errors };
         let settings =
             if reader.errors.is_empty() { reader.settings(&text) } else { Self::default() };
@@ -128,14 +128,16 @@ impl Reader<'_> {
         let mut seen = HashSet::new();
         for statement in &self.file.statements {
             let name = statement.name();
-            let keyword = STANZAS.iter().map(|it| it.keyword).find(|keyword| name.is(keyword));
+            let keyword =
+                STANZAS.iter().map(|stanza| stanza.keyword).find(|keyword| name.is(keyword));
             let error = match (statement, keyword) {
                 (Statement::Stanza(stanza), Some(keyword)) => {
                     let argument = stanza.argument.map(|word| word.text);
-                    (!seen.insert((keyword, argument, subcluster_of(stanza)))).then(|| {
-                        let argument = argument.map(|it| format!(" {it:?}")).unwrap_or_default();
-                        invalid(name.span, format!("duplicate stanza {}{argument}", name.text))
-                    })
+                    if seen.insert((keyword, argument, subcluster_of(stanza))) {
+                        continue;
+                    }
+                    let argument = argument.map(|text| format!(" {text:?}")).unwrap_or_default();
+                    Some(invalid(name.span, format!("duplicate stanza {}{argument}", name.text)))
                 }
                 (_, Some(keyword)) => Some(
                     invalid(name.span, format!("{keyword} is a stanza, not an option"))
@@ -144,12 +146,7 @@ impl Reader<'_> {
                 (Statement::Option(option), None)
                     if ClusterSettings::DECLARATION.option(name.text).is_some() =>
                 {
-                    // Top-level options may be repeated. A later line with the default value is ignored.
-                    let mut single = ClusterSettings::default();
-                    match single.set(option) {
-                        Ok(()) if single != ClusterSettings::default() => cluster.set(option).err(),
-                        result => result.err(),
-                    }
+                    set_top_level(&mut cluster, option).err()
                 }
                 (_, None) => Some(unknown_at_top_level(name)),
             };
@@ -182,19 +179,27 @@ impl Reader<'_> {
 
     fn per_subcluster<T: Declared>(&mut self, mut all: T) -> PerSubcluster<T> {
         let stanzas = self.file.stanzas(T::DECLARATION.keyword);
-        let (for_all, named): (Vec<_>, Vec<_>) = stanzas.partition(|it| it.argument.is_none());
+        let (for_all, named): (Vec<_>, Vec<_>) =
+            stanzas.partition(|stanza| stanza.argument.is_none());
+        // The stanza without a name is read first, wherever it is, because the named ones inherit from it.
         for stanza in &for_all {
             all = self.stanza(stanza, all);
         }
-        let named = named.iter().map(|it| (name_of(it), self.stanza(it, all.clone()))).collect();
+        let named = named
+            .iter()
+            .map(|stanza| (name_of(stanza), self.stanza(stanza, all.clone())))
+            .collect();
         PerSubcluster { all, has_cluster_wide_stanza: !for_all.is_empty(), named }
     }
 
     /// A named stanza does not inherit `paths`, because a stanza without them protects all files.
     fn approval(&mut self) -> PerSubcluster<ApprovalSettings> {
         let mut approval = self.per_subcluster(ApprovalSettings::default());
-        for stanza in self.file.stanzas("approval").filter(|it| items(it, "paths").is_empty()) {
-            if let Some(named) = stanza.argument.and_then(|it| approval.named.get_mut(it.text)) {
+        for stanza in
+            self.file.stanzas("approval").filter(|stanza| items(stanza, "paths").is_empty())
+        {
+            if let Some(named) = stanza.argument.and_then(|name| approval.named.get_mut(name.text))
+            {
                 named.paths = [].into();
             }
         }
@@ -223,30 +228,36 @@ impl Reader<'_> {
         let mut sources = Vec::new();
         for stanza in self.file.stanzas("writers") {
             let subcluster = subcluster_of(stanza);
-            sources.extend(stanza.argument.map(|it| source(stanza, subcluster, it.text, it.span)));
+            if let Some(pattern) = stanza.argument {
+                sources.push(source(stanza, subcluster, pattern.text, pattern.span));
+            }
         }
         for stanza in self.file.stanzas("approval") {
-            let name = stanza.argument.map(|it| it.text);
+            let name = stanza.argument.map(|word| word.text);
             let paths = items(stanza, "paths");
             if paths.is_empty() {
-                sources.push(source(
-                    stanza,
-                    name,
-                    "*",
-                    stanza.argument.unwrap_or(stanza.name).span,
-                ));
+                let span = stanza.argument.unwrap_or(stanza.name).span;
+                sources.push(source(stanza, name, "*", span));
             }
-            sources.extend(
-                paths.iter().filter_map(|it| Some(source(stanza, name, text(it)?, it.span()))),
-            );
+            for path in paths {
+                if let Some(pattern) = text(path) {
+                    sources.push(source(stanza, name, pattern, path.span()));
+                }
+            }
         }
         sources
     }
 
     fn named<T: Declared>(&mut self) -> Vec<(String, T)> {
-        let stanzas = self.file.stanzas(T::DECLARATION.keyword);
-        let read = stanzas.map(|stanza| (stanza.argument, self.stanza(stanza, T::default())));
-        read.filter_map(|(name, options)| Some((name?.text.to_owned(), options))).collect()
+        let mut named = Vec::new();
+        for stanza in self.file.stanzas(T::DECLARATION.keyword) {
+            // A stanza without a name is read too, so that its errors are reported.
+            let options = self.stanza(stanza, T::default());
+            if let Some(name) = stanza.argument {
+                named.push((name.text.to_owned(), options));
+            }
+        }
+        named
     }
 
     fn receivers(&mut self) -> Vec<EventReceiver> {
@@ -266,25 +277,11 @@ impl Reader<'_> {
             } else {
                 EventChannel::Webhook(self.stanza(stanza, Default::default()))
             };
-            let has = |option| stanza.body.options(option).next().is_some();
-            let error = match channel {
-                _ if receivers.iter().any(|it| it.name == name) => {
-                    Some("another webhook or mail stanza has the same name")
-                }
-                EventChannel::Mail(_) if items(stanza, "to").is_empty() => {
-                    Some("stanza mail requires `to = ( \"ADDRESS\" )`")
-                }
-                EventChannel::Mail(ref mail)
-                    if !mail.requires_tls && (has("ca_file") || has("password_file")) =>
-                {
-                    Some("ca_file and password_file require `starttls = required`")
-                }
-                EventChannel::Webhook(_) if has("url") == has("url_file") => {
-                    Some("stanza webhook requires either url or url_file")
-                }
-                _ => None,
-            };
-            self.errors.extend(error.map(|message| invalid(span, message)));
+            if receivers.iter().any(|earlier| earlier.name == name) {
+                self.errors.push(invalid(span, "another webhook or mail stanza has the same name"));
+            } else if let Some(message) = channel_error(stanza, &channel) {
+                self.errors.push(invalid(span, message));
+            }
             receivers.push(EventReceiver { name, channel });
         }
         receivers
@@ -293,7 +290,9 @@ impl Reader<'_> {
     /// Rejects a stanza without a name, which would have no effect, or with an empty list, which locks everyone out.
     fn require_name_and_list(&mut self, keyword: &str, name: &str, option: &str, item: &str) {
         let stanzas = self.file.stanzas(keyword);
-        for stanza in stanzas.filter(|it| it.argument.is_none() || items(it, option).is_empty()) {
+        for stanza in
+            stanzas.filter(|stanza| stanza.argument.is_none() || items(stanza, option).is_empty())
+        {
             let message = format!(
                 "stanza {keyword} requires a {} and a list of {option}",
                 name.to_lowercase()
@@ -307,12 +306,14 @@ impl Reader<'_> {
     fn require_groups(&mut self, settings: &Settings) {
         let groups: HashSet<&str> = settings.groups.iter().map(|(name, _)| name.as_str()).collect();
         for wave in self.file.stanzas("rollout").flat_map(|rollout| items(rollout, "waves")) {
-            if let Some(word) =
-                text(wave).filter(|it| wave_percent(it).is_none() && !groups.contains(it))
+            if let Some(word) = text(wave)
+                && wave_percent(word).is_none()
+                && !groups.contains(word)
             {
                 let word = format!("{word:.MAX_QUOTED$}");
                 let help = format!(
-                    "use a percentage such as \"10%\", or add `group {word:?} {{ nodes = ( \"NAME\" ) }}`"
+                    "use a percentage such as \"10%\", or add \
+                     `group {word:?} {{ nodes = ( \"NAME\" ) }}`"
                 );
                 self.errors.push(
                     invalid(wave.span(), format!("undefined group {word:?}")).with_help(help),
@@ -322,8 +323,11 @@ impl Reader<'_> {
     }
 
     fn time_zones(&self) -> Vec<(String, Span)> {
-        let options = self.file.stanzas("rollout").flat_map(|it| it.body.options("time_zone"));
-        options.filter_map(|it| Some((text(&it.value)?.to_owned(), it.value.span()))).collect()
+        let options =
+            self.file.stanzas("rollout").flat_map(|stanza| stanza.body.options("time_zone"));
+        options
+            .filter_map(|option| Some((text(&option.value)?.to_owned(), option.value.span())))
+            .collect()
     }
 
     /// There is no default zone, because the servers' own may differ and UTC would often be a surprise.
@@ -332,13 +336,13 @@ impl Reader<'_> {
             let windows = items(stanza, "windows");
             let rollouts = &settings.rollout;
             let rollout = stanza.argument.map_or(&rollouts.all, |name| rollouts.of(name.text));
+            // An invalid zone already has an error of its own.
             let has_zone =
                 rollout.time_zone.is_some() || stanza.body.options("time_zone").next().is_some();
-            if let Some(first) = windows.first().filter(|_| !has_zone) {
-                self.errors
-                    .push(invalid(first.span(), "windows require a time_zone").with_help(
-                        "add `time_zone = \"Europe/Berlin\"` or another IANA time zone",
-                    ));
+            if !has_zone && let Some(first) = windows.first() {
+                let error = invalid(first.span(), "windows require a time_zone");
+                let help = "add `time_zone = \"Europe/Berlin\"` or another IANA time zone";
+                self.errors.push(error.with_help(help));
             }
             if let Some(excess) = windows.get(MAX_WINDOWS) {
                 let message = format!("windows has too many items (the limit is {MAX_WINDOWS})");
@@ -365,16 +369,47 @@ impl Reader<'_> {
 
     fn require_signer(&mut self) {
         let required =
-            self.file.options("signatures").find(|it| text(&it.value) == Some("required"));
-        if let Some(option) = required.filter(|_| self.file.stanzas("signer").next().is_none()) {
-            self.errors.push(
-                invalid(
-                    option.name.span,
-                    "signatures are required but no signer is defined, so every commit would be rejected",
-                )
-                .with_help("add `signer \"NAME\" { keys = ( \"ssh-ed25519 AAAA...\" ) }`"),
-            );
+            self.file.options("signatures").find(|option| text(&option.value) == Some("required"));
+        if let Some(option) = required
+            && self.file.stanzas("signer").next().is_none()
+        {
+            let message = "signatures are required but no signer is defined, so every commit \
+                           would be rejected";
+            let help = "add `signer \"NAME\" { keys = ( \"ssh-ed25519 AAAA...\" ) }`";
+            self.errors.push(invalid(option.name.span, message).with_help(help));
         }
+    }
+}
+
+/// Top-level options may be repeated. A later line with the default value is ignored.
+fn set_top_level(
+    cluster: &mut ClusterSettings,
+    option: &OptionAssignment<'_>,
+) -> Result<(), Diagnostic> {
+    let mut alone = ClusterSettings::default();
+    alone.set(option)?;
+    if alone != ClusterSettings::default() {
+        cluster.set(option)?;
+    }
+    Ok(())
+}
+
+/// Checks that a receiver has the required options, and none that conflict.
+fn channel_error(stanza: &Stanza<'_>, channel: &EventChannel) -> Option<&'static str> {
+    let has = |option| stanza.body.options(option).next().is_some();
+    match channel {
+        EventChannel::Mail(_) if items(stanza, "to").is_empty() => {
+            Some("stanza mail requires `to = ( \"ADDRESS\" )`")
+        }
+        EventChannel::Mail(mail)
+            if !mail.requires_tls && (has("ca_file") || has("password_file")) =>
+        {
+            Some("ca_file and password_file require `starttls = required`")
+        }
+        EventChannel::Webhook(_) if has("url") == has("url_file") => {
+            Some("stanza webhook requires either url or url_file")
+        }
+        _ => None,
     }
 }
 
@@ -397,7 +432,8 @@ fn items<'a>(stanza: &'a Stanza<'a>, option: &str) -> &'a [Value<'a>] {
 
 fn unknown_at_top_level(name: Word<'_>) -> Diagnostic {
     let options = ClusterSettings::DECLARATION.options.iter().map(|option| option.name);
-    let error = unknown(name, STANZAS.iter().map(|it| it.keyword).chain(options).collect(), "");
+    let error =
+        unknown(name, STANZAS.iter().map(|stanza| stanza.keyword).chain(options).collect(), "");
     match STANZAS.iter().find(|stanza| stanza.option(name.text).is_some()) {
         Some(stanza) => error.with_help(format!(
             "move it into its stanza: `{} {{ {} = ... }}`",
@@ -410,8 +446,10 @@ fn unknown_at_top_level(name: Word<'_>) -> Diagnostic {
 fn unknown(name: Word<'_>, known: Vec<&str>, context: &str) -> Diagnostic {
     let written = format!("{:.MAX_QUOTED$}", name.text);
     let lower = written.to_ascii_lowercase();
-    let help = match known.iter().map(|it| (strsim::osa_distance(&lower, it), it)).min() {
-        Some((distance, suggestion)) if distance <= (lower.len() / 4).min(2) => {
+    let max_distance = (lower.len() / CHARACTERS_PER_TYPO).min(MAX_TYPOS);
+    let closest = known.iter().map(|word| (strsim::osa_distance(&lower, word), word)).min();
+    let help = match closest {
+        Some((distance, suggestion)) if distance <= max_distance => {
             format!("did you mean {suggestion}?")
         }
         _ => format!("expected one of {}", known.join(", ")),
@@ -453,7 +491,7 @@ mod tests {
     #[test]
     fn local_changes_are_restored_only_on_request() {
         let after =
-            |text: &str| valid(text).nodes.of("west").restore_delay().map(|it| it.as_secs());
+            |text: &str| valid(text).nodes.of("west").restore_delay().map(|delay| delay.as_secs());
         assert_eq!(after("nodes { restore_after = 5 }"), None);
         assert_eq!(after("nodes { drift = report }"), None);
         assert_eq!(after("nodes { drift = restore }"), Some(300));
@@ -570,7 +608,7 @@ mod tests {
                 let text = format!("{} \"a\" {{ {} = [ a = b ] }}", stanza.keyword, option.name);
                 let errors = Settings::parse(text.as_bytes()).unwrap_err().errors;
                 let start = format!("{} must be ", option.name);
-                assert!(errors.iter().any(|it| it.message.starts_with(&start)), "{text}");
+                assert!(errors.iter().any(|error| error.message.starts_with(&start)), "{text}");
             }
         }
     }
@@ -579,7 +617,9 @@ mod tests {
     fn receiver_subscribes_to_all_events_by_default() {
         let text = "mail { to = ( \"a@b.c\" ) events = ( commit ) } webhook \"chat\" { url = \"https://b.c/a@b\" }";
         let receivers = valid(text).receivers;
-        let wanted = receivers.iter().map(|it| (it.name.as_str(), it.wants(EventKind::NoLeader)));
+        let wanted = receivers
+            .iter()
+            .map(|receiver| (receiver.name.as_str(), receiver.wants(EventKind::NoLeader)));
         assert_eq!(wanted.collect::<Vec<_>>(), [("chat", true), ("mail", false)]);
     }
 

@@ -40,7 +40,7 @@ impl<'a> RulePattern<'a> {
         match self.subcluster {
             Some(named) => selects(named, subcluster) && matches(path),
             None => {
-                matches(&format!("{subcluster}/{path}")) || subcluster != GLOBAL && matches(path)
+                matches(&format!("{subcluster}/{path}")) || (subcluster != GLOBAL && matches(path))
             }
         }
     }
@@ -57,9 +57,9 @@ impl<'a> RulePattern<'a> {
             Some(named) => selects(named, subcluster) && matches(path),
             None => {
                 matches(&format!("{subcluster}/{path}"))
-                    || subcluster != GLOBAL
+                    || (subcluster != GLOBAL
                         && matches(path)
-                        && !self.names_other_subcluster(subcluster, known)
+                        && !self.names_other_subcluster(subcluster, known))
             }
         }
     }
@@ -73,8 +73,8 @@ impl<'a> RulePattern<'a> {
             }
             None => {
                 glob::covers_star_only(self.text, subcluster)
-                    || text.ends_with('*')
-                        && glob::covers_star_only(self.text, &format!("{subcluster}/"))
+                    || (text.ends_with('*')
+                        && glob::covers_star_only(self.text, &format!("{subcluster}/")))
             }
         }
     }
@@ -85,34 +85,33 @@ impl<'a> RulePattern<'a> {
             Some(named) => selects(named, subcluster),
             None if subcluster == GLOBAL => self.can_begin_with(GLOBAL),
             // No other subcluster can have a directory with that name.
-            None => self.split().0 != GLOBAL,
+            None => self.first_component() != GLOBAL,
         }
     }
 
     /// Whether the pattern is meant for other subclusters, so that it matches files of this one only in a directory
     /// that happens to have such a name. The directory `default` is no such accident.
     pub fn is_for_other_subcluster(self, subcluster: &str, known: &BTreeSet<String>) -> bool {
-        let first = self.split().0;
+        let first = self.first_component();
         self.subcluster.is_none()
             && first != subcluster
             && first != DEFAULT
             && known.contains(first)
     }
 
-    /// The first component, and the rest if there is any.
-    pub(crate) fn split(self) -> (&'a str, Option<&'a str>) {
+    pub(crate) fn first_component(self) -> &'a str {
         let text = glob::normalize(self.text);
-        text.split_once('/').map_or((text, None), |(first, rest)| (first, Some(rest)))
+        text.split_once('/').map_or(text, |(first, _)| first)
     }
 
     fn names_other_subcluster(self, subcluster: &str, known: &BTreeSet<String>) -> bool {
-        let names = |name: &str| glob::matches(self.split().0, name);
-        !names(subcluster) && (names(DEFAULT) || known.iter().any(|name| names(name)))
+        let can_name = |name: &str| glob::matches(self.first_component(), name);
+        !can_name(subcluster) && (can_name(DEFAULT) || known.iter().any(|name| can_name(name)))
     }
 
     /// Whether the pattern could match a path below this directory. Wildcards also match slashes.
     fn can_begin_with(self, directory: &str) -> bool {
-        let first = self.split().0;
+        let first = self.first_component();
         match first.find(['*', '?', '[', '\\']) {
             Some(wildcard) => directory.starts_with(&first[..wildcard]),
             None => first == directory,

@@ -1,13 +1,15 @@
 //! Generates the tables of `docs/settings.md`, and the same reference for a terminal.
 
 use crate::ClusterSettings;
-use crate::declaration::{Declared, StanzaDeclaration};
+use crate::declaration::{Declared, FormDescription, StanzaDeclaration};
 use crate::stanzas::STANZAS;
 
 /// A settings file for a new site, in which everything is commented out.
 pub const EXAMPLE_FILE: &str = include_str!("ecconfigd.conf.example");
 
 const WIDTH: usize = 80;
+const OPTION_INDENT: usize = 2;
+const DESCRIPTION_INDENT: usize = 6;
 
 const INTRODUCTION: &str = r#"The settings of the whole cluster are in global/ecconfigd.conf. Edit and commit
 it like any other file. To start, copy global/ecconfigd.conf.example.
@@ -33,7 +35,7 @@ fn section(stanza: &StanzaDeclaration) -> String {
     let mut text = format!("\n## {title}\n\n{}\n\n", doc.join("\n"));
     text += "| option | values | default | description |\n|---|---|---|---|\n";
     for option in stanza.options {
-        let [values, default] = (option.describe)();
+        let FormDescription { values, default } = (option.describe)();
         text += &format!("| `{}` | {values} | {default} |{} |\n", option.name, option.doc.concat());
     }
     text
@@ -46,9 +48,12 @@ pub fn help_page() -> String {
         page += "\n";
         page += &paragraph(&stanza.doc.concat(), 0);
         for option in stanza.options {
-            let [values, default] = (option.describe)();
-            page += &paragraph(&format!("{} = {values} [default: {default}]", option.name), 2);
-            page += &paragraph(&option.doc.concat(), 6);
+            let FormDescription { values, default } = (option.describe)();
+            page += &paragraph(
+                &format!("{} = {values} [default: {default}]", option.name),
+                OPTION_INDENT,
+            );
+            page += &paragraph(&option.doc.concat(), DESCRIPTION_INDENT);
         }
     }
     page

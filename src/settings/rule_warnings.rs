@@ -29,7 +29,7 @@ pub(crate) struct RuleSource {
 
 impl RuleSource {
     fn pattern(&self) -> RulePattern<'_> {
-        let subcluster = self.subcluster.as_deref().filter(|_| self.is_writers);
+        let subcluster = if self.is_writers { self.subcluster.as_deref() } else { None };
         RulePattern { text: &self.pattern, subcluster }
     }
 
@@ -53,7 +53,7 @@ impl RuleSource {
     /// Whether the first component can be read as the name of this subcluster.
     fn can_name(&self, subcluster: &str) -> bool {
         let pattern = self.pattern();
-        let first = pattern.split().0;
+        let first = pattern.first_component();
         // After a leading star, both readings match the same files.
         pattern.subcluster.is_none()
             && self.applies_in(subcluster)
@@ -63,7 +63,7 @@ impl RuleSource {
 
     fn ambiguity(&self, name: &str) -> Diagnostic {
         let whole = glob::normalize(&self.pattern);
-        let rest = self.pattern().split().1.unwrap_or("*");
+        let rest = whole.split_once('/').map_or("*", |(_, rest)| rest);
         let whole = format!("{whole:.MAX_QUOTED$}");
         let rest = format!("{rest:.MAX_QUOTED$}");
         let help = if self.is_writers {
@@ -116,18 +116,22 @@ impl Settings {
     /// Warnings for the accounts in `writers` stanzas that `is_suspect` selects.
     pub fn account_warnings(&self, is_suspect: impl Fn(&str) -> bool) -> Vec<Diagnostic> {
         let sources = self.rule_sources.iter().filter(|rule| rule.is_writers);
-        let listed = self.writers.iter().zip(sources).flat_map(|((_, stanza), source)| {
-            stanza.accounts.iter().map(move |account| (account, source.span))
-        });
         let mut seen = BTreeSet::new();
-        let suspects = listed.filter(|(account, _)| seen.insert(*account) && is_suspect(account));
-        let warning = |(account, span): (&String, Span)| {
-            let message =
-                format!("no administrator has the account name \"{account:.MAX_QUOTED$}\"");
-            Diagnostic::warning(span, Code::SuspiciousRule, message)
-                .with_help("to list the accounts, run `ecconfigd users` on a server")
-        };
-        suspects.map(warning).collect()
+        let mut warnings = Vec::new();
+        // Each `writers` stanza has one source, and both lists are in file order.
+        for ((_, stanza), source) in self.writers.iter().zip(sources) {
+            for account in stanza.accounts.iter() {
+                if !seen.insert(account) || !is_suspect(account) {
+                    continue;
+                }
+                let message =
+                    format!("no administrator has the account name \"{account:.MAX_QUOTED$}\"");
+                let warning = Diagnostic::warning(source.span, Code::SuspiciousRule, message);
+                let help = "to list the accounts, run `ecconfigd users` on a server";
+                warnings.push(warning.with_help(help));
+            }
+        }
+        warnings
     }
 
     /// The line of the stanza at this index of [`Self::writers`].
@@ -206,7 +210,7 @@ impl<'a> RuleSurvey<'a> {
     fn warning(&self, rule: &SurveyedRule<'_>) -> Option<Diagnostic> {
         let source = rule.source;
         let is_known = |name: &str| {
-            self.subclusters.contains(name) || source.is_writers && name == EVERY_SUBCLUSTER
+            self.subclusters.contains(name) || (source.is_writers && name == EVERY_SUBCLUSTER)
         };
         if let Some(name) = source.subcluster.as_deref().filter(|name| !is_known(name)) {
             return Some(unknown_subcluster(name, source.span));
@@ -216,7 +220,8 @@ impl<'a> RuleSurvey<'a> {
             None if rule.has_file => None,
             None => Some(source.warning(
                 "matches no file",
-                "check the spelling and the directory; the rule applies to files that are added later",
+                "check the spelling and the directory; \
+                 the rule applies to files that are added later",
             )),
         }
     }

@@ -30,6 +30,10 @@ pub const MAX_BAKE: u32 = DAY;
 pub const MAX_PROBE_ENDPOINTS: usize = 16;
 /// Maximum length of `accept` and of `reject`. Mail servers slow down a client after about ten rejections.
 pub const MAX_PROBE_RECIPIENTS: usize = 8;
+/// Maximum length of a domain, in bytes (RFC 5321, section 4.5.3.1.2).
+const MAX_HELO_NAME: usize = 255;
+/// Maximum length of an email address, in bytes: a path without its brackets (RFC 5321, section 4.5.3.1.3).
+const MAX_ADDRESS: usize = 254;
 
 /// A valid settings file. The default value represents an empty file. Named stanzas are in file order.
 #[derive(Clone, Debug, Default)]
@@ -112,44 +116,55 @@ const ACTIONS: &[(&str, ValidationAction)] = &[
     ("warn", ValidationAction::Warn),
     ("off", ValidationAction::Off),
 ];
-const DRIFT: OneOf<bool> = OneOf(&[("report", false), ("restore", true)], false);
-const FILE: StringOf<String> = StringOf(
-    |path| path.starts_with('/').then(|| path.to_owned()),
-    "the absolute path of a file on each server",
-);
-const NETWORKS: ListOf<IpNet> = ListOf(
-    |text| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)),
-    "addresses and networks, such as \"192.0.2.0/24\"",
-    &[],
-);
-const EVENTS: ListOf<EventKind> = ListOf(
-    |word| word.parse().ok(),
-    "commit, rollout_stopped, gate_warning, node_failed, proposal, schedule_cancelled, proposal_rejected, change_warning, drift, certificate and no_leader",
-    EventKind::VARIANTS,
-);
-const RISKS: ListOf<&[Code]> = ListOf(
-    |word| match word {
+const DRIFT: OneOf<bool> =
+    OneOf { choices: &[("report", false), ("restore", true)], default: false };
+const FILE: StringOf<String> = StringOf {
+    parse: |path| path.starts_with('/').then(|| path.to_owned()),
+    expected: "the absolute path of a file on each server",
+};
+const NETWORKS: ListOf<IpNet> = ListOf {
+    parse: |text| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)),
+    expected: "addresses and networks, such as \"192.0.2.0/24\"",
+    default: &[],
+};
+const EVENTS: ListOf<EventKind> = ListOf {
+    parse: |word| word.parse().ok(),
+    expected: "commit, rollout_stopped, gate_warning, node_failed, proposal, schedule_cancelled, \
+               proposal_rejected, change_warning, drift, certificate and no_leader",
+    default: EventKind::VARIANTS,
+};
+const RISKS: ListOf<&[Code]> = ListOf {
+    parse: |word| match word {
         "all" => Some(Code::RISKS),
         _ => Code::RISKS.iter().find(|code| code.name() == word).map(std::slice::from_ref),
     },
-    "risk codes such as open-relay, or all",
-    &[],
-);
+    expected: "risk codes such as open-relay, or all",
+    default: &[],
+};
 
 fn texts(what: &'static str) -> ListOf<String> {
-    ListOf(|text| Some(text.to_owned()), what, &[])
+    ListOf { parse: |text| Some(text.to_owned()), expected: what, default: &[] }
 }
 
 stanza! {
     /// These options are written outside any stanza, and apply to the entire cluster.
     "" => ClusterSettings {
         /// Whether nodes may log in with the shared `ecuser` password. If `off`, each node needs its own key.
-        "shared_node_password" => allows_shared_password: bool = OneOf(&[("on", true), ("off", false)], true),
+        "shared_node_password" => allows_shared_password: bool = OneOf {
+            choices: &[("on", true), ("off", false)],
+            default: true,
+        },
         /// Which subclusters a node's key can access: `all`, or only `global` and the node's `own` subcluster. With
         /// `own`, run `eccfg register` again after moving a node to another subcluster.
-        "node_access" => keys_access_all_subclusters: bool = OneOf(&[("own", false), ("all", true)], false),
+        "node_access" => keys_access_all_subclusters: bool = OneOf {
+            choices: &[("own", false), ("all", true)],
+            default: false,
+        },
         /// Whether each commit must be [signed](approvals.md#signatures) with the key of a `signer`.
-        "signatures" => requires_signatures: bool = OneOf(&[("required", true), ("optional", false)], false),
+        "signatures" => requires_signatures: bool = OneOf {
+            choices: &[("required", true), ("optional", false)],
+            default: false,
+        },
         /// The default for `drift` in the `nodes` stanza.
         "drift" => restores_drift: bool = DRIFT,
         /// How long the records of the [audit log](audit.md) are kept.
@@ -169,11 +184,20 @@ stanza! {
     /// apply to the settings file itself.
     "validation" => ValidationSettings {
         /// How to handle a file that the mail server cannot parse: reject the change, print a warning, or ignore it.
-        "errors" => errors: ValidationAction = OneOf(ACTIONS, ValidationAction::Reject),
+        "errors" => errors: ValidationAction = OneOf {
+            choices: ACTIONS,
+            default: ValidationAction::Reject,
+        },
         /// How to handle a likely error, such as a misspelled option.
-        "warnings" => warnings: ValidationAction = OneOf(ACTIONS, ValidationAction::Warn),
+        "warnings" => warnings: ValidationAction = OneOf {
+            choices: ACTIONS,
+            default: ValidationAction::Warn,
+        },
         /// How to handle a change that commits a [private key](diagnostics.md#private-key) in clear text.
-        "private_keys" => private_keys: ValidationAction = OneOf(ACTIONS, ValidationAction::Warn),
+        "private_keys" => private_keys: ValidationAction = OneOf {
+            choices: ACTIONS,
+            default: ValidationAction::Warn,
+        },
         /// The [risks](diagnostics.md#risks) that reject a change unless a comment acknowledges them, regardless of
         /// `errors` and `warnings`.
         "refuse_risks" => refused_risks: Arc<[&'static [Code]]> = RISKS,
@@ -206,7 +230,8 @@ impl ValidationSettings {
 
     /// Whether errors and warnings are disabled, and no risk is rejected.
     pub fn is_off(&self) -> bool {
-        (self.errors, self.warnings) == (ValidationAction::Off, ValidationAction::Off)
+        self.errors == ValidationAction::Off
+            && self.warnings == ValidationAction::Off
             && self.refused_risks.is_empty()
     }
 
@@ -222,11 +247,13 @@ impl ValidationSettings {
 
     /// Whether `ignore` excludes this working copy path.
     pub fn ignores(&self, path: &str) -> bool {
-        let decide = |pattern: &String| match pattern.strip_prefix('!') {
-            Some(exception) => glob::covers(exception, path).then_some(false),
-            None => glob::covers(pattern, path).then_some(true),
-        };
-        self.ignore.iter().find_map(decide).unwrap_or(false)
+        for pattern in self.ignore.iter() {
+            let exception = pattern.strip_prefix('!');
+            if glob::covers(exception.unwrap_or(pattern), path) {
+                return exception.is_none();
+            }
+        }
+        false
     }
 }
 
@@ -246,11 +273,6 @@ stanza! {
 }
 
 impl NodeSettings {
-    /// How long the mail server has to become healthy.
-    pub fn confirm_timeout(&self) -> Duration {
-        Duration::from_secs(self.confirm.into())
-    }
-
     /// How long to wait after the last local edit before restoring, or `None` if drift is only reported.
     pub fn restore_delay(&self) -> Option<Duration> {
         self.restores_drift.then(|| Duration::from_secs(self.restore_after.into()))
@@ -270,24 +292,33 @@ stanza! {
         "at_once" => at_once: u32 = Integer { from: 1, to: 20_000, default: 20 },
         /// Whether updated nodes revert to the stable release (`back`) or keep the new one (`stop`) when the rollout
         /// stops.
-        "on_failure" => reverts_on_failure: bool = OneOf(&[("back", true), ("stop", false)], true),
+        "on_failure" => reverts_on_failure: bool = OneOf {
+            choices: &[("back", true), ("stop", false)],
+            default: true,
+        },
         /// Whether new revisions are held back from all nodes, except for an undo or a commit with `--now`.
-        "freeze" => is_frozen: bool = OneOf(&[("yes", true), ("no", false)], false),
+        "freeze" => is_frozen: bool = OneOf {
+            choices: &[("yes", true), ("no", false)],
+            default: false,
+        },
         /// The [maintenance windows](rollouts.md#maintenance-windows), outside of which no rollout and no wave starts.
         /// Requires `time_zone`.
-        "windows" => windows: Arc<[MaintenanceWindow]> =
-            ListOf(MaintenanceWindow::parse, "days and times, such as \"Mon-Fri 22:00-02:00\"", &[]),
+        "windows" => windows: Arc<[MaintenanceWindow]> = ListOf {
+            parse: MaintenanceWindow::parse,
+            expected: "days and times, such as \"Mon-Fri 22:00-02:00\"",
+            default: &[],
+        },
         /// The time zone of `windows`.
-        "time_zone" => time_zone: Option<String> = StringOf(
-            |name| is_zone_name(name).then(|| name.to_owned()),
-            "an IANA time zone, such as \"Europe/Berlin\" or \"UTC\"",
-        ),
+        "time_zone" => time_zone: Option<String> = StringOf {
+            parse: |name| is_zone_name(name).then(|| name.to_owned()),
+            expected: "an IANA time zone, such as \"Europe/Berlin\" or \"UTC\"",
+        },
         /// Whether the [gates](mail-checks.md#gates) compare each wave's mail traffic with that of the other nodes.
         /// `report` only shows the verdict, and `enforce` stops the rollout if a gate fails.
-        "gates" => gates: GateMode = OneOf(
-            &[("enforce", GateMode::Enforce), ("report", GateMode::Report), ("off", GateMode::Off)],
-            GateMode::Off,
-        ),
+        "gates" => gates: GateMode = OneOf {
+            choices: &[("enforce", GateMode::Enforce), ("report", GateMode::Report), ("off", GateMode::Off)],
+            default: GateMode::Off,
+        },
         /// The smallest rise in the share of rejected messages that fails a gate, in percentage points.
         "gate_rejected" => gate_rejected: u32 = Integer { from: 1, to: 100, default: 10 },
         /// The smallest rise in the share of deferred deliveries, or in the backlog, that fails a gate, in percentage points.
@@ -299,14 +330,14 @@ stanza! {
         /// The longest extension of the bake time while enforced gates are inconclusive.
         "gate_wait" => gate_wait: u32 = Seconds { from: 0, to: MAX_BAKE, default: 300 },
         /// What the rollout does if enforced gates are still inconclusive after `gate_wait`.
-        "on_inconclusive" => on_inconclusive: InconclusivePolicy = OneOf(
-            &[
+        "on_inconclusive" => on_inconclusive: InconclusivePolicy = OneOf {
+            choices: &[
                 ("continue", InconclusivePolicy::Continue),
                 ("pause", InconclusivePolicy::Pause),
                 ("stop", InconclusivePolicy::Stop),
             ],
-            InconclusivePolicy::Continue,
-        ),
+            default: InconclusivePolicy::Continue,
+        },
     }
 }
 
@@ -338,8 +369,11 @@ pub fn wave_percent(word: &str) -> Option<u8> {
     (1..=100).contains(&percent).then_some(percent)
 }
 
-const RECIPIENTS: ListOf<String> =
-    ListOf(|text| is_probe_address(text).then(|| text.to_owned()), "email addresses", &[]);
+const RECIPIENTS: ListOf<String> = ListOf {
+    parse: |text| is_probe_address(text).then(|| text.to_owned()),
+    expected: "email addresses",
+    default: &[],
+};
 
 stanza! {
     /// `probe ["SUBCLUSTER"] { ... }` has each node [test its mail server by SMTP](mail-checks.md#the-smtp-probe), and
@@ -347,19 +381,31 @@ stanza! {
     "probe" => ProbeSettings {
         /// Up to 16 of the node's own addresses to connect to. `ECCFG_PROBE` on a node adds to them. If both are empty,
         /// all of its listeners are used.
-        "endpoints" => endpoints: Arc<[SocketAddr]> =
-            ListOf(probe_endpoint, "IP addresses with ports, such as \"127.0.0.1:25\"", &[]),
+        "endpoints" => endpoints: Arc<[SocketAddr]> = ListOf {
+            parse: probe_endpoint,
+            expected: "IP addresses with ports, such as \"127.0.0.1:25\"",
+            default: &[],
+        },
         /// The node's own address to connect from. To test `reject`, choose one that is not allowed to relay.
-        "source" => source: Option<IpAddr> =
-            StringOf(|text| text.parse::<IpAddr>().ok(), "an IP address, such as \"127.0.0.2\""),
+        "source" => source: Option<IpAddr> = StringOf {
+            parse: |text| text.parse::<IpAddr>().ok(),
+            expected: "an IP address, such as \"127.0.0.2\"",
+        },
         /// The name in `EHLO`. If not set, the node's host name is used.
-        "helo" => helo: Option<String> =
-            StringOf(|text| is_helo_name(text).then(|| text.to_owned()), "a host name"),
+        "helo" => helo: Option<String> = StringOf {
+            parse: |text| is_helo_name(text).then(|| text.to_owned()),
+            expected: "a host name",
+        },
         /// The envelope sender. If not set, the null sender is used.
-        "sender" => sender: Option<String> =
-            StringOf(|text| is_probe_address(text).then(|| text.to_owned()), "an email address"),
+        "sender" => sender: Option<String> = StringOf {
+            parse: |text| is_probe_address(text).then(|| text.to_owned()),
+            expected: "an email address",
+        },
         /// Whether STARTTLS must succeed at every endpoint, even if a change turns it off.
-        "starttls" => starttls: bool = OneOf(&[("yes", true), ("no", false)], false),
+        "starttls" => starttls: bool = OneOf {
+            choices: &[("yes", true), ("no", false)],
+            default: false,
+        },
         /// Up to 8 recipients that the mail server must accept.
         "accept" => accept: Arc<[String]> = RECIPIENTS,
         /// Up to 8 recipients that it must reject, permanently or temporarily.
@@ -374,15 +420,17 @@ pub fn probe_endpoint(text: &str) -> Option<SocketAddr> {
 
 /// Whether the text has only the characters of a host name, and so cannot end the EHLO command.
 pub fn is_helo_name(text: &str) -> bool {
-    (1..=255).contains(&text.len())
+    (1..=MAX_HELO_NAME).contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
 }
 
 /// Whether the text is an email address that cannot end the SMTP command that it is put into.
 pub fn is_probe_address(text: &str) -> bool {
-    let has_domain = text.rsplit_once('@').is_some_and(|(to, at)| !to.is_empty() && !at.is_empty());
+    let has_domain = text
+        .rsplit_once('@')
+        .is_some_and(|(local, domain)| !local.is_empty() && !domain.is_empty());
     (has_domain || text.eq_ignore_ascii_case("postmaster"))
-        && text.len() <= 254
+        && text.len() <= MAX_ADDRESS
         && text.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>".contains(&byte))
 }
 
@@ -413,13 +461,13 @@ stanza! {
         /// The administrators who may change the files or propose a change. Required.
         "accounts" => accounts: Arc<[String]> = texts("account names"),
         /// The subcluster whose files the pattern matches. The pattern is then only a path in that subcluster.
-        "subcluster" => subcluster: Option<String> = StringOf(
-            |name| {
+        "subcluster" => subcluster: Option<String> = StringOf {
+            parse: |name| {
                 let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
                 (is_name || name == EVERY_SUBCLUSTER).then(|| name.to_owned())
             },
-            "a subcluster name, or \"*\" for all of them, including global",
-        ),
+            expected: "a subcluster name, or \"*\" for all of them, including global",
+        },
     }
 }
 
@@ -427,11 +475,11 @@ stanza! {
     /// `signer "NAME" { ... }` lists the keys of an administrator who [signs commits](approvals.md#signatures).
     "signer" => SignerSettings {
         /// The contents of the signer's `.pub` files. Required.
-        "keys" => keys: Arc<[KeyData]> = ListOf(
-            public_key,
-            "SSH public keys (Ed25519, ECDSA P-256 or P-384, or RSA with 2048 to 4096 bits)",
-            &[],
-        ),
+        "keys" => keys: Arc<[KeyData]> = ListOf {
+            parse: public_key,
+            expected: "SSH public keys (Ed25519, ECDSA P-256 or P-384, or RSA with 2048 to 4096 bits)",
+            default: &[],
+        },
     }
 }
 
@@ -440,10 +488,10 @@ stanza! {
     /// `url_file`. The sending server reads the files again for each delivery.
     "webhook" => Webhook {
         /// The URL. Every account can read the settings, so use `url_file` if the URL contains a token.
-        "url" => url: Option<String> = StringOf(
-            |url| Webhook::is_url(url).then(|| url.to_owned()),
-            "\"https://HOST/PATH\", without a password",
-        ),
+        "url" => url: Option<String> = StringOf {
+            parse: |url| Webhook::is_url(url).then(|| url.to_owned()),
+            expected: "\"https://HOST/PATH\", without a password",
+        },
         /// A file that contains the URL.
         "url_file" => url_file: Option<String> = FILE,
         /// A file that contains the key for signing requests. Surrounding whitespace is ignored.
@@ -451,7 +499,10 @@ stanza! {
         /// A file with the certificate authorities to trust instead of the system's.
         "ca_file" => ca_file: Option<String> = FILE,
         /// The request body: the complete event (`json`), or only `{"text": "…"}` for Slack and Mattermost (`text`).
-        "format" => is_text: bool = OneOf(&[("json", false), ("text", true)], false),
+        "format" => is_text: bool = OneOf {
+            choices: &[("json", false), ("text", true)],
+            default: false,
+        },
         /// Loopback, link-local and metadata addresses that this webhook may connect to.
         "allow" => allow: Arc<[IpNet]> = NETWORKS,
         /// The events to send.
@@ -475,13 +526,26 @@ stanza! {
     /// `mail ["NAME"] { ... }` sends [notifications](notifications.md) by SMTP.
     "mail" => Mail {
         /// The recipients. Required.
-        "to" => to: Arc<[Mailbox]> = ListOf(|to| to.parse::<Mailbox>().ok(), "email addresses", &[]),
+        "to" => to: Arc<[Mailbox]> = ListOf {
+            parse: |to| to.parse::<Mailbox>().ok(),
+            expected: "email addresses",
+            default: &[],
+        },
         /// The sender. If not set, `ecconfigd@HOST` is used.
-        "from" => from: Option<Mailbox> = StringOf(|from| from.parse::<Mailbox>().ok(), "an email address"),
+        "from" => from: Option<Mailbox> = StringOf {
+            parse: |from| from.parse::<Mailbox>().ok(),
+            expected: "an email address",
+        },
         /// The SMTP relay. If not set, `localhost:25` is used.
-        "server" => server: Option<Address> = StringOf(|server| server.parse::<Address>().ok(), "\"HOST\" or \"HOST:PORT\""),
+        "server" => server: Option<Address> = StringOf {
+            parse: |server| server.parse::<Address>().ok(),
+            expected: "\"HOST\" or \"HOST:PORT\"",
+        },
         /// Whether to use STARTTLS. If `required`, nothing is sent unless the relay's certificate is valid for `server`.
-        "starttls" => requires_tls: bool = OneOf(&[("required", true), ("off", false)], false),
+        "starttls" => requires_tls: bool = OneOf {
+            choices: &[("required", true), ("off", false)],
+            default: false,
+        },
         /// A file with the certificate authorities to trust instead of the system's. Needs `starttls = required`.
         "ca_file" => ca_file: Option<String> = FILE,
         /// A file with the line `HOST USER:PASSWORD` for logging in to the relay. Needs `starttls = required`.

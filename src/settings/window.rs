@@ -2,12 +2,15 @@
 
 use std::fmt;
 
+/// In minutes.
 const DAY: u32 = 24 * 60;
 const WEEK: u32 = 7 * DAY;
 const DAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 /// Maximum length of a window, in bytes. The status repeats the text.
 const MAX_TEXT: usize = 100;
+/// Maximum length of the name of a time zone, in bytes.
+const MAX_ZONE_NAME: usize = 64;
 
 /// A weekly period on a wall clock, such as `Mon-Fri 22:00-02:00`. `Display` prints it as it was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,32 +28,46 @@ impl MaintenanceWindow {
     /// Parses `[DAYS] HH:MM-HH:MM`. `DAYS` is a comma-separated list of days and ranges of days, and defaults to all.
     /// An end before the start is on the next day.
     pub fn parse(text: &str) -> Option<Self> {
-        let text = Some(text.trim()).filter(|text| text.len() <= MAX_TEXT)?;
+        let text = text.trim();
+        if text.len() > MAX_TEXT {
+            return None;
+        }
         let (days, times) = text.rsplit_once(' ').unwrap_or(("Mon-Sun", text));
         let (start, end) = times.split_once('-')?;
         let start = minute(start).filter(|start| *start < DAY)?;
         let end = minute(end)?;
         // Equal times could mean a whole day or nothing.
-        let length = (start != end).then(|| if end > start { end } else { end + DAY } - start)?;
+        if start == end {
+            return None;
+        }
+        let length = if end > start { end - start } else { end + DAY - start };
+
         let mut window = Self { text: text.to_owned(), days: [false; 7], start, length };
         for range in days.split(',') {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
             let first = day(first)?;
             let last = day(last)?;
-            (0..=(last + 7 - first) % 7).for_each(|n| window.days[(first + n) % 7] = true);
+            // A range such as `Fri-Mon` continues into the next week.
+            let last = if last < first { last + DAYS.len() } else { last };
+            for index in first..=last {
+                window.days[index % DAYS.len()] = true;
+            }
         }
         Some(window)
     }
 
     /// Whether the window includes a time, in minutes after Monday 00:00.
     pub fn contains(&self, minute: u32) -> bool {
-        self.starts().any(|start| (minute % WEEK + WEEK - start) % WEEK < self.length)
+        self.starts().any(|start| minutes_between(start, minute) < self.length)
     }
 
     /// The minutes from a time to each later opening and closing, which are at most a week away.
     pub fn edges_after(&self, minute: u32) -> impl Iterator<Item = u32> {
         let edges = self.starts().flat_map(|start| [start, start + self.length]);
-        edges.map(move |edge| (edge + WEEK - minute % WEEK - 1) % WEEK + 1)
+        edges.map(move |edge| match minutes_between(minute, edge) {
+            0 => WEEK,
+            minutes => minutes,
+        })
     }
 
     fn starts(&self) -> impl Iterator<Item = u32> {
@@ -64,6 +81,11 @@ impl fmt::Display for MaintenanceWindow {
     }
 }
 
+/// The minutes from one time of the week until it is next the other, which is less than a week.
+fn minutes_between(from: u32, to: u32) -> u32 {
+    (to % WEEK + WEEK - from % WEEK) % WEEK
+}
+
 fn day(name: &str) -> Option<usize> {
     let name = name.trim_matches(' ').to_ascii_lowercase();
     DAYS.iter().position(|day| *day == name || day[..3] == name)
@@ -75,12 +97,13 @@ fn minute(time: &str) -> Option<u32> {
     let number = |text: &str| text.parse::<u8>().ok().filter(|_| !text.starts_with('+'));
     let hours = u32::from(number(hours)?);
     let minutes = u32::from(number(minutes)?);
-    Some(hours * 60 + minutes).filter(|time| minutes < 60 && *time <= DAY)
+    let total = hours * 60 + minutes;
+    (minutes < 60 && total <= DAY).then_some(total)
 }
 
 /// Whether a name can be that of an IANA time zone. This excludes paths, and `localtime`, which differs between servers.
 pub(crate) fn is_zone_name(name: &str) -> bool {
-    name.len() <= 64
+    name.len() <= MAX_ZONE_NAME
         && name.starts_with(|c: char| c.is_ascii_uppercase())
         && !name.eq_ignore_ascii_case("localtime")
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "/_+-".contains(c))
@@ -95,7 +118,10 @@ mod tests {
     fn days_at(window: &str, hour: u32, minute: u32) -> String {
         let window = MaintenanceWindow::parse(window).unwrap();
         let is_open = |day: u32| window.contains(day * DAY + hour * 60 + minute);
-        (0..).zip("MTWTFSS".chars()).map(|(day, it)| if is_open(day) { it } else { '-' }).collect()
+        (0..)
+            .zip("MTWTFSS".chars())
+            .map(|(day, letter)| if is_open(day) { letter } else { '-' })
+            .collect()
     }
 
     #[test]
@@ -125,7 +151,8 @@ mod tests {
 
     #[test]
     fn windows_need_a_time_zone() {
-        let parse = |text: &str| Settings::parse(text.as_bytes()).map_err(|it| it.to_string());
+        let parse =
+            |text: &str| Settings::parse(text.as_bytes()).map_err(|error| error.to_string());
         let west = r#"rollout "west" { windows = ( "01:00-02:00" ) }"#;
         assert!(parse(west).unwrap_err().contains("windows require a time_zone"));
         parse(&format!("rollout {{ time_zone = \"UTC\" }} {west}")).unwrap();
