@@ -7,8 +7,9 @@ use ecconfigd_momentum::{GLOBAL, is_node_name};
 
 use super::build::{Detail, build};
 use super::nodes::DEFAULT;
-use super::search::{Inventory, Linker, inside};
+use super::search::{Inventory, Linker, inside, top_directory};
 use super::source::narrow;
+use super::tree::Tree;
 use super::{GapCause, MAIN_FILE, MANAGER_MAIN_FILE, NodeProfile, Nodes};
 
 /// Maximum number of assumed nodes.
@@ -59,48 +60,81 @@ pub(super) fn with_assumed(
     let inventory = linker.inventory;
     let has = |top: &str, name: &str| inventory.file(&format!("{top}/{name}")).is_some();
     if main_file == MAIN_FILE {
+        // A directory with only the manager's main file belongs to a machine without a mail server.
         candidates.retain(|top| !has(top, MANAGER_MAIN_FILE) || has(top, MAIN_FILE));
     }
-    let mut names = BTreeSet::<&str>::new();
-    let mut needs_directory = false;
-    if !candidates.is_empty() {
-        let tree = build(linker, &Nodes::new(vec![assumed("")]), Some(main_file), Detail::Includes);
-        let links = &linker.resolved;
-        let directories = &linker.directories;
-        let link = |include: Option<u32>| {
-            include.map_or(tree.walks[0].main, |it| tree.includes[it as usize].link)
-        };
-        // A shared directory is not a node's merely because its files include each other.
-        let holders = |include: Option<u32>| {
-            let along = &links.get(link(include)).along;
-            let include = include.map(|include| tree.includes[include as usize]);
-            let file = include.map(|it| inventory.path(tree.instances[it.instance as usize].file));
-            let own = file.and_then(|file| Some(file.split_once('/')?.0));
-            let tops = along.iter().filter_map(|&(it, _)| inside(&directories[it as usize]));
-            tops.filter_map(|top| candidates.get(top).copied()).filter(move |&top| Some(top) != own)
-        };
-        let includes = (0..narrow(tree.includes.len())).map(Some).chain([None]);
-        let mut work = 0;
-        for include in includes {
-            names.extend(holders(include));
-            work += links.get(link(include)).along.len();
-            if work > MAX_WORK {
-                // Any directory could have a file for the remaining includes.
-                names.extend(&candidates);
-                break;
-            }
-        }
-        needs_directory = tree.gaps.iter().any(|gap| {
-            matches!(gap.cause, GapCause::Missing | GapCause::NoMainFile)
-                && holders(gap.include).next().is_some()
-        });
-    }
+    let Evidence { mut names, needs_directory } = if candidates.is_empty() {
+        Evidence::default()
+    } else {
+        examine_includes(linker, &candidates, main_file)
+    };
     if has_others && !needs_directory {
         names.insert("");
     }
+
     let mut names = names.into_iter();
     let inferred = names.by_ref().take(MAX_ASSUMED).map(assumed);
     let mut nodes = Nodes::new(known.iter().cloned().chain(inferred).collect());
     nodes.first_omitted = names.next().map(str::to_owned);
     nodes
+}
+
+/// What the includes of a node without a directory show about the other nodes.
+#[derive(Default)]
+struct Evidence<'n> {
+    /// The directories that have a file that it looks for.
+    names: BTreeSet<&'n str>,
+    /// Whether it lacks a file that one of them has.
+    needs_directory: bool,
+}
+
+fn examine_includes<'n>(
+    linker: &mut Linker<'_>,
+    candidates: &BTreeSet<&'n str>,
+    main_file: &str,
+) -> Evidence<'n> {
+    let tree = build(linker, &Nodes::new(vec![assumed("")]), Some(main_file), Detail::Includes);
+    let mut names = BTreeSet::new();
+    let mut work = 0;
+    let includes_and_main_file = (0..narrow(tree.includes.len())).map(Some).chain([None]);
+    for include in includes_and_main_file {
+        names
+            .extend(holders(linker, &tree, include).filter_map(|top| candidates.get(top).copied()));
+        work += linker.resolved.get(link_of(&tree, include)).along.len();
+        if work > MAX_WORK {
+            // Any directory could have a file for the remaining includes.
+            names.extend(candidates);
+            break;
+        }
+    }
+
+    let needs_directory = tree.gaps.iter().any(|gap| {
+        matches!(gap.cause, GapCause::Missing | GapCause::NoMainFile)
+            && holders(linker, &tree, gap.include).any(|top| candidates.contains(top))
+    });
+    Evidence { names, needs_directory }
+}
+
+/// The link of an include, or with `None` that of the main file, in a tree for one node.
+fn link_of(tree: &Tree, include: Option<u32>) -> u32 {
+    match include {
+        Some(include) => tree.includes[include as usize].link,
+        None => tree.walks[0].main,
+    }
+}
+
+/// The directories that have the file of an include, or with `None` the main file.
+fn holders<'l>(
+    linker: &'l Linker<'_>,
+    tree: &Tree,
+    include: Option<u32>,
+) -> impl Iterator<Item = &'l str> {
+    // A shared directory is not a node's merely because its files include each other.
+    let own = include.and_then(|include| {
+        let instance = tree.includes[include as usize].instance;
+        top_directory(linker.inventory.path(tree.instances[instance as usize].file))
+    });
+    let along = &linker.resolved.get(link_of(tree, include)).along;
+    let directories = along.iter().map(|found| &linker.directories[found.directory as usize]);
+    directories.filter_map(|directory| inside(directory)).filter(move |&top| Some(top) != own)
 }

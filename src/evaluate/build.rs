@@ -16,6 +16,8 @@ use super::tree::{
 use super::{GapCause, NodeSet, Nodes, StatementScope};
 use crate::options::{OptionScope, OptionSpec, specs};
 
+/// The key of the top level, from which all other keys are derived.
+const ROOT_KEY: u64 = 0;
 /// Maximum nesting depth of includes.
 const MAX_INCLUDE_DEPTH: usize = 32;
 /// Maximum nesting depth of the stanza around an include.
@@ -37,10 +39,14 @@ const MAX_WALK_STEPS: usize = 500_000;
 const MAX_STEPS: usize = 8_000_000;
 /// The number of segments that a node's own files typically add.
 const SPARE_RANKS: usize = 32;
+/// How many ranks that a walk keeps count as one step.
+const RANKS_PER_STEP: usize = 4;
 /// The cost of recording a gap, in steps.
 const GAP_COST: usize = 16;
 /// Maximum length of the path that a gap keeps, in bytes.
 const MAX_GAP_PATH: usize = 256;
+/// Maximum length of the part of a path that is searched for a password, in bytes.
+const MAX_MASKED_PATH: usize = 4 * MAX_GAP_PATH;
 /// Maximum number of entries in [`Builder::documented`].
 const MAX_REMEMBERED_NAMES: usize = 4096;
 
@@ -60,6 +66,7 @@ pub(super) fn build(
     detail: Detail,
 ) -> Tree {
     let mut builder = Builder::new(linker, detail);
+    // Nodes with the same search path and main file read the same files, so they share one walk.
     let mut profiles = Vec::new();
     let mut indexes = HashMap::new();
     for node in nodes.all().iter() {
@@ -73,6 +80,7 @@ pub(super) fn build(
         builder.tree.groups[index].insert(node);
         builder.tree.node_walks.push(index);
     }
+
     builder.max_items = MAX_ITEMS.min(MAX_ITEM_WALKS / profiles.len().max(1));
     for (path, main_file) in profiles {
         builder.walk(path, main_file);
@@ -94,8 +102,7 @@ struct Builder<'l, 'i> {
     gaps: HashMap<GapKey, u32>,
     /// A site repeats a few dozen names thousands of times.
     documented: HashMap<&'i str, Documented>,
-    /// By include, target and depth.
-    shared: BTreeMap<(u32, u32, usize), SharedReading>,
+    shared: BTreeMap<ReadingKey, SharedReading>,
     segments_read: u32,
     items: usize,
     statements: usize,
@@ -103,8 +110,32 @@ struct Builder<'l, 'i> {
     steps: usize,
 }
 
-/// A gap's cause, stanza, include and file. For a main file that is not found, the file is its link.
-type GapKey = (GapCause, u32, Option<u32>, Option<u32>);
+/// Walks that meet gaps with equal keys share one gap.
+#[derive(PartialEq, Eq, Hash)]
+enum GapKey {
+    /// One for each stanza. Once the budget is spent, every further include would otherwise add a gap.
+    Limit {
+        stanza: u32,
+    },
+    Include {
+        cause: GapCause,
+        include: u32,
+        file: Option<u32>,
+    },
+    /// A main file that is not found is identified by its link.
+    MainFile {
+        cause: GapCause,
+        file_or_link: u32,
+    },
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReadingKey {
+    include: u32,
+    target: u32,
+    /// Each [`Read`] records its depth, so it cannot be reused at another one.
+    depth: usize,
+}
 
 /// What the option table says about a name.
 #[derive(Clone, Copy)]
@@ -146,6 +177,7 @@ impl SharedReading {
         self.reads.len() + self.segments.len()
     }
 
+    /// Gives the walker the ranks and reads that it would get from visiting the files.
     fn repeat(&mut self, walker: &mut Walker<'_>, all_segments: &[StatementRun]) {
         for segment in self.segments.clone() {
             let rank = walker.rank + all_segments[segment].order - self.order_before;
@@ -192,16 +224,23 @@ impl<'l, 'i> Builder<'l, 'i> {
             max_items: 0,
             steps: 0,
         };
-        builder.add_stanza(0, None, StatementScope::Stanza(OptionScope::Global), &[]);
+        builder.add_stanza(ROOT_KEY, None, StatementScope::Stanza(OptionScope::Global), &[]);
         builder
     }
 
+    /// Reads the files of the next group of nodes in the mail server's order, and ranks their statements.
     fn walk(&mut self, path: SearchPath, main_file: &str) {
         let main = self.linker.main_file(main_file);
         let target = self.linker.resolved.get(main).resolve(&path);
-        let (ranks, first_ranks, gap_ranks, reads) = Default::default();
         let mut walker = Walker {
-            walk: Walk { path, main, ranks, first_ranks, gap_ranks, reads },
+            walk: Walk {
+                path,
+                main,
+                ranks: Vec::new(),
+                first_ranks: HashMap::new(),
+                gap_ranks: HashMap::new(),
+                reads: Vec::new(),
+            },
             main_file,
             nodes: self.tree.groups[self.tree.walks.len()].clone(),
             open: Vec::new(),
@@ -211,28 +250,29 @@ impl<'l, 'i> Builder<'l, 'i> {
         };
         match target {
             Ok(target) => self.read_target(&mut walker, target, None),
-            Err(GapCause::Missing) => self.gap(&mut walker, GapCause::NoMainFile, None, None),
-            Err(cause) => self.gap(&mut walker, cause, None, None),
+            Err(GapCause::Missing) => self.add_gap(&mut walker, GapCause::NoMainFile, None, None),
+            Err(cause) => self.add_gap(&mut walker, cause, None, None),
         }
         self.read_local_changes(&mut walker);
         // The ranks take memory even for the segments that this walk skipped.
-        self.steps += walker.walk.ranks.len() / 4;
+        self.steps += walker.walk.ranks.len() / RANKS_PER_STEP;
         self.tree.walks.push(walker.walk);
     }
 
     /// The file exists only after `config writeback`, and usually outside the repository, so its absence is no gap.
     fn read_local_changes(&mut self, walker: &mut Walker<'_>) {
-        let key = tree_key(0, option_key(LOCAL_CHANGES_FILE));
+        let key = tree_key(ROOT_KEY, option_key(LOCAL_CHANGES_FILE));
         let Some(&option) = self.tree.option_keys.get(&key) else { return };
         let settings = &self.tree.options[option as usize].settings;
         self.steps += settings.len();
         let Some(entry) = walker.walk.winner(settings).map(|index| settings[index]) else { return };
         let instance = self.tree.segments[entry.segment as usize].instance;
         let file = self.tree.instances[instance as usize].file;
-        if self.inventory.source(file).text(entry.item + 1).is_empty() {
+        if self.inventory.source(file).text(entry.value_item()).is_empty() {
             return;
         }
-        let include = self.add_include(instance, entry.item + 1, ROOT);
+
+        let include = self.add_include(instance, entry.value_item(), ROOT);
         let link = self.tree.includes[include as usize].link;
         if let Ok(target) = self.linker.resolved.get(link).resolve(&walker.walk.path) {
             self.read_target(walker, target, Some(include));
@@ -243,16 +283,18 @@ impl<'l, 'i> Builder<'l, 'i> {
         let link = self.linker.resolved.get(self.tree.includes[include as usize].link);
         let target = match link.resolve(&walker.walk.path) {
             Ok(target) => target,
-            Err(cause) => return self.gap(walker, cause, Some(include), None),
+            Err(cause) => return self.add_gap(walker, cause, Some(include), None),
         };
         let is_outer_shareable = walker.is_shareable && !link.uses_search_path();
-        let key = (include, target, walker.open.len());
+        let key = ReadingKey { include, target, depth: walker.open.len() };
         if let Some(shared) = self.shared.get_mut(&key)
             && self.steps + shared.steps() <= walker.last_step
         {
             self.steps += shared.steps();
             return shared.repeat(walker, &self.tree.segments);
         }
+
+        // What the reading appends to the tree from here on is what later walks can repeat.
         let first_read = narrow(self.tree.reads.len());
         let first_segment = self.tree.segments.len();
         let order_before = self.segments_read;
@@ -269,20 +311,21 @@ impl<'l, 'i> Builder<'l, 'i> {
 
     fn read_target(&mut self, walker: &mut Walker<'_>, target: u32, include: Option<u32>) {
         let Some(instances) = self.instances_of(target, include) else {
-            return self.gap(walker, GapCause::Limit, include, None);
+            return self.add_gap(walker, GapCause::Limit, include, None);
         };
         for &instance in &*instances {
             if self.steps > walker.last_step {
-                return self.gap(walker, GapCause::Limit, include, None);
+                return self.add_gap(walker, GapCause::Limit, include, None);
             }
             self.steps += 1;
             if let Err(cause) = self.read(walker, instance, include) {
                 let file = self.tree.instances[instance as usize].file;
-                self.gap(walker, cause, include, Some(file));
+                self.add_gap(walker, cause, include, Some(file));
             }
         }
     }
 
+    /// Ranks the statements of an instance and follows its includes. The first walk to get here also expands it.
     fn read(
         &mut self,
         walker: &mut Walker<'_>,
@@ -299,19 +342,12 @@ impl<'l, 'i> Builder<'l, 'i> {
         if steps.is_none() {
             self.expand(id)?;
         } else {
+            // Its segments exist already, so they may be outside the range of a shared reading.
             walker.is_shareable = false;
         }
+        self.record_read(walker, id, include);
+
         let instance = &mut self.tree.instances[id as usize];
-        instance.readers |= &walker.nodes;
-        let depth = u8::try_from(walker.open.len()).unwrap_or(u8::MAX);
-        let read = Read { instance: id, include, depth };
-        let same = instance.latest_read.filter(|&it| self.tree.reads[it as usize] == read);
-        let read = same.unwrap_or_else(|| push(&mut self.tree.reads, read));
-        instance.latest_read = Some(read);
-        match walker.walk.reads.last_mut() {
-            Some(latest) if latest.end == read => latest.end += 1,
-            _ => walker.walk.reads.push(read..read + 1),
-        }
         if instance.size == 0 {
             return self.inventory.source(file).unreadable.map_or(Ok(()), Err);
         }
@@ -330,6 +366,23 @@ impl<'l, 'i> Builder<'l, 'i> {
         Ok(())
     }
 
+    /// Most walks read the same files in the same order, so they share the records and keep only ranges of them.
+    fn record_read(&mut self, walker: &mut Walker<'_>, id: u32, include: Option<u32>) {
+        let instance = &mut self.tree.instances[id as usize];
+        instance.readers |= &walker.nodes;
+        let depth = u8::try_from(walker.open.len()).unwrap_or(u8::MAX);
+        let read = Read { instance: id, include, depth };
+        let index = match instance.latest_read {
+            Some(latest) if self.tree.reads[latest as usize] == read => latest,
+            _ => push(&mut self.tree.reads, read),
+        };
+        instance.latest_read = Some(index);
+        match walker.walk.reads.last_mut() {
+            Some(range) if range.end == index => range.end += 1,
+            _ => walker.walk.reads.push(index..index + 1),
+        }
+    }
+
     fn rank(&mut self, walker: &mut Walker<'_>, segment: usize) {
         walker.rank += 1;
         walker.set_rank(segment, walker.rank, self.tree.segments.len());
@@ -339,7 +392,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         }
     }
 
-    fn gap(
+    fn add_gap(
         &mut self,
         walker: &mut Walker<'_>,
         cause: GapCause,
@@ -354,17 +407,17 @@ impl<'l, 'i> Builder<'l, 'i> {
         let cause = if is_spent { GapCause::Limit } else { cause };
         let path = match (file, data) {
             (Some(file), _) => self.inventory.path(file),
-            (None, Some(data)) => self
-                .inventory
-                .source(self.tree.instances[data.instance as usize].file)
-                .text(data.item),
+            (None, Some(data)) => {
+                let including = self.tree.instances[data.instance as usize].file;
+                self.inventory.source(including).text(data.item)
+            }
             (None, None) => walker.main_file,
         };
+
         let key = match (cause, include) {
-            // Once the budget is spent, every further include would add a gap.
-            (GapCause::Limit, _) => (cause, stanza, None, None),
-            (_, Some(_)) => (cause, stanza, include, file),
-            (_, None) => (cause, stanza, None, file.or(Some(walker.walk.main))),
+            (GapCause::Limit, _) => GapKey::Limit { stanza },
+            (_, Some(include)) => GapKey::Include { cause, include, file },
+            (_, None) => GapKey::MainFile { cause, file_or_link: file.unwrap_or(walker.walk.main) },
         };
         let gap = *self.gaps.entry(key).or_insert_with(|| {
             let path = gap_path(path);
@@ -373,8 +426,10 @@ impl<'l, 'i> Builder<'l, 'i> {
             self.tree.stanzas[stanza as usize].gaps.push(gap);
             gap
         });
+
         self.tree.gaps[gap as usize].nodes |= &walker.nodes;
         self.tree.stanzas[stanza as usize].incomplete |= &walker.nodes;
+        // The rank shows which settings the unknown text could override.
         walker.rank += 1;
         walker.walk.gap_ranks.insert(gap, walker.rank);
     }
@@ -390,29 +445,28 @@ impl<'l, 'i> Builder<'l, 'i> {
         let stanza = include.map_or(ROOT, |include| self.tree.includes[include].stanza);
         let list = match self.lists.get(&(target, stanza)) {
             Some(list) => Rc::clone(list),
-            None => {
-                let files = &self.linker.resolved.targets[target as usize].files;
-                if self.tree.instances.len() + files.len() > MAX_INSTANCES || self.steps > MAX_STEPS
-                {
-                    return None;
-                }
-                self.steps += files.len();
-                let instance = |&file: &u32| {
-                    *self.instances.entry((file, stanza)).or_insert_with(|| {
-                        let (size, latest_read, readers) = Default::default();
-                        let instance =
-                            Instance { file, stanza, steps: None, size, latest_read, readers };
-                        push(&mut self.tree.instances, instance)
-                    })
-                };
-                let list: Rc<[u32]> = files.iter().map(instance).collect();
-                self.lists.insert((target, stanza), Rc::clone(&list));
-                list
-            }
+            None => self.add_instances(target, stanza)?,
         };
         if let Some(include) = include {
             self.latest[include] = Some((target, Rc::clone(&list)));
         }
+        Some(list)
+    }
+
+    fn add_instances(&mut self, target: u32, stanza: u32) -> Option<Rc<[u32]>> {
+        let files = &self.linker.resolved.targets[target as usize].files;
+        if self.tree.instances.len() + files.len() > MAX_INSTANCES || self.steps > MAX_STEPS {
+            return None;
+        }
+        self.steps += files.len();
+        let instance = |&file: &u32| {
+            let known = self.instances.entry((file, stanza));
+            *known.or_insert_with(|| {
+                push(&mut self.tree.instances, Instance { file, stanza, ..Instance::default() })
+            })
+        };
+        let list: Rc<[u32]> = files.iter().map(instance).collect();
+        self.lists.insert((target, stanza), Rc::clone(&list));
         Some(list)
     }
 
@@ -429,6 +483,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         }
         self.items += size;
         self.statements += source.statements;
+
         let mut steps = Vec::new();
         // The stanzas of this file that are open, with the index at which each ends.
         let mut open: Vec<(u32, u32)> = Vec::new();
@@ -452,10 +507,11 @@ impl<'l, 'i> Builder<'l, 'i> {
                 }
                 _ => {}
             }
-            index = if item.kind == ItemKind::Stanza { index + 1 } else { item.end };
+            index = source.next_statement(index);
         }
         let instance = &mut self.tree.instances[instance as usize];
-        (instance.steps, instance.size) = (Some(steps.into()), source.len());
+        instance.steps = Some(steps.into());
+        instance.size = source.len();
         Ok(())
     }
 
@@ -527,19 +583,18 @@ impl<'l, 'i> Builder<'l, 'i> {
     ) -> u32 {
         let stanzas = &mut self.tree.stanzas;
         let depth = parent.map_or(0, |parent| stanzas[parent as usize].depth + 1);
-        let (openings, children, options, gaps, incomplete, nodes) = Default::default();
         let data = StanzaData {
             key,
             parent,
             depth,
             scope,
             specs,
-            openings,
-            children,
-            options,
-            gaps,
-            incomplete,
-            nodes,
+            openings: Vec::new(),
+            children: Vec::new(),
+            options: Vec::new(),
+            gaps: Vec::new(),
+            incomplete: NodeSet::default(),
+            nodes: 0, // Set by `assign_stanza_nodes`.
         };
         let stanza = push(stanzas, data);
         if let Some(parent) = parent {
@@ -552,6 +607,7 @@ impl<'l, 'i> Builder<'l, 'i> {
     /// Sorts everything into reading order, and computes the nodes of each file and stanza.
     fn finish(self, nodes: &Nodes) -> Tree {
         let mut tree = self.tree;
+        // Everything below needs the complete readers of the instances.
         for shared in self.shared.into_values() {
             for read in shared.reads {
                 let instance = tree.reads[read as usize].instance;
@@ -562,32 +618,52 @@ impl<'l, 'i> Builder<'l, 'i> {
         for instance in &tree.instances {
             tree.readers[instance.file as usize] |= &instance.readers;
         }
-        let order = |entry: &Entry| (tree.segments[entry.segment as usize].order, entry.item);
-        tree.options.iter_mut().for_each(|option| option.settings.sort_by_key(order));
-        tree.stanzas.iter_mut().for_each(|stanza| stanza.openings.sort_by_key(order));
-        let firsts: Vec<_> = tree.stanzas.iter().map(|it| it.openings.first().map(order)).collect();
-        let mut sets = HashMap::new();
-        for stanza in &mut tree.stanzas {
-            stanza.children.sort_by_key(|&child| firsts[child as usize]);
-            stanza.options.sort_by_key(|&it| tree.options[it as usize].settings.first().map(order));
-            let instance = |it: &Entry| tree.segments[it.segment as usize].instance as usize;
-            let mut readers =
-                stanza.openings.iter().map(|it| &tree.instances[instance(it)].readers);
-            // Only the top level has no opening.
-            let mut set = Cow::Borrowed(readers.next().unwrap_or(nodes.all()));
-            readers.for_each(|readers| *set.to_mut() |= readers);
-            stanza.nodes = *sets
-                .entry(set)
-                .or_insert_with_key(|set| push(&mut tree.sets, NodeSet::clone(set)));
-        }
-        drop(sets);
+        sort_by_first_reading(&mut tree);
+        assign_stanza_nodes(&mut tree, nodes.all());
         tree
+    }
+}
+
+/// A file is expanded as a whole before the files that it includes, so the statements were added in another order.
+fn sort_by_first_reading(tree: &mut Tree) {
+    let order = |entry: &Entry| (tree.segments[entry.segment as usize].order, entry.item);
+    for option in &mut tree.options {
+        option.settings.sort_by_key(order);
+    }
+    for stanza in &mut tree.stanzas {
+        stanza.openings.sort_by_key(order);
+    }
+
+    let first_openings: Vec<_> =
+        tree.stanzas.iter().map(|stanza| stanza.openings.first().map(order)).collect();
+    let first_setting = |&option: &u32| tree.options[option as usize].settings.first().map(order);
+    for stanza in &mut tree.stanzas {
+        stanza.children.sort_by_key(|&child| first_openings[child as usize]);
+        stanza.options.sort_by_key(first_setting);
+    }
+}
+
+/// Gives each stanza the nodes that read any of its openings. Most stanzas have equal sets, which are stored once.
+fn assign_stanza_nodes(tree: &mut Tree, all: &NodeSet) {
+    let mut known = HashMap::new();
+    for stanza in &mut tree.stanzas {
+        let mut readers = stanza.openings.iter().map(|opening| {
+            let instance = tree.segments[opening.segment as usize].instance;
+            &tree.instances[instance as usize].readers
+        });
+        // Only the top level has no opening.
+        let mut set = Cow::Borrowed(readers.next().unwrap_or(all));
+        for further in readers {
+            *set.to_mut() |= further;
+        }
+        stanza.nodes =
+            *known.entry(set).or_insert_with_key(|set| push(&mut tree.sets, NodeSet::clone(set)));
     }
 }
 
 /// Shortens a path, and masks the password in a URL. Masking comes first, because it needs the text after a password.
 fn gap_path(path: &str) -> String {
-    let path = &path[..path.floor_char_boundary(4 * MAX_GAP_PATH)];
+    let path = &path[..path.floor_char_boundary(MAX_MASKED_PATH)];
     let path = if path.contains("://") { mask(path) } else { path.into() };
     path[..path.floor_char_boundary(MAX_GAP_PATH)].to_owned()
 }

@@ -91,7 +91,7 @@ impl Gap<'_> {
     /// Whether the node meets this gap after the setting, so that the unknown text could override it.
     pub fn follows(self, setting: Setting<'_>, node: NodeId) -> bool {
         let walk = self.stanza.configuration.walk(node);
-        let rank = setting.rank(node).map_or(0, |(rank, _)| rank);
+        let rank = setting.rank(node).map_or(0, |position| position.rank);
         walk.gap_ranks.get(&self.index).is_some_and(|&own| own > rank)
     }
 }
@@ -163,23 +163,23 @@ impl Configurations {
         let candidates = candidates(&inventory, known, is_searched);
         let mut linker = Linker::new(&inventory, load, directories(known, &candidates));
         // Only the mail server's main file can differ between nodes.
-        let trees = [None, Some(MANAGER_MAIN_FILE)].map(|fixed| {
-            let nodes = with_assumed(
-                &mut linker,
-                known,
-                has_others,
-                candidates.clone(),
-                fixed.unwrap_or(MAIN_FILE),
-            );
-            (build(&mut linker, &nodes, fixed, Detail::Everything), nodes)
-        });
+        let mut read_program = |main_file: Option<&str>| {
+            let assumed_main_file = main_file.unwrap_or(MAIN_FILE);
+            let nodes =
+                with_assumed(&mut linker, known, has_others, candidates.clone(), assumed_main_file);
+            (build(&mut linker, &nodes, main_file, Detail::Everything), nodes)
+        };
+        let (server_tree, server_nodes) = read_program(None);
+        let (manager_tree, manager_nodes) = read_program(Some(MANAGER_MAIN_FILE));
+
         let links = Arc::new(linker.resolved);
-        let [mail_server, manager] = trees.map(|(tree, nodes)| Configuration {
+        let mail_server = Configuration {
             inventory: Arc::clone(&inventory),
             links: Arc::clone(&links),
-            tree,
-            nodes,
-        });
+            tree: server_tree,
+            nodes: server_nodes,
+        };
+        let manager = Configuration { inventory, links, tree: manager_tree, nodes: manager_nodes };
         Self { mail_server, manager }
     }
 
@@ -199,7 +199,9 @@ impl Configuration {
     /// The scope of each stanza into which any node reads a file, with the file's path.
     pub fn file_scopes(&self) -> impl Iterator<Item = (&str, StatementScope)> {
         let read = self.tree.instances.iter().filter(|instance| !instance.readers.is_empty());
-        read.map(|it| (self.inventory.path(it.file), self.tree.stanzas[it.stanza as usize].scope))
+        read.map(|instance| {
+            (self.inventory.path(instance.file), self.tree.stanzas[instance.stanza as usize].scope)
+        })
     }
 
     /// The known and the assumed nodes.
@@ -264,7 +266,7 @@ impl Configuration {
     /// Whether this is either name of a secret.
     pub fn is_secret(&self, path: &str) -> bool {
         self.file(path)
-            .is_some_and(|it| self.inventory.source(it).unreadable == Some(GapCause::Secret))
+            .is_some_and(|file| self.inventory.source(file).unreadable == Some(GapCause::Secret))
     }
 
     /// The files that a node reads, in order. A file that is included repeatedly appears repeatedly.
@@ -313,7 +315,11 @@ impl Configuration {
                 file.nodes |= &tree.groups[walk];
             }
         };
-        tree.walks.iter().enumerate().for_each(|(index, walk)| check(walk.main, index, None));
+
+        for (index, walk) in tree.walks.iter().enumerate() {
+            check(walk.main, index, None);
+        }
+        // One node stands for each walk.
         let first_nodes: NodeSet = tree.groups.iter().filter_map(NodeSet::first).collect();
         for (index, include) in (0..).zip(&tree.includes) {
             if self.links.get(include.link).can_hide() {
@@ -334,18 +340,16 @@ impl Configuration {
     /// Partitions the nodes by the result of [`Self::lookup`].
     pub fn lookup_all(&self, nodes: &NodeSet, path: &str) -> Vec<(FileLookup<'_>, NodeSet)> {
         let mut results: Vec<(FileLookup<'_>, NodeSet)> = Vec::new();
-        let mut add = |node: NodeId, nodes: &NodeSet| {
-            let found = self.lookup(node, path);
-            match results.iter_mut().find(|(other, _)| *other == found) {
-                Some((_, same)) => *same |= nodes,
-                None => results.push((found, nodes.clone())),
-            }
-        };
         // All nodes find the same at an absolute path, which is how keys are named.
         let groups =
             if path.starts_with('/') { std::slice::from_ref(nodes) } else { self.groups() };
         for group in groups.iter().map(|group| group & nodes) {
-            group.first().into_iter().for_each(|node| add(node, &group));
+            let Some(node) = group.first() else { continue };
+            let found = self.lookup(node, path);
+            match results.iter_mut().find(|(other, _)| *other == found) {
+                Some((_, same)) => *same |= &group,
+                None => results.push((found, group)),
+            }
         }
         results
     }
@@ -358,7 +362,14 @@ impl Configuration {
         let GapData { cause, stanza, include, ref path, ref nodes } =
             self.tree.gaps[index as usize];
         let stanza = MergedStanza { configuration: self, index: stanza };
-        Gap { cause, stanza, include: include.map(|it| self.include(it)), path, nodes, index }
+        Gap {
+            cause,
+            stanza,
+            include: include.map(|include| self.include(include)),
+            path,
+            nodes,
+            index,
+        }
     }
 
     fn file(&self, path: &str) -> Option<u32> {

@@ -5,7 +5,7 @@
 //! | `options` | the options and stanzas that the vendor's manuals document |
 //! | `source`, `value` | the statements of one file, which are cached by content, and their values |
 //! | `scope` | the scope in which a statement takes effect |
-//! | `nodes` | the nodes, their search paths, and sets of nodes |
+//! | `nodes`, `id_set` | the nodes, their search paths, and sets of nodes |
 //! | `search` | finds files along a search path, and loads those that are read |
 //! | `tree`, `build` | the merged tree, and how it is built within a budget |
 //! | `size` | estimates the memory of a tree |
@@ -26,6 +26,7 @@ mod assume;
 mod build;
 mod configuration;
 mod diff;
+mod id_set;
 mod nodes;
 pub mod options;
 mod resolve;
@@ -45,14 +46,15 @@ pub use configuration::{
 pub use diff::{
     ChangedFile, ChangedFileKind, ChangedValue, ChangedValues, changed_values, effective_diff,
 };
+pub use id_set::IdSet;
 pub use nodes::{MAIN_FILE, MANAGER_MAIN_FILE, NodeId, NodeProfile, NodeSet, Nodes};
-pub use resolve::network;
 pub use resolve::{
     Chain, DomainPattern, Doubt, OptionQuery, PatternError, QueryError, QueryScope, Resolved,
-    Resolver, is_throttle,
+    Resolver, network,
 };
 pub use scope::StatementScope;
 pub use search::FileLookup;
 pub use source::{Source, normalized_argument};
 pub use stanza::{MergedOption, MergedStanza, Opening, Setting, TreeKey};
+pub use tree::ReadPosition;
 pub use value::{SettingValue, normalize};

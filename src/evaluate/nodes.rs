@@ -1,10 +1,11 @@
 //! The nodes, their search paths, and sets of nodes.
 
-use std::ops::{BitAnd, BitOr, BitOrAssign, Index, Sub};
+use std::ops::Index;
 
 use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 use ecconfigd_momentum::{GLOBAL, is_same_node};
-use smallvec::SmallVec;
+
+use crate::id_set::{IdSet, set_member};
 
 /// The first file that the mail server reads, unless `CONFFILE` names another.
 pub const MAIN_FILE: &str = "ecelerity.conf";
@@ -43,8 +44,10 @@ impl NodeProfile {
         let directories = directories.into_iter().filter(|directory| !directory.is_empty());
         Self {
             name: name.to_owned(),
-            search_path: directories.filter_map(|it| absolute(WORKING_COPY, it)).collect(),
-            main_file: main_file.filter(|it| !it.is_empty()).unwrap_or(MAIN_FILE).to_owned(),
+            search_path: directories
+                .filter_map(|directory| absolute(WORKING_COPY, directory))
+                .collect(),
+            main_file: main_file.filter(|file| !file.is_empty()).unwrap_or(MAIN_FILE).to_owned(),
             is_assumed: false,
         }
     }
@@ -65,123 +68,10 @@ pub(super) fn absolute(directory: &str, path: &str) -> Option<String> {
 /// A node of one [`super::Configuration`]. To compare two configurations, match their nodes by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub(super) usize);
+set_member!(NodeId);
 
-/// A set of nodes of one [`super::Configuration`]. References support `&`, `|`, `-` and `|=`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct NodeSet {
-    /// The last word is never zero, so that equal sets have equal words.
-    words: Words,
-}
-
-/// The checks combine sets for every stanza, and up to 256 nodes need no allocation for that.
-type Words = SmallVec<[u64; 4]>;
-
-impl NodeSet {
-    /// The set without nodes.
-    pub const EMPTY: &'static Self = &Self { words: Words::new_const() };
-
-    /// Adds a node.
-    pub fn insert(&mut self, NodeId(node): NodeId) {
-        if self.words.len() <= node / 64 {
-            self.words.resize(node / 64 + 1, 0);
-        }
-        self.words[node / 64] |= 1 << (node % 64);
-    }
-
-    /// Whether the node is in the set.
-    pub fn contains(&self, NodeId(node): NodeId) -> bool {
-        self.word(node / 64) >> (node % 64) & 1 == 1
-    }
-
-    /// Whether the set has no nodes.
-    pub fn is_empty(&self) -> bool {
-        self.words.is_empty()
-    }
-
-    /// The number of nodes.
-    pub fn len(&self) -> usize {
-        self.words.iter().map(|word| word.count_ones() as usize).sum()
-    }
-
-    /// Whether any node is in both sets.
-    pub fn intersects(&self, other: &Self) -> bool {
-        self.words.iter().zip(&other.words).any(|(one, other)| one & other != 0)
-    }
-
-    /// Whether all of these nodes are in `other`.
-    pub fn is_subset(&self, other: &Self) -> bool {
-        self.words.iter().enumerate().all(|(index, word)| word & !other.word(index) == 0)
-    }
-
-    /// The first node by name.
-    pub fn first(&self) -> Option<NodeId> {
-        self.iter().next()
-    }
-
-    /// The nodes, ordered by name.
-    pub fn iter(&self) -> impl Iterator<Item = NodeId> {
-        self.words.iter().enumerate().flat_map(|(index, &word)| {
-            let nonzero = |word: u64| (word != 0).then_some(word);
-            let rests =
-                std::iter::successors(nonzero(word), move |rest| nonzero(rest & (rest - 1)));
-            rests.map(move |rest| NodeId(index * 64 + rest.trailing_zeros() as usize))
-        })
-    }
-
-    fn word(&self, index: usize) -> u64 {
-        self.words.get(index).copied().unwrap_or(0)
-    }
-
-    fn combined(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
-        let mut words = Words::from_elem(0, self.words.len().max(other.words.len()));
-        for (index, word) in words.iter_mut().enumerate() {
-            *word = combine(self.word(index), other.word(index));
-        }
-        words.truncate(words.iter().rposition(|&word| word != 0).map_or(0, |last| last + 1));
-        Self { words }
-    }
-}
-
-impl FromIterator<NodeId> for NodeSet {
-    fn from_iter<I: IntoIterator<Item = NodeId>>(nodes: I) -> Self {
-        let mut set = Self::default();
-        nodes.into_iter().for_each(|node| set.insert(node));
-        set
-    }
-}
-
-impl BitAnd for &NodeSet {
-    type Output = NodeSet;
-
-    fn bitand(self, other: Self) -> NodeSet {
-        self.combined(other, |one, other| one & other)
-    }
-}
-
-impl BitOr for &NodeSet {
-    type Output = NodeSet;
-
-    fn bitor(self, other: Self) -> NodeSet {
-        self.combined(other, |one, other| one | other)
-    }
-}
-
-impl Sub for &NodeSet {
-    type Output = NodeSet;
-
-    fn sub(self, other: Self) -> NodeSet {
-        self.combined(other, |one, other| one & !other)
-    }
-}
-
-impl BitOrAssign<&Self> for NodeSet {
-    fn bitor_assign(&mut self, other: &Self) {
-        if self.words.len() < other.words.len() {
-            self.words.resize(other.words.len(), 0);
-        }
-        self.words.iter_mut().zip(&other.words).for_each(|(word, other)| *word |= other);
-    }
-}
+/// A set of nodes of one [`super::Configuration`], ordered by name.
+pub type NodeSet = IdSet<NodeId>;
 
 /// The nodes of a configuration, ordered by name. Indexing with a [`NodeId`] gives the node's profile.
 #[derive(Debug)]
@@ -193,8 +83,8 @@ pub struct Nodes {
 
 impl Nodes {
     pub(super) fn new(mut profiles: Vec<NodeProfile>) -> Self {
-        profiles.sort_by(|one, other| one.name.cmp(&other.name));
-        profiles.dedup_by(|one, other| one.name == other.name);
+        profiles.sort_by(|left, right| left.name.cmp(&right.name));
+        profiles.dedup_by(|left, right| left.name == right.name);
         Self { all: (0..profiles.len()).map(NodeId).collect(), profiles, first_omitted: None }
     }
 
@@ -216,8 +106,8 @@ impl Nodes {
     /// The node with this name, or else the one whose name differs only in case or by a domain.
     pub fn find(&self, name: &str) -> Option<NodeId> {
         let exact = self.profiles.binary_search_by(|profile| profile.name.as_str().cmp(name));
-        let is_same = |it: &NodeProfile| {
-            is_same_node(&it.name.to_ascii_lowercase(), &name.to_ascii_lowercase())
+        let is_same = |profile: &NodeProfile| {
+            is_same_node(&profile.name.to_ascii_lowercase(), &name.to_ascii_lowercase())
         };
         exact.ok().or_else(|| self.profiles.iter().position(is_same)).map(NodeId)
     }
@@ -229,18 +119,23 @@ impl Nodes {
 
     /// A short phrase such as `all nodes`, `mta1 and mta2` or `mta1, mta2, mta3 and 4 more`.
     pub fn describe(&self, nodes: &NodeSet) -> String {
-        let names = self.names(nodes);
-        match &names[..] {
-            [] => "no node".to_owned(),
-            _ if *nodes == self.all => "all nodes".to_owned(),
-            [only] => (*only).to_owned(),
-            [first @ .., last] if first.len() <= MAX_LISTED => {
-                format!("{} and {last}", first.join(", "))
-            }
-            _ => {
-                format!("{} and {} more", names[..MAX_LISTED].join(", "), names.len() - MAX_LISTED)
-            }
+        if nodes.is_empty() {
+            "no node".to_owned()
+        } else if *nodes == self.all {
+            "all nodes".to_owned()
+        } else {
+            listed(&self.names(nodes), MAX_LISTED)
         }
+    }
+}
+
+/// A phrase such as `a, b and c` or `a, b, c and 7 more`, with at most `max` names before the `and`.
+pub(super) fn listed(names: &[&str], max: usize) -> String {
+    match names {
+        [] => String::new(),
+        [only] => (*only).to_owned(),
+        [first @ .., last] if first.len() <= max => format!("{} and {last}", first.join(", ")),
+        _ => format!("{} and {} more", names[..max].join(", "), names.len() - max),
     }
 }
 

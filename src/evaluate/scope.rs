@@ -32,7 +32,7 @@ impl StatementScope {
             Self::Unknown => return Self::Unknown,
         };
         let is_documented = known.iter().any(|spec| spec.scopes.contains(&parent));
-        if is_documented || self.is_core() && scope.is_core() {
+        if is_documented || (self.is_core() && scope.is_core()) {
             Self::Stanza(scope)
         } else {
             Self::Unknown

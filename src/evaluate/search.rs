@@ -63,7 +63,9 @@ fn secrets(paths: &[String]) -> BTreeSet<String> {
     let encrypted = paths.iter().filter(|path| secret_path::decrypted(path.as_bytes()).is_some());
     let decrypted = encrypted.clone().filter_map(|path| path.strip_suffix(SUFFIX));
     let mut secrets: BTreeSet<String> = decrypted.map(str::to_owned).collect();
-    paths.iter().for_each(|path| _ = secrets.remove(path));
+    for path in paths {
+        secrets.remove(path);
+    }
     secrets.extend(encrypted.cloned());
     secrets
 }
@@ -72,13 +74,16 @@ impl Inventory {
     pub(super) fn new(mut paths: Vec<String>) -> Self {
         let secrets = secrets(&paths);
         paths.extend(secrets.iter().cloned());
-        paths.retain(|path| !path.strip_suffix(SUFFIX).is_some_and(|it| secrets.contains(it)));
+        paths
+            .retain(|path| !path.strip_suffix(SUFFIX).is_some_and(|plain| secrets.contains(plain)));
         paths.sort();
         paths.dedup();
         let content = |path: &String| {
             if secrets.contains(path) { Content::Secret } else { Content::Plain(OnceLock::new()) }
         };
-        let mut tops: Vec<_> = paths.iter().filter_map(|it| Some(it.split_once('/')?.0)).collect();
+
+        let mut tops: Vec<_> = paths.iter().filter_map(|path| top_directory(path)).collect();
+        // The files of a directory are adjacent, but `a-b/` sorts before `a/`, so the names need sorting again.
         tops.dedup();
         tops.sort_unstable();
         let tops = tops.into_iter().map(str::to_owned).collect();
@@ -128,36 +133,54 @@ impl Inventory {
         (prefix.len(), start..start + count)
     }
 
+    fn has_directory(&self, path: &str) -> bool {
+        let (_, files) = self.below(path);
+        !files.is_empty()
+    }
+
+    /// The file or directory at a path that is absolute, or relative to an absolute directory.
+    fn find_in(&self, directory: &str, written: &str) -> Option<FileLookup<'_>> {
+        let path = absolute(directory, written)?;
+        let path = inside(&path)?;
+        match self.file(path) {
+            Some(file) => Some(FileLookup::File(self.path(file))),
+            None if self.has_directory(path) => Some(FileLookup::Directory(path.to_owned())),
+            None => None,
+        }
+    }
+
     /// Looks up a path along a node's search path.
     pub(super) fn lookup(&self, node: &NodeProfile, written: &str) -> FileLookup<'_> {
         if is_opaque(written) || written.contains('*') {
             return FileLookup::Unknown;
         }
-        let at = |directory: &str| {
-            let path = absolute(directory, written)?;
-            let path = inside(&path)?;
-            match self.file(path) {
-                Some(file) => Some(FileLookup::File(self.path(file))),
-                None if self.below(path).1.is_empty() => None,
-                None => Some(FileLookup::Directory(path.to_owned())),
-            }
-        };
         if written.starts_with('/') {
+            if let Some(found) = self.find_in("", written) {
+                return found;
+            }
             let is_inside = absolute("", written).is_some_and(|path| inside(&path).is_some());
-            return at("").unwrap_or(if is_inside {
-                FileLookup::Missing
-            } else {
-                FileLookup::Unknown
-            });
+            return if is_inside { FileLookup::Missing } else { FileLookup::Unknown };
         }
-        let possible = || {
-            let file = node.name.is_empty().then(|| self.in_any_directory(written))??;
-            Some(FileLookup::Possible(self.path(file)))
-        };
-        let leaves = node.searches_outside() || joined("node", written).is_none();
-        let found = node.search_path.iter().find_map(|directory| at(directory)).or_else(possible);
-        found.unwrap_or(if leaves { FileLookup::Unknown } else { FileLookup::Missing })
+
+        for directory in &node.search_path {
+            if let Some(found) = self.find_in(directory, written) {
+                return found;
+            }
+        }
+        if node.name.is_empty()
+            && let Some(file) = self.in_any_directory(written)
+        {
+            return FileLookup::Possible(self.path(file));
+        }
+        // `node` stands for any top-level directory, from which `../..` leaves the working copy.
+        let may_be_outside = node.searches_outside() || joined("node", written).is_none();
+        if may_be_outside { FileLookup::Unknown } else { FileLookup::Missing }
     }
+}
+
+/// The top-level directory that a file is in.
+pub(super) fn top_directory(path: &str) -> Option<&str> {
+    path.split_once('/').map(|(top, _)| top)
 }
 
 /// The part of a normalized absolute path that is below the working copy.
@@ -179,6 +202,7 @@ impl NodeProfile {
     }
 }
 
+/// Whether a path cannot be resolved here: it is too long, a URL, or has a variable or a wildcard other than `*`.
 fn is_opaque(written: &str) -> bool {
     written.len() > MAX_PATH || written.contains("://") || written.contains(['%', '$', '?', '['])
 }
@@ -190,13 +214,21 @@ pub(super) struct Target {
     pub files: Vec<u32>,
 }
 
+/// What an include resolves to in one directory of a search path.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DirectoryTarget {
+    /// An index into [`Linker::directories`].
+    pub directory: u32,
+    target: u32,
+}
+
 /// All that an include can resolve to, on any node.
 #[derive(Debug)]
 pub(super) struct Link {
     /// The target at an absolute path, or next to the including file.
     near: Option<u32>,
     /// The directories of the search paths that have a target, in ascending order, with that target.
-    pub along: Arc<[(u32, u32)]>,
+    pub along: Arc<[DirectoryTarget]>,
     /// The reason if a node finds no target.
     otherwise: GapCause,
     is_relative: bool,
@@ -213,8 +245,8 @@ impl Link {
     /// The targets on a search path. The first one hides the others.
     pub(super) fn targets(&self, path: &SearchPath) -> impl Iterator<Item = u32> {
         let at = |directory: &u32| {
-            let index = self.along.binary_search_by_key(directory, |&(it, _)| it).ok()?;
-            Some(self.along[index].1)
+            let index = self.along.binary_search_by_key(directory, |found| found.directory).ok()?;
+            Some(self.along[index].target)
         };
         self.near.into_iter().chain(path.directories.iter().filter_map(at))
     }
@@ -228,16 +260,20 @@ impl Link {
     pub(super) fn can_hide(&self) -> bool {
         match *self.along {
             [] => false,
-            [(_, only)] => self.near.is_some_and(|near| near != only),
+            [only] => self.near.is_some_and(|near| near != only.target),
             _ => true,
         }
     }
 
     pub(super) fn resolve(&self, path: &SearchPath) -> Result<u32, GapCause> {
-        self.near.or_else(|| self.targets(path).next()).ok_or(match self.otherwise {
-            GapCause::Missing if self.is_relative && path.has_foreign => GapCause::Outside,
-            cause => cause,
-        })
+        if let Some(target) = self.near.or_else(|| self.targets(path).next()) {
+            return Ok(target);
+        }
+        match self.otherwise {
+            // The file may be in a directory of the search path that is not in the repository.
+            GapCause::Missing if self.is_relative && path.has_foreign => Err(GapCause::Outside),
+            cause => Err(cause),
+        }
     }
 }
 
@@ -268,8 +304,10 @@ pub(super) struct Linker<'i> {
     /// The link of each include statement, by file and item.
     includes: HashMap<(u32, u32), u32>,
     main_files: HashMap<String, u32>,
+    /// The results of [`Self::target`].
     by_path: HashMap<String, Option<u32>>,
-    by_name: HashMap<String, Arc<[(u32, u32)]>>,
+    /// The results of [`Self::along`].
+    by_name: HashMap<String, Arc<[DirectoryTarget]>>,
     work: usize,
 }
 
@@ -281,17 +319,20 @@ impl<'i> Linker<'i> {
     ) -> Self {
         directories.sort_unstable();
         directories.dedup();
+        // Without the directories that lead to no file, more nodes have equal search paths and share a walk.
         directories.retain(|directory| match inside(directory) {
-            Some(directory) => !inventory.below(directory).1.is_empty(),
+            Some(directory) => inventory.has_directory(directory),
             None => WORKING_COPY.starts_with(directory),
         });
+
         let mut entries = HashMap::<_, Vec<_>>::new();
         let mut outside = Vec::new();
         for (index, directory) in (0..).zip(&directories) {
-            let Some((prefix, files)) = inside(directory).map(|it| inventory.below(it)) else {
+            let Some(relative) = inside(directory) else {
                 outside.push(index);
                 continue;
             };
+            let (prefix, files) = inventory.below(relative);
             for path in &inventory.paths[files] {
                 let holders = entries.entry(first_part(&path[prefix..])).or_default();
                 if holders.last() != Some(&index) {
@@ -299,18 +340,17 @@ impl<'i> Linker<'i> {
                 }
             }
         }
-        let (resolved, includes, main_files, by_path, by_name) = Default::default();
         Self {
             inventory,
             load,
             directories,
             entries,
             outside,
-            resolved,
-            includes,
-            main_files,
-            by_path,
-            by_name,
+            resolved: Links::default(),
+            includes: HashMap::new(),
+            main_files: HashMap::new(),
+            by_path: HashMap::new(),
+            by_name: HashMap::new(),
             work: 0,
         }
     }
@@ -346,7 +386,9 @@ impl<'i> Linker<'i> {
     }
 
     pub(super) fn search_path(&self, directories: &[String]) -> SearchPath {
-        let known = directories.iter().filter_map(|it| self.directories.binary_search(it).ok());
+        let known = directories
+            .iter()
+            .filter_map(|directory| self.directories.binary_search(directory).ok());
         let has_foreign = directories.iter().any(|directory| is_foreign(directory));
         SearchPath { directories: known.map(narrow).collect(), has_foreign }
     }
@@ -359,58 +401,72 @@ impl<'i> Linker<'i> {
         if is_opaque(written) {
             return link;
         }
+
         let file = from.map_or("", |file| self.inventory.path(file));
         let directory = file.rsplit_once('/').map_or("", |(directory, _)| directory);
         let near =
             absolute(WORKING_COPY, directory).and_then(|directory| absolute(&directory, written));
         if let Some(path) = near.as_deref().and_then(inside) {
-            link.near = (from.is_some() || !is_relative).then(|| self.target(path)).flatten();
+            // A main file has no including file that it could be next to.
+            if from.is_some() || !is_relative {
+                link.near = self.target(path);
+            }
             // A pattern may be meant for files in `etc`.
             if !(is_relative && written.contains('*')) {
                 link.otherwise = GapCause::Missing;
             }
         } else if from.is_some() {
+            // On the node itself, the inventory also has included files outside the working copy.
             link.near = near.and_then(|path| self.target(&path));
         }
+
         // `../directory/file` means the same file in every top-level directory, so it hides nothing.
         if is_relative && !(link.near.is_some() && written.starts_with("..")) {
             link.along = self.along(written);
         }
+        // An incomplete search could have missed the file that hides the others.
         if self.work > MAX_WORK {
             link = Link { near: None, along: Arc::default(), otherwise: GapCause::Limit, ..link };
         }
         link
     }
 
-    fn along(&mut self, written: &str) -> Arc<[(u32, u32)]> {
+    /// What a relative path resolves to in each directory of any search path.
+    fn along(&mut self, written: &str) -> Arc<[DirectoryTarget]> {
         if let Some(known) = self.by_name.get(written) {
             return Arc::clone(known);
         }
-        let normalized = joined("", written).unwrap_or_default();
-        let mut candidates: Vec<_> = match first_part(&normalized) {
-            first if first.is_empty() || first.contains('*') => {
-                (0..narrow(self.directories.len())).collect()
-            }
-            first => self
-                .entries
-                .get(first)
-                .into_iter()
-                .flatten()
-                .chain(&self.outside)
-                .copied()
-                .collect(),
-        };
-        candidates.sort_unstable();
-        let found = candidates.into_iter().filter_map(|directory| {
+        let mut found = Vec::new();
+        for directory in self.possible_directories(written) {
             self.work += PATH_COST + written.len() / PATH_COST;
-            let base = (self.work <= MAX_WORK).then(|| &self.directories[directory as usize])?;
-            Some((directory, self.target(inside(&absolute(base, written)?)?)?))
-        });
-        let found: Arc<[_]> = found.collect();
+            if self.work <= MAX_WORK
+                && let Some(path) = absolute(&self.directories[directory as usize], written)
+                && let Some(path) = inside(&path)
+                && let Some(target) = self.target(path)
+            {
+                found.push(DirectoryTarget { directory, target });
+            }
+        }
+        let found: Arc<[_]> = found.into();
         self.by_name.insert(written.to_owned(), Arc::clone(&found));
         found
     }
 
+    /// The directories that can have a relative path, in ascending order. Trying them all would cost a lookup for
+    /// each pair of an include and a node.
+    fn possible_directories(&self, written: &str) -> Vec<u32> {
+        let normalized = joined("", written).unwrap_or_default();
+        let first = first_part(&normalized);
+        if first.is_empty() || first.contains('*') {
+            return (0..narrow(self.directories.len())).collect();
+        }
+        let holders = self.entries.get(first).map(Vec::as_slice).unwrap_or_default();
+        let mut directories = [holders, &self.outside].concat();
+        directories.sort_unstable();
+        directories
+    }
+
+    /// The index of the target for a file, directory or pattern, if it exists.
     fn target(&mut self, path: &str) -> Option<u32> {
         if let Some(&known) = self.by_path.get(path) {
             return known;

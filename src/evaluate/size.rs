@@ -11,19 +11,21 @@ impl Configuration {
         let tree = &self.tree;
         let node_set = SMALL + self.nodes().all().len() / 8;
         total(&self.inventory.paths, |path| SMALL + path.len())
-            + total(&tree.stanzas, |it| 4 * SMALL + size_of_val(&*it.openings))
-            + total(&tree.options, |it| 2 * SMALL + size_of_val(&*it.settings))
+            + total(&tree.stanzas, |stanza| 4 * SMALL + size_of_val(&*stanza.openings))
+            + total(&tree.options, |option| 2 * SMALL + size_of_val(&*option.settings))
             + total(&tree.instances, |_| SMALL + node_set)
             + total(&tree.segments, |_| 0)
             + total(&tree.includes, |_| 0)
-            + total(&self.links.links, |it| SMALL + size_of_val(&*it.along))
-            + total(&self.links.targets, |it| SMALL + it.path.len() + size_of_val(&*it.files))
+            + total(&self.links.links, |link| SMALL + size_of_val(&*link.along))
+            + total(&self.links.targets, |target| {
+                SMALL + target.path.len() + size_of_val(&*target.files)
+            })
             + total(&tree.reads, |_| 0)
-            + total(&tree.gaps, |it| it.path.len() + node_set)
-            + total(&tree.readers, |it| if it.is_empty() { 0 } else { node_set })
-            + total(&tree.walks, |it| {
-                let entries = it.gap_ranks.len() + it.first_ranks.len();
-                size_of_val(&*it.ranks) + size_of_val(&*it.reads) + SMALL * entries
+            + total(&tree.gaps, |gap| gap.path.len() + node_set)
+            + total(&tree.readers, |nodes| if nodes.is_empty() { 0 } else { node_set })
+            + total(&tree.walks, |walk| {
+                let entries = walk.gap_ranks.len() + walk.first_ranks.len();
+                size_of_val(&*walk.ranks) + size_of_val(&*walk.reads) + SMALL * entries
             })
     }
 }

@@ -29,8 +29,32 @@ pub(super) struct Item {
     pub line: u32,
     /// The index after the item's last part.
     pub end: u32,
-    text: [u32; 2],
-    span: [u32; 2],
+    /// In [`Source::texts`].
+    text: ByteRange,
+    /// In the file.
+    span: ByteRange,
+}
+
+/// Half the size of a [`Span`], because a cached file has two for each item.
+#[derive(Clone, Copy, Debug)]
+struct ByteRange {
+    start: u32,
+    end: u32,
+}
+
+impl ByteRange {
+    fn new(start: usize, end: usize) -> Self {
+        Self { start: narrow(start), end: narrow(end) }
+    }
+}
+
+/// A stanza around the statement that [`Source::digest`] has reached. The default is the top level.
+#[derive(Clone, Copy, Default)]
+struct OpenStanza {
+    end: u32,
+    key: u64,
+    /// Whether all of its content is wanted.
+    is_wanted: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +82,8 @@ impl Source {
     pub fn new(text: &str, scope: &Scope<'_>) -> Self {
         let mut writer = Writer {
             file: text,
-            position: (0, 1),
+            offset: 0,
+            line: 1,
             items: Vec::new(),
             texts: String::new(),
             statements: 0,
@@ -92,20 +117,19 @@ impl Source {
         self.texts.len()
     }
 
-    /// A hash of the includes, `Local_Changes_File`, and the options and whole stanzas that `is_wanted` selects, given
+    /// A hash of the includes, `Local_Changes_File`, and the options and whole stanzas that `selects` accepts, given
     /// their name and whether they are outside any stanza. It depends on their order, but not on the layout.
-    pub fn digest(&self, is_wanted: impl Fn(&str, bool) -> bool) -> u64 {
-        // The open stanzas: where each ends, its key, and whether all of its content is wanted.
-        let mut open: Vec<(u32, u64, bool)> = Vec::new();
+    pub fn digest(&self, selects: impl Fn(&str, bool) -> bool) -> u64 {
+        let mut open: Vec<OpenStanza> = Vec::new();
         let mut digest = 0;
         let mut index = 0;
         while index < self.len() {
-            while open.pop_if(|(end, ..)| *end <= index).is_some() {}
+            while open.pop_if(|stanza| stanza.end <= index).is_some() {}
             let item = self.item(index);
             let name = self.text(index);
-            let (_, parent, is_inside) = open.last().copied().unwrap_or_default();
-            let key = tree_key(parent, item.key);
-            let is_wanted = is_inside || is_wanted(name, open.is_empty());
+            let parent = open.last().copied().unwrap_or_default();
+            let key = tree_key(parent.key, item.key);
+            let is_wanted = parent.is_wanted || selects(name, open.is_empty());
             match item.kind {
                 ItemKind::Include => digest = keyed_hash((digest, key, name)),
                 ItemKind::Option if is_wanted || name.eq_ignore_ascii_case(LOCAL_CHANGES_FILE) => {
@@ -113,7 +137,7 @@ impl Source {
                     digest = keyed_hash((digest, key, value.normalized(name)));
                 }
                 ItemKind::Stanza => {
-                    open.push((item.end, key, is_wanted));
+                    open.push(OpenStanza { end: item.end, key, is_wanted });
                     // A binding that moves inherits the options of another group.
                     if is_wanted || name.eq_ignore_ascii_case("binding") {
                         digest = keyed_hash((digest, key));
@@ -121,9 +145,15 @@ impl Source {
                 }
                 _ => {}
             }
-            index = if item.kind == ItemKind::Stanza { index + 1 } else { item.end };
+            index = self.next_statement(index);
         }
         digest
+    }
+
+    /// The item to visit after this one, in order to enter stanzas but skip the values of options.
+    pub(super) fn next_statement(&self, index: u32) -> u32 {
+        let item = self.item(index);
+        if item.kind == ItemKind::Stanza { index + 1 } else { item.end }
     }
 
     pub(super) fn len(&self) -> u32 {
@@ -135,12 +165,12 @@ impl Source {
     }
 
     pub(super) fn text(&self, index: u32) -> &str {
-        let [start, end] = self.item(index).text;
+        let ByteRange { start, end } = self.item(index).text;
         &self.texts[start as usize..end as usize]
     }
 
     pub(super) fn span(&self, index: u32) -> Span {
-        let [start, end] = self.item(index).span;
+        let ByteRange { start, end } = self.item(index).span;
         Span { start: start as usize, end: end as usize }
     }
 
@@ -174,21 +204,27 @@ fn keyed_hash(value: impl Hash) -> u64 {
 }
 
 pub(super) fn option_key(name: &str) -> u64 {
-    keyed_hash((0_u8, lowercase(name)))
+    keyed_hash((ItemKind::Option as u8, lowercase(name)))
 }
 
 pub(super) fn stanza_key(name: &str, argument: Option<&str>) -> u64 {
-    keyed_hash((1_u8, lowercase(name), argument.map(|it| normalized_argument(name, it))))
+    keyed_hash((
+        ItemKind::Stanza as u8,
+        lowercase(name),
+        argument.map(|text| normalized_argument(name, text)),
+    ))
 }
 
 /// The form in which the arguments of two stanzas are equal if the mail server merges them.
 pub fn normalized_argument<'a>(name: &str, argument: &'a str) -> Cow<'a, str> {
     let is = |other: &str| name.eq_ignore_ascii_case(other);
-    match argument {
-        // Regular expressions and the paths of sockets start with a slash.
-        _ if is("binding") || is("binding_group") || argument.starts_with('/') => argument.into(),
-        _ if is("listen") && argument.starts_with("*:") => lowercase(&argument[1..]),
-        _ => lowercase(argument),
+    // Regular expressions and the paths of sockets start with a slash.
+    if is("binding") || is("binding_group") || argument.starts_with('/') {
+        argument.into()
+    } else if is("listen") && argument.starts_with("*:") {
+        lowercase(&argument[1..])
+    } else {
+        lowercase(argument)
     }
 }
 
@@ -202,8 +238,9 @@ fn lowercase(text: &str) -> Cow<'_, str> {
 
 struct Writer<'t> {
     file: &'t str,
-    /// The offset and line of the latest item.
-    position: (usize, u32),
+    /// Where the latest item starts. Counting lines from there keeps the time linear.
+    offset: usize,
+    line: u32,
     items: Vec<Item>,
     texts: String,
     statements: usize,
@@ -215,12 +252,12 @@ impl Writer<'_> {
             self.statements += 1;
             match statement {
                 Statement::Option(option) => self.option(option),
-                Statement::Include(include) => self.add(ItemKind::Include, include.path, 0, |_| {}),
+                Statement::Include(include) => self.add_leaf(ItemKind::Include, include.path),
                 Statement::Stanza(stanza) => {
-                    let key = stanza_key(stanza.name.text, stanza.argument.map(|it| it.text));
+                    let key = stanza_key(stanza.name.text, stanza.argument.map(|word| word.text));
                     self.add(ItemKind::Stanza, stanza.name, key, |writer| {
                         if let Some(argument) = stanza.argument {
-                            writer.add(ItemKind::Argument, argument, 0, |_| {});
+                            writer.add_leaf(ItemKind::Argument, argument);
                         }
                         writer.scope(&stanza.body);
                     });
@@ -237,26 +274,33 @@ impl Writer<'_> {
     fn value(&mut self, value: &Value<'_>) {
         let brackets = Word { text: "", span: value.span() };
         match value {
-            Value::Text(word) => self.add(ItemKind::Text, *word, 0, |_| {}),
+            Value::Text(word) => self.add_leaf(ItemKind::Text, *word),
             Value::List(values, _) => self.add(ItemKind::List, brackets, 0, |writer| {
                 values.iter().for_each(|value| writer.value(value));
             }),
-            Value::Dictionary(entries, _) => self.add(ItemKind::Dictionary, brackets, 0, |it| {
-                entries.iter().for_each(|entry| it.option(entry));
-            }),
+            Value::Dictionary(entries, _) => {
+                self.add(ItemKind::Dictionary, brackets, 0, |writer| {
+                    entries.iter().for_each(|entry| writer.option(entry));
+                })
+            }
         }
     }
 
+    fn add_leaf(&mut self, kind: ItemKind, word: Word<'_>) {
+        self.add(kind, word, 0, |_| {});
+    }
+
+    /// Adds an item, followed by those that `parts` adds. Only options and stanzas have a key.
     fn add(&mut self, kind: ItemKind, word: Word<'_>, key: u64, parts: impl FnOnce(&mut Self)) {
-        let (from, line) = self.position;
-        let between = self.file.as_bytes().get(from..word.span.start).unwrap_or_default();
-        let line = line + narrow(between.iter().filter(|&&byte| byte == b'\n').count());
-        self.position = (word.span.start.max(from), line);
-        let text = [self.texts.len(), self.texts.len() + word.text.len()].map(narrow);
+        let between = self.file.as_bytes().get(self.offset..word.span.start).unwrap_or_default();
+        self.line += narrow(between.iter().filter(|&&byte| byte == b'\n').count());
+        self.offset = self.offset.max(word.span.start);
+
+        let text = ByteRange::new(self.texts.len(), self.texts.len() + word.text.len());
         self.texts.push_str(word.text);
         let index = self.items.len();
-        let span = [word.span.start, word.span.end].map(narrow);
-        self.items.push(Item { kind, key, line, end: 0, text, span });
+        let span = ByteRange::new(word.span.start, word.span.end);
+        self.items.push(Item { kind, key, line: self.line, end: 0, text, span });
         parts(self);
         self.items[index].end = narrow(self.items.len());
     }

@@ -8,7 +8,7 @@ use std::fmt;
 use ecconfigd_momentum::masking::{MASK, mask};
 
 use super::source::{Source, normalized_argument, option_key, stanza_key};
-use super::tree::{Entry, OptionData, StanzaData, tree_key};
+use super::tree::{Entry, OptionData, ReadPosition, StanzaData, tree_key};
 use super::{Configuration, Gap, Location, NodeId, NodeSet, SettingValue, StatementScope};
 use crate::options::{OptionScope, OptionSpec};
 
@@ -131,7 +131,7 @@ impl<'c> MergedStanza<'c> {
             let (file, source) = self.configuration.file_of(entry);
             Opening {
                 location: Location::of(file, source, entry.item),
-                argument: source.argument(entry.item).map(|it| Location::of(file, source, it)),
+                argument: source.argument(entry.item).map(|item| Location::of(file, source, item)),
                 readers: &self.configuration.tree.instance_of(entry).readers,
             }
         })
@@ -153,7 +153,7 @@ impl<'c> MergedStanza<'c> {
     }
 
     /// A value that orders stanzas by when this node first reads them, or `None` if the node lacks the stanza.
-    pub fn position(self, node: NodeId) -> Option<(u32, u32)> {
+    pub fn position(self, node: NodeId) -> Option<ReadPosition> {
         let walk = self.configuration.walk(node);
         self.data().openings.iter().filter_map(|&entry| walk.first_rank(entry)).min()
     }
@@ -198,7 +198,8 @@ impl<'c> MergedStanza<'c> {
 
     fn first(self) -> Option<(&'c Source, u32)> {
         let &entry = self.data().openings.first()?;
-        Some((self.configuration.file_of(entry).1, entry.item))
+        let (_, source) = self.configuration.file_of(entry);
+        Some((source, entry.item))
     }
 }
 
@@ -256,7 +257,8 @@ impl<'c> MergedOption<'c> {
 
     /// The other settings that this node reads, latest first.
     pub fn overridden(self, node: NodeId) -> Vec<Setting<'c>> {
-        let mut read: Vec<_> = self.settings().filter(|it| it.rank(node).is_some()).collect();
+        let mut read: Vec<_> =
+            self.settings().filter(|setting| setting.rank(node).is_some()).collect();
         read.sort_by_key(|setting| Reverse(setting.rank(node)));
         read.into_iter().skip(1).collect()
     }
@@ -271,7 +273,8 @@ impl<'c> MergedOption<'c> {
         let mut winners = BTreeMap::<_, NodeSet>::new();
         let readers = self.nodes();
         for (walk, nodes) in tree.walks.iter().zip(&tree.groups) {
-            if let Some(index) = nodes.intersects(&readers).then(|| walk.winner(settings)).flatten()
+            if nodes.intersects(&readers)
+                && let Some(index) = walk.winner(settings)
             {
                 *winners.entry(index).or_default() |= nodes;
             }
@@ -302,7 +305,8 @@ impl<'c> Setting<'c> {
 
     /// The name as written here.
     pub fn name(self) -> &'c str {
-        self.option.configuration.file_of(self.entry).1.text(self.entry.item)
+        let (_, source) = self.option.configuration.file_of(self.entry);
+        source.text(self.entry.item)
     }
 
     /// Where the name is written.
@@ -314,7 +318,7 @@ impl<'c> Setting<'c> {
     /// The value.
     pub fn value(self) -> SettingValue<'c> {
         let (file, source) = self.option.configuration.file_of(self.entry);
-        SettingValue { file, source, item: self.entry.item + 1 }
+        SettingValue { file, source, item: self.entry.value_item() }
     }
 
     /// The value in a form for comparisons, which ignores quoting, the spelling of booleans and rates, and the order
@@ -325,6 +329,7 @@ impl<'c> Setting<'c> {
 
     /// The value for display, with passwords and private keys masked.
     pub fn masked(self) -> String {
+        // A password is recognized by the name of its option.
         let prefix = format!("{} = ", self.name());
         mask(&format!("{prefix}{}", self.value())).strip_prefix(&prefix).unwrap_or(MASK).to_owned()
     }
@@ -334,7 +339,7 @@ impl<'c> Setting<'c> {
         &self.option.configuration.tree.instance_of(self.entry).readers
     }
 
-    pub(super) fn rank(self, node: NodeId) -> Option<(u32, u32)> {
+    pub(super) fn rank(self, node: NodeId) -> Option<ReadPosition> {
         self.option.configuration.walk(node).rank(self.entry)
     }
 }
@@ -364,7 +369,10 @@ impl fmt::Display for MergedStanza<'_> {
             write!(f, "{parent} > ")?;
         }
         f.write_str(self.name())?;
-        self.argument().map_or(Ok(()), |argument| write!(f, " \"{argument}\""))
+        if let Some(argument) = self.argument() {
+            write!(f, " \"{argument}\"")?;
+        }
+        Ok(())
     }
 }
 

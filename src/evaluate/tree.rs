@@ -35,10 +35,13 @@ pub(super) struct Tree {
     pub sets: Vec<NodeSet>,
 }
 
+/// 2^64 divided by the golden ratio, as in Fibonacci hashing.
+const HASH_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+
 /// The key of a stanza or option in the whole tree, from the key of its parent and that of its statement.
 pub(super) fn tree_key(parent: u64, statement: u64) -> u64 {
     // A statement's key is already unpredictable, so this only has to depend on the order of nesting.
-    let product = parent.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let product = parent.wrapping_mul(HASH_MULTIPLIER);
     product ^ (product >> 32) ^ statement
 }
 
@@ -97,8 +100,23 @@ pub(super) struct Entry {
     pub item: u32,
 }
 
+impl Entry {
+    /// The value of an option directly follows its name.
+    pub(super) fn value_item(self) -> u32 {
+        self.item + 1
+    }
+}
+
+/// Orders statements by when one node reads them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReadPosition {
+    /// The rank of the statement's segment in the node's walk.
+    pub(super) rank: u32,
+    item: u32,
+}
+
 /// A file as included in one stanza.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Instance {
     pub file: u32,
     pub stanza: u32,
@@ -169,20 +187,24 @@ pub(super) struct Read {
 
 impl Walk {
     /// Orders statements by when they are first read.
-    pub(super) fn first_rank(&self, entry: Entry) -> Option<(u32, u32)> {
-        let (last, item) = self.rank(entry)?;
-        Some((self.first_ranks.get(&entry.segment).copied().unwrap_or(last), item))
+    pub(super) fn first_rank(&self, entry: Entry) -> Option<ReadPosition> {
+        let last = self.rank(entry)?;
+        let rank = self.first_ranks.get(&entry.segment).copied().unwrap_or(last.rank);
+        Some(ReadPosition { rank, ..last })
     }
 
     /// Orders statements by when they are last read.
-    pub(super) fn rank(&self, entry: Entry) -> Option<(u32, u32)> {
+    pub(super) fn rank(&self, entry: Entry) -> Option<ReadPosition> {
         let &last = self.ranks.get(entry.segment as usize)?;
-        (last != 0).then_some((last, entry.item))
+        (last != 0).then_some(ReadPosition { rank: last, item: entry.item })
     }
 
     /// The index of the setting that takes effect.
     pub(super) fn winner(&self, settings: &[Entry]) -> Option<usize> {
-        let ranked = settings.iter().enumerate().filter_map(|(at, &it)| Some((self.rank(it)?, at)));
+        let ranked = settings
+            .iter()
+            .enumerate()
+            .filter_map(|(index, &entry)| Some((self.rank(entry)?, index)));
         ranked.max().map(|(_, index)| index)
     }
 }

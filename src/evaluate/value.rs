@@ -34,7 +34,8 @@ impl<'c> SettingValue<'c> {
     /// The items of a list. A text counts as a list of itself, and a dictionary has no items.
     pub fn items(self) -> impl Iterator<Item = Self> {
         let items = self.source.parts(self.item).take_while(move |_| self.is_list());
-        self.text().map(|_| self).into_iter().chain(items.map(move |item| Self { item, ..self }))
+        let itself = self.text().is_some().then_some(self);
+        itself.into_iter().chain(items.map(move |item| Self { item, ..self }))
     }
 
     /// The keys and values of a dictionary, in text order.
@@ -53,12 +54,16 @@ impl<'c> SettingValue<'c> {
         match self.text() {
             Some(text) => normalize(option, text),
             None if self.is_list() => {
-                format!("( {})", self.items().map(|it| it.normalized("") + " ").collect::<String>())
+                format!(
+                    "( {})",
+                    self.items().map(|item| item.normalized("") + " ").collect::<String>()
+                )
             }
             None => {
                 let entries: BTreeMap<_, _> = self.entries().collect();
-                let entries =
-                    entries.iter().map(|(key, it)| format!("{key:?} = {} ", it.normalized("")));
+                let entries = entries
+                    .iter()
+                    .map(|(key, value)| format!("{key:?} = {} ", value.normalized("")));
                 format!("[ {}]", entries.collect::<String>())
             }
         }
@@ -76,6 +81,7 @@ pub fn normalize(option: &str, text: &str) -> String {
     match (value_type, boolean(text)) {
         (ValueType::Boolean, Some(value)) => value.to_string(),
         (ValueType::Word(words), Some(value)) if words.contains(&"true") => value.to_string(),
+        // For any other option, `0` and `1` are numbers and not booleans.
         _ if is_number => text.to_owned(),
         (_, Some(value)) => value.to_string(),
         (ValueType::Rate, _) => match text.strip_suffix("/1") {

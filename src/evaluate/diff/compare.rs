@@ -1,25 +1,28 @@
-//! Compares the effective values of one option.
+//! Compares the effective values of one option in one family of scopes.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 
-use ecconfigd_api::DiffNote;
-
-use super::describe::{Subject, shown};
-use super::layers::{Hit, Layers, PlaceLayers};
-use super::sides::{Sides, ValueId};
+use super::by_side::{BySide, Side};
+use super::describe::Subject;
+use super::layers::{Hit, LayerId, Layers, PlaceLayers};
+use super::notes;
+use super::sides::{CommonNodes, ITEM_COST, Sides, ValueId};
 use super::suspects::Suspect;
-use super::targets::Targets;
-use super::units::{Ancestry, DEFAULT, Family, LISTENERS, Place, Unit, Units, is_selector};
-use super::{IndexSet, notes};
-use crate::options::OptionScope::{
-    self, Binding, BindingGroup, Domain, Global, Host, Listen, Pathway, PathwayGroup, Peer,
-};
-use crate::options::{ValueType, specs};
-use crate::{MergedOption, MergedStanza, NodeId, NodeSet, TreeKey, normalize};
+use super::targets::{TargetId, Targets};
+use super::units::{DEFAULT, Fallbacks, Family, Place, UnitId, is_selector};
+use crate::id_set::IdSet;
+use crate::options::OptionScope::Peer;
+use crate::{MergedOption, MergedStanza, TreeKey, normalize};
 
 /// The cost of keeping a row, in steps, which bounds their number.
 const ROW_COST: usize = 200;
+/// The cost of finding the places of a unit on both sides, in steps.
+const UNIT_COST: usize = 2 * ITEM_COST;
+/// The cost of looking up one argument in the layers of both sides, in steps.
+const ARGUMENT_COST: usize = 4;
+/// How many bits of a temporary set count as one step.
+const BITS_PER_STEP: usize = 512;
 
 /// The cost of keeping sets over so many units and targets. A step for each byte bounds their
 /// memory, which grows with the square of the changed stanzas.
@@ -27,15 +30,26 @@ fn set_cost(indexes: usize) -> usize {
     indexes / 8
 }
 
-/// The layer in each place of [`Family::places`], before and after the change.
-type Chains = [[Option<usize>; 7]; 2];
+/// An option in each stanza that sets it.
+pub(super) type Occurrences<'c> = BySide<Vec<MergedOption<'c>>>;
+
+/// The layers in which a unit looks for the option on some nodes.
+type LayerChain = Fallbacks<LayerId>;
+
+/// Units that look for the option in the same places on the same nodes, so that one comparison serves them all.
+struct UnitClass {
+    places: BySide<Fallbacks<Place>>,
+    nodes: CommonNodes,
+    units: IdSet<UnitId>,
+}
 
 /// What rows must have in common to be merged.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Transition {
-    pub values: [ValueId; 2],
+    pub values: BySide<ValueId>,
     /// Set if only the sharing of a throttle changes.
     pub buckets: Option<ValueId>,
+    /// Whether it applies only to names that match two regular expressions.
     pub is_overlap: bool,
 }
 
@@ -45,12 +59,12 @@ pub(super) struct Row<'c> {
     pub transition: Transition,
     /// The stanza that starts or stops providing the value.
     cause: Option<TreeKey>,
-    pub hits: [Hit<'c>; 2],
-    pub has_other_locations: [bool; 2],
+    pub hits: BySide<Hit<'c>>,
+    pub has_other_locations: BySide<bool>,
     /// The first unit of each name.
-    pub units: IndexSet,
-    pub targets: IndexSet,
-    pub nodes: NodeSet,
+    pub units: IdSet<UnitId>,
+    pub targets: IdSet<TargetId>,
+    pub nodes: CommonNodes,
     /// The number of combinations of a unit, a target and a node that have the change.
     pub cells: usize,
 }
@@ -64,145 +78,23 @@ struct Rows<'c, K> {
 /// Receives the rows of one option in one family of scopes. Each row has one cause.
 pub(super) type RowVisitor<'v, 'c> = &'v mut dyn FnMut(&Subject<'_>, &Targets, Vec<Row<'c>>);
 
-/// Passes the changes of one option to `visit`, and returns what is uncertain about them.
-pub(super) fn option<'c>(
-    sides: &Sides<'c>,
-    units: &Units,
-    name: &str,
-    suspect: &Suspect<'c>,
-    options: &[Vec<MergedOption<'c>>; 2],
-    visit: RowVisitor<'_, 'c>,
-) -> Vec<DiffNote> {
-    let mut doubts = Vec::new();
-    let is_valid = |scopes: &[OptionScope]| {
-        specs(name).iter().any(|spec| spec.scopes.iter().any(|it| scopes.contains(it)))
-    };
-    let is_for = |listener: OptionScope| {
-        is_valid(&[listener]) || is_valid(&[Listen, Peer]) && !is_valid(&LISTENERS)
-    };
-    let endpoints = units.endpoints.iter().filter(|it| it.listener.is_some_and(is_for));
-    let endpoints: Vec<_> = endpoints.cloned().collect();
-    sides.spend(units.endpoints.len() + units.pathways.len());
-    let mut pathways = Vec::new();
-    if is_valid(&[Pathway, PathwayGroup]) {
-        pathways.clone_from(&units.pathways);
-        // The top level stands for the listeners that the repository does not have.
-        let nodes = endpoints.iter().fold(sides.all(), |rest, it| &rest - &it.nodes);
-        let ancestry = [Ancestry::of(None, None); 2];
-        pathways.push(Unit { name: String::new(), listener: None, ancestry, nodes });
-    }
-    let is_outbound = is_valid(&[Binding, BindingGroup, Domain]);
-    let belongs = |family: Family, option: MergedOption<'_>| {
-        let stanza = option.stanza();
-        let is_in_listener = || {
-            stanza
-                .ancestors()
-                .filter_map(MergedStanza::scope)
-                .any(|it| LISTENERS.contains(&it) && is_for(it))
-        };
-        let is_well_formed = stanza.ancestors().all(|it| match it.scope() {
-            Some(Domain | Host | Peer) => is_selector(it),
-            Some(Binding | Pathway) => it.argument().is_some(),
-            scope => scope.is_some(),
-        });
-        let Some(scope) = option.spec().and(stanza.scope()).filter(|_| is_well_formed) else {
-            return false;
-        };
-        match (family, scope) {
-            (Family::Domains, Binding | BindingGroup | Domain | Global) => is_outbound,
-            (Family::Hosts, Host) => true,
-            (Family::Peers, Global | Pathway | PathwayGroup) => !endpoints.is_empty(),
-            (Family::Peers, _) => is_in_listener(),
-            (Family::Pathways, Global | Pathway | PathwayGroup) => {
-                !pathways.is_empty()
-                    && stanza
-                        .ancestors()
-                        .all(|it| matches!(it.scope(), Some(Global | Pathway | PathwayGroup)))
-            }
-            _ => false,
-        }
-    };
-    let families = [
-        (Family::Domains, &units.bindings, &[Binding, BindingGroup, Domain][..]),
-        (Family::Hosts, &units.bindings, &[Host]),
-        (Family::Peers, &endpoints, &[Listen, Peer]),
-        (Family::Pathways, &pathways, &[Pathway, PathwayGroup]),
-    ];
-    let select = |is_wanted: &dyn Fn(MergedOption<'c>) -> bool| {
-        options.each_ref().map(|it| Vec::from_iter(it.iter().copied().filter(|it| is_wanted(*it))))
-    };
-    for (family, units, scopes) in families {
-        let options = select(&|option| belongs(family, option));
-        let in_scope = specs(name).iter().find(|it| it.scopes.iter().any(|it| scopes.contains(it)));
-        let default = match (family, in_scope.or(specs(name).first())) {
-            (Family::Hosts, _) if name == "max_outbound_connections" => "-1",
-            (Family::Hosts, _) | (_, None) => "",
-            (_, Some(spec)) => spec.default,
-        };
-        let has_targets = family.selector().is_some_and(|scope| is_valid(&[scope]));
-        let subject = Subject { name, family, units, default, has_targets };
-        doubts.extend(compare(sides, &subject, suspect, &options, visit));
-    }
-    if units.has_peer_pathways && !endpoints.is_empty() && is_valid(&[Pathway]) {
-        doubts.push("pathways that Peer stanzas select are compared separately");
-    }
-    // Each remaining stanza is compared with itself. Its scope determines the default.
-    let rest = select(&|option| !families.iter().any(|(family, ..)| belongs(*family, option)));
-    let default_of = |option: &MergedOption<'_>| option.spec().map_or("", |spec| spec.default);
-    let mut defaults: Vec<_> = rest.iter().flatten().map(default_of).collect();
-    defaults.sort_unstable();
-    defaults.dedup();
-    for default in defaults {
-        let mut options = rest.clone();
-        options.iter_mut().for_each(|side| side.retain(|it| default_of(it) == default));
-        let removed =
-            options[0].iter().filter(|it| sides.configurations[1].option(it.key()).is_none());
-        let unit = |stanza: MergedStanza<'_>| Unit {
-            name: shown(&stanza.to_string()),
-            listener: None,
-            ancestry: [Ancestry::of(Some(stanza.key()), None); 2],
-            nodes: units.on_both_sides(sides, stanza),
-        };
-        let units: Vec<_> = options[1].iter().chain(removed).map(|it| unit(it.stanza())).collect();
-        let subject =
-            Subject { name, family: Family::Other, units: &units, default, has_targets: false };
-        doubts.extend(compare(sides, &subject, suspect, &options, visit));
-    }
-    doubts.iter().map(|doubt| notes::uncertain(name, doubt)).collect()
-}
-
-fn compare<'c>(
+/// Passes the changes of the subject to `visit`, and returns what is uncertain about them.
+pub(super) fn compare<'c>(
     sides: &Sides<'c>,
     subject: &Subject<'_>,
     suspect: &Suspect<'c>,
-    options: &[Vec<MergedOption<'c>>; 2],
+    options: &Occurrences<'c>,
     visit: RowVisitor<'_, 'c>,
 ) -> Vec<&'static str> {
     let Subject { name, family, default, .. } = *subject;
-    if options.iter().all(Vec::is_empty) || !sides.spend(20 * subject.units.len()) {
+    if options.iter().all(Vec::is_empty) || !sides.spend(UNIT_COST * subject.units.len()) {
         return Vec::new();
     }
-    let stanzas = options.iter().flatten().map(|option| option.stanza());
-    let stanzas =
-        stanzas.filter(|it| family.selector().is_some() && it.scope() == family.selector());
-    let mut stanzas: Vec<_> = stanzas.collect();
-    let mut doubts = Vec::new();
-    if family == Family::Peers {
-        let mut seen = HashSet::new();
-        let parents = stanzas.iter().filter_map(|peer| peer.parent());
-        let parents =
-            parents.filter(|it| seen.insert((std::ptr::from_ref(it.configuration()), it.key())));
-        stanzas = parents.flat_map(|parent| parent.children_in(Peer)).collect();
-    }
-    let targets = Targets::new(sides, family, suspect, stanzas.into_iter());
-    if family == Family::Peers && targets.matches.iter().any(|it| it.len() > 1) {
-        doubts.push("a Peer stanza may inherit it from one with a shorter prefix");
-    }
-    let is_throttle = specs(name).iter().any(|spec| spec.value_type == ValueType::Rate);
-    let layers = Layers::new(sides, (family, &targets), options, &suspect.nodes, is_throttle);
-    let value =
-        sides.text(if default.is_empty() { String::new() } else { normalize(name, default) });
-    let default = Hit { value, bucket: None, setting: None };
+
+    let targets = Targets::new(sides, family, suspect, selectors(family, options).into_iter());
+    let layers = Layers::new(sides, subject, &targets, options, &suspect.nodes);
+    let normalized = if default.is_empty() { String::new() } else { normalize(name, default) };
+    let default = Hit { value: sides.intern(normalized), bucket: None, setting: None };
     let comparison = OptionComparison { sides, targets: &targets, layers: &layers, default };
     let (rows, is_order_uncertain) = comparison.rows(subject, &suspect.nodes);
     // A partial row would misstate where the change applies.
@@ -210,20 +102,49 @@ fn compare<'c>(
         return Vec::new();
     }
     visit(subject, &targets, rows);
-    let default_group =
-        sides.configurations.iter().find_map(|it| it.root().child("binding_group", Some(DEFAULT)));
-    let has_default_group = default_group.is_some_and(|group| {
-        let mut stanzas = options.iter().flatten().map(|option| option.stanza());
-        stanzas.any(|it| it == group || is_selector(it) && it.parent() == Some(group))
-    });
-    doubts.extend(is_order_uncertain.then(|| notes::order_doubt(family)));
-    if has_default_group {
+
+    let mut doubts = Vec::new();
+    if family == Family::Peers && targets.matches.iter().any(|networks| networks.len() > 1) {
+        doubts.push("a Peer stanza may inherit it from one with a shorter prefix");
+    }
+    if is_order_uncertain {
+        doubts.push(notes::order_doubt(family));
+    }
+    if is_set_in_default_group(sides, options) {
         doubts.push("bindings outside of any group may inherit it from the group \"default\"");
     }
     if targets.has_unusable_pattern {
         doubts.push("a regular expression could not be applied to the named domains or hosts");
     }
     doubts
+}
+
+/// The `Domain`, `Host` or `Peer` stanzas that affect the option.
+fn selectors<'c>(family: Family, options: &Occurrences<'c>) -> Vec<MergedStanza<'c>> {
+    let stanzas = options.iter().flatten().map(|option| option.stanza());
+    let selectors = stanzas.filter(|&stanza| family.selects_by(stanza));
+    if family != Family::Peers {
+        return selectors.collect();
+    }
+
+    // A peer without the option still hides its siblings with shorter prefixes.
+    let mut seen = HashSet::new();
+    let mut peers = Vec::new();
+    for parent in selectors.filter_map(MergedStanza::parent) {
+        if seen.insert((std::ptr::from_ref(parent.configuration()), parent.key())) {
+            peers.extend(parent.children_in(Peer));
+        }
+    }
+    peers
+}
+
+fn is_set_in_default_group<'c>(sides: &Sides<'c>, options: &Occurrences<'c>) -> bool {
+    let mut roots = sides.configurations.iter().map(|configuration| configuration.root());
+    let Some(group) = roots.find_map(|root| root.child("binding_group", Some(DEFAULT))) else {
+        return false;
+    };
+    let mut stanzas = options.iter().flatten().map(|option| option.stanza());
+    stanzas.any(|stanza| stanza == group || (is_selector(stanza) && stanza.parent() == Some(group)))
 }
 
 struct OptionComparison<'a, 'c> {
@@ -235,38 +156,26 @@ struct OptionComparison<'a, 'c> {
 
 impl<'c> OptionComparison<'_, 'c> {
     /// The rows, and whether they depend on an order of scopes that the manuals leave open.
-    fn rows(&self, subject: &Subject<'_>, suspects: &NodeSet) -> (Vec<Row<'c>>, bool) {
+    fn rows(&self, subject: &Subject<'_>, suspects: &CommonNodes) -> (Vec<Row<'c>>, bool) {
         let mut rows = Rows::new();
-        // The rows of all targets for chains without their first layer, which many units share.
-        let mut shared: HashMap<Chains, Vec<Row<'c>>> = HashMap::new();
+        let mut inherited_rows = HashMap::new();
         let mut is_uncertain = false;
-        for (places, nodes, units) in self.classes(subject, suspects) {
-            for (mut chains, nodes) in self.chains(&places, &nodes) {
-                if self.is_same(&chains) || !self.sides.spend(10) {
+        let row_cost = ROW_COST + set_cost(subject.units.len() + self.targets.matches.len());
+        for UnitClass { places, nodes, units } in self.classes(subject, suspects) {
+            for (chains, nodes) in self.chains(&places, &nodes) {
+                if self.is_same(&chains) || !self.sides.spend(ITEM_COST) {
                     continue;
                 }
-                is_uncertain |= chains.iter().any(|it| it[1].is_some() && it[2].is_some());
-                let own = chains.iter().filter_map(|chain| chain[0]);
-                let own = own.flat_map(|layer| self.layers.all[layer].arguments());
-                let own: IndexSet =
-                    own.flat_map(|it| &self.targets.matched[it]).map(|&it| NodeId(it)).collect();
-                let own_rows = self.differences(&chains, own.iter().map(|it| it.0));
-                chains.iter_mut().for_each(|chain| chain[0] = None);
-                let rest = shared.entry(chains).or_insert_with(|| {
-                    if self.is_same(&chains) {
-                        Vec::new()
-                    } else {
-                        self.differences(&chains, 0..self.targets.matches.len())
+                is_uncertain |= chains.iter().any(Fallbacks::has_disputed_order);
+
+                for row in self.all_differences(&chains, &mut inherited_rows) {
+                    if !self.sides.spend(ITEM_COST) {
+                        break;
                     }
-                });
-                let rest = rest.iter().map(|it| Row { targets: &it.targets - &own, ..it.clone() });
-                for row in rest.chain(own_rows).take_while(|_| self.sides.spend(10)) {
                     let cells = row.targets.len() * units.len() * nodes.len();
                     let row = Row { units: units.clone(), nodes: nodes.clone(), cells, ..row };
                     if cells > 0 && rows.add((row.transition, row.cause), row) {
-                        self.sides.spend(
-                            ROW_COST + set_cost(subject.units.len() + self.targets.matches.len()),
-                        );
+                        self.sides.spend(row_cost);
                     }
                 }
             }
@@ -274,98 +183,126 @@ impl<'c> OptionComparison<'_, 'c> {
         (rows.rows, is_uncertain)
     }
 
-    /// Groups the units that look for the option in the same places, on the same nodes.
-    fn classes(
-        &self,
-        subject: &Subject<'_>,
-        suspects: &NodeSet,
-    ) -> Vec<(Places, NodeSet, IndexSet)> {
-        let root = self.sides.configurations[0].root().key();
+    /// Groups the units, and leaves out those whose places are all unchanged.
+    fn classes(&self, subject: &Subject<'_>, suspects: &CommonNodes) -> Vec<UnitClass> {
+        let root = self.sides.configurations.before.root().key();
         let mut classes = Vec::new();
         let mut indexes = HashMap::new();
-        let mut first = 0;
+        // Units with one name are variants of one thing, which a row must list only once.
+        let mut first_of_name = 0;
         for (index, unit) in subject.units.iter().enumerate() {
-            if unit.name != subject.units[first].name {
-                first = index;
+            if unit.name != subject.units[first_of_name].name {
+                first_of_name = index;
             }
-            let places = [0, 1].map(|side| {
-                let places = subject.family.places(unit.ancestry[side], root);
-                let mut is_hidden = false;
-                places.map(|place| {
-                    let layers = self.layers.places.get(&(side, place.filter(|_| !is_hidden)?))?;
-                    is_hidden =
-                        matches!(layers, PlaceLayers::Shared(it) if self.layers.all[*it].is_plain);
-                    place
-                })
+            let places = BySide::from_fn(|side| {
+                self.layers.reachable(side, subject.family.places(unit.ancestry[side], root))
             });
-            if places[0] == places[1]
-                && places[0].iter().flatten().all(|it| self.layers.unchanged.contains(it))
+            if places.before == places.after
+                && places.before.iter().all(|place| self.layers.unchanged.contains(place))
             {
                 continue;
             }
+
             let nodes = &unit.nodes & suspects;
             let class = *indexes.entry((places, nodes.clone())).or_insert(classes.len());
             if class == classes.len() {
-                if !self.sides.spend(set_cost(first)) {
+                if !self.sides.spend(set_cost(first_of_name)) {
                     break;
                 }
-                classes.push((places, nodes, IndexSet::default()));
+                classes.push(UnitClass { places, nodes, units: IdSet::default() });
             }
-            classes[class].2.insert(NodeId(first));
+            classes[class].units.insert(UnitId(first_of_name));
         }
         classes
     }
 
     /// Partitions the nodes by their layers in these places.
-    fn chains(&self, places: &Places, nodes: &NodeSet) -> Vec<(Chains, NodeSet)> {
-        let places = [0, 1].map(|side| places[side].map(|it| self.layers.places.get(&(side, it?))));
-        let on = |node: NodeId| {
-            places.map(|places| {
-                // A value for all targets hides everything after it.
-                let mut is_hidden = false;
-                places.map(|place| {
-                    let layer = place.filter(|_| !is_hidden)?.on(node)?;
-                    is_hidden = self.layers.all[layer].is_plain;
-                    Some(layer)
-                })
-            })
-        };
-        if places.iter().flatten().flatten().all(|it| matches!(it, PlaceLayers::Shared(_))) {
-            return Vec::from_iter(nodes.first().map(|node| (on(node), nodes.clone())));
+    fn chains(
+        &self,
+        places: &BySide<Fallbacks<Place>>,
+        nodes: &CommonNodes,
+    ) -> Vec<(BySide<LayerChain>, CommonNodes)> {
+        let layers =
+            BySide::from_fn(|side| places[side].filter_map(|place| self.layers.at(side, place)));
+        let chains_on = |node| layers.map(|layers| self.layers.chain_on(node, layers));
+        let is_uniform = layers
+            .iter()
+            .flat_map(Fallbacks::iter)
+            .all(|layers| matches!(layers, PlaceLayers::Shared(_)));
+        if is_uniform {
+            let Some(node) = nodes.first() else { return Vec::new() };
+            return vec![(chains_on(node), nodes.clone())];
         }
-        let mut groups = BTreeMap::<_, NodeSet>::new();
-        for node in nodes.iter().take_while(|_| self.sides.spend(10)) {
-            groups.entry(on(node)).or_default().insert(node);
+
+        let mut groups = BTreeMap::<_, CommonNodes>::new();
+        for node in nodes.iter().take_while(|_| self.sides.spend(ITEM_COST)) {
+            groups.entry(chains_on(node)).or_default().insert(node);
         }
-        // The layers are numbered in no fixed order.
+        // The layers are numbered in no fixed order, which must not show in the output.
         let mut groups = Vec::from_iter(groups);
         groups.sort_by_key(|(_, nodes)| nodes.first());
         groups
     }
 
-    fn is_same(&self, chains: &Chains) -> bool {
-        let content = |layer: Option<usize>| layer.map(|it| self.layers.all[it].content);
-        chains[0].map(content) == chains[1].map(content)
+    fn is_same(&self, chains: &BySide<LayerChain>) -> bool {
+        let contents =
+            chains.map(|chain| chain.filter_map(|layer| Some(self.layers[layer].content)));
+        contents.before == contents.after
+    }
+
+    /// The rows for all targets, without units and nodes.
+    ///
+    /// Only the targets that the unit's own selectors match are compared for each unit. The others have inherited
+    /// values, whose rows `cache` shares between units. Otherwise the cost would be bindings times domains.
+    fn all_differences(
+        &self,
+        chains: &BySide<LayerChain>,
+        cache: &mut HashMap<BySide<LayerChain>, Vec<Row<'c>>>,
+    ) -> impl Iterator<Item = Row<'c>> {
+        let own_layers = chains.iter().filter_map(|chain| chain.own_selectors);
+        let own_arguments = own_layers.flat_map(|layer| self.layers[layer].arguments());
+        let own_targets: IdSet<TargetId> =
+            own_arguments.flat_map(|argument| &self.targets.matched[argument]).copied().collect();
+        let own_rows = self.differences(chains, own_targets.iter());
+
+        let inherited = chains.map(|chain| Fallbacks { own_selectors: None, ..chain });
+        let inherited_rows = cache.entry(inherited).or_insert_with(|| {
+            if self.is_same(&inherited) {
+                Vec::new()
+            } else {
+                self.differences(&inherited, self.targets.all())
+            }
+        });
+        inherited_rows
+            .iter()
+            .map(move |row| Row { targets: &row.targets - &own_targets, ..row.clone() })
+            .chain(own_rows)
     }
 
     /// The rows for these targets, without units and nodes.
-    fn differences(&self, chains: &Chains, targets: impl Iterator<Item = usize>) -> Vec<Row<'c>> {
+    fn differences(
+        &self,
+        chains: &BySide<LayerChain>,
+        targets: impl Iterator<Item = TargetId>,
+    ) -> Vec<Row<'c>> {
         let mut rows = Rows::new();
         for target in targets {
-            let arguments = &self.targets.matches[target];
-            if !self.sides.spend(10 + 4 * arguments.len() + target / 512) {
+            let arguments = &self.targets.matches[target.0];
+            let cost = ITEM_COST + ARGUMENT_COST * arguments.len() + target.0 / BITS_PER_STEP;
+            if !self.sides.spend(cost) {
                 break;
             }
             let Some(mut row) = self.difference(chains, arguments) else { continue };
-            if target > self.targets.other() {
+            if self.targets.is_overlap(target) {
                 // An overlap is worth a row only if neither expression has the same change.
-                let mut singles = arguments.chunks(1).filter_map(|it| self.difference(chains, it));
+                let mut singles =
+                    arguments.iter().filter_map(|&pattern| self.difference(chains, &[pattern]));
                 if singles.any(|single| single.transition == row.transition) {
                     continue;
                 }
                 row.transition.is_overlap = true;
             }
-            row.targets.insert(NodeId(target));
+            row.targets.insert(target);
             if rows.add((row.transition, row.cause), row) {
                 self.sides.spend(ROW_COST + set_cost(self.targets.matches.len()));
             }
@@ -373,34 +310,48 @@ impl<'c> OptionComparison<'_, 'c> {
         rows.rows
     }
 
-    fn difference(&self, chains: &Chains, arguments: &[usize]) -> Option<Row<'c>> {
-        let [(old_rank, old), (new_rank, new)] = chains.map(|chain| {
-            let mut layers = chain.iter().enumerate();
-            let found =
-                layers.find_map(|(rank, it)| Some((rank, self.layers.all[(*it)?].get(arguments)?)));
-            found.unwrap_or((chain.len(), self.default))
-        });
-        let is_reshared = old.bucket.zip(new.bucket).is_some_and(|(old, new)| old != new);
-        if old.value == new.value && !is_reshared {
+    /// The change for a target that these arguments match, as a row with empty sets.
+    fn difference(&self, chains: &BySide<LayerChain>, arguments: &[usize]) -> Option<Row<'c>> {
+        let (old_rank, old) = self.look_up(&chains.before, arguments);
+        let (new_rank, new) = self.look_up(&chains.after, arguments);
+        let is_same_value = old.value == new.value;
+        let is_reshared = old.bucket.is_some() && new.bucket.is_some() && old.bucket != new.bucket;
+        if is_same_value && !is_reshared {
             return None;
         }
+
+        // The more specific of the two settings hides the other, so it is the one that came or went.
         let cause = if old_rank < new_rank { old } else { new };
-        let buckets = old.bucket.filter(|_| old.value == new.value);
+        let hits = BySide { before: old, after: new };
+        let buckets = if is_same_value { old.bucket } else { None };
         Some(Row {
-            transition: Transition { values: [old.value, new.value], buckets, is_overlap: false },
+            transition: Transition {
+                values: hits.map(|hit| hit.value),
+                buckets,
+                is_overlap: false,
+            },
             cause: cause.setting.map(|setting| setting.stanza().key()),
-            hits: [old, new],
-            has_other_locations: [false; 2],
-            units: IndexSet::default(),
-            targets: IndexSet::default(),
-            nodes: NodeSet::default(),
+            hits,
+            has_other_locations: BySide::same(false),
+            units: IdSet::default(),
+            targets: IdSet::default(),
+            nodes: CommonNodes::default(),
             cells: 0,
         })
     }
-}
 
-/// The places that have the option, before and after the change.
-type Places = [[Option<Place>; 7]; 2];
+    /// The rank of the first layer that has a value for these arguments, and that value. The default ranks last.
+    fn look_up(&self, chain: &LayerChain, arguments: &[usize]) -> (usize, Hit<'c>) {
+        for (rank, layer) in chain.in_order().into_iter().enumerate() {
+            if let Some(layer) = *layer
+                && let Some(hit) = self.layers[layer].get(arguments)
+            {
+                return (rank, hit);
+            }
+        }
+        (usize::MAX, self.default)
+    }
+}
 
 impl<'c, K: Hash + Eq> Rows<'c, K> {
     fn new() -> Self {
@@ -414,7 +365,7 @@ impl<'c, K: Hash + Eq> Rows<'c, K> {
             self.rows.push(row);
             return true;
         };
-        for side in 0..2 {
+        for side in Side::BOTH {
             let differs = known.hits[side].setting != row.hits[side].setting;
             known.has_other_locations[side] |= differs || row.has_other_locations[side];
             if known.hits[side].setting.is_none() {
@@ -437,7 +388,7 @@ pub(super) fn condensed(rows: Vec<Row<'_>>) -> Vec<Row<'_>> {
 }
 
 /// Merges the rows that have the same transition and the same two of their three sets.
-fn merged<'c>(rows: Vec<Row<'c>>, sets: impl Fn(&Row<'c>) -> (NodeSet, NodeSet)) -> Vec<Row<'c>> {
+fn merged<'c, K: Hash + Eq>(rows: Vec<Row<'c>>, sets: impl Fn(&Row<'c>) -> K) -> Vec<Row<'c>> {
     let mut merged = Rows::new();
     for row in rows {
         merged.add((row.transition, sets(&row)), row);

@@ -7,11 +7,12 @@ use ecconfigd_base::message::shorten;
 use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::masking::{CHANGED, MASK, mask};
 
+use super::by_side::{BySide, Side};
 use super::compare::Row;
-use super::sides::Sides;
-use super::targets::Targets;
-use super::units::{Family, Unit};
-use crate::{NodeId, NodeSet, Setting};
+use super::sides::{CommonNode, CommonNodes, Sides};
+use super::targets::{TargetId, Targets};
+use super::units::{Family, Unit, UnitId};
+use crate::Setting;
 
 /// Maximum number of names in a phrase, and in a list.
 const MAX_IN_PHRASE: usize = 3;
@@ -38,26 +39,20 @@ impl Subject<'_> {
         row: &Row<'_>,
     ) -> ValueChange {
         sides.spend(self.units.len() + targets.matches.len());
-        let [before, mut after] = [0, 1].map(|side| {
-            let setting = row.hits[side].setting;
-            let default = || (!self.default.is_empty()).then(|| self.default.to_owned());
-            ComparedValue {
-                value: setting.map(|it| value(sides, it)).or_else(default),
-                location: setting.map(|it| shown(&it.location().to_string())),
-                has_other_locations: row.has_other_locations[side],
-            }
-        });
-        let detail = match row.hits.map(|hit| hit.setting) {
-            [Some(old), Some(new)] if row.transition.buckets.is_some() => Some(format!(
+        let before = self.compared_value(sides, row, Side::Before);
+        let mut after = self.compared_value(sides, row, Side::After);
+        let BySide { before: old, after: new } = row.hits;
+        let detail = match (old.setting, new.setting) {
+            (Some(old), Some(new)) if row.transition.buckets.is_some() => Some(format!(
                 "counted in {}{} instead of {}",
                 place(new),
                 if after.has_other_locations { " and others" } else { "" },
                 place(old)
             )),
-            [Some(old), Some(new)] => {
-                let is_alike = before.value == after.value;
-                if is_alike {
-                    after.value = after.value.map(|it| it.replace(MASK, CHANGED));
+            (Some(old), Some(new)) => {
+                // Different values can look the same once they are masked and shortened.
+                if before.value == after.value {
+                    after.value = after.value.map(|text| text.replace(MASK, CHANGED));
                 }
                 let is_hidden = before.value == after.value;
                 list_change(old, new).or_else(|| is_hidden.then(|| "differs further on".into()))
@@ -76,17 +71,34 @@ impl Subject<'_> {
         }
     }
 
+    fn compared_value(&self, sides: &Sides<'_>, row: &Row<'_>, side: Side) -> ComparedValue {
+        let setting = row.hits[side].setting;
+        ComparedValue {
+            value: match setting {
+                Some(setting) => Some(value(sides, setting)),
+                None if self.default.is_empty() => None,
+                None => Some(self.default.to_owned()),
+            },
+            location: setting.map(|setting| shown(&setting.location().to_string())),
+            has_other_locations: row.has_other_locations[side],
+        }
+    }
+
+    /// The affected units, or `None` if that is only the top level.
     fn scopes(&self, row: &Row<'_>) -> Option<AffectedNames> {
-        let names: Vec<_> = row.units.iter().map(|it| self.units[it.0].name.as_str()).collect();
+        let names: Vec<_> =
+            row.units.iter().map(|UnitId(unit)| self.units[unit].name.as_str()).collect();
         if names == [""] {
             return None;
         }
         let affected: HashSet<_> = names.iter().copied().collect();
         let present = self.units.iter().filter(|unit| unit.nodes.intersects(&row.nodes));
-        let others = present.map(|unit| unit.name.as_str()).filter(|it| !affected.contains(it));
-        let others = Vec::from_iter(others.collect::<BTreeSet<_>>());
+        let others = present.map(|unit| unit.name.as_str()).filter(|name| !affected.contains(name));
+        let others: BTreeSet<_> = others.collect();
+
         let label = |name: &'_ str| if name.is_empty() { "the top level" } else { name }.to_owned();
-        let [names, others] = [names, others].map(|it| Vec::from_iter(it.into_iter().map(label)));
+        let names: Vec<_> = names.into_iter().map(label).collect();
+        let others: Vec<_> = others.into_iter().map(label).collect();
         let text = match self.family {
             Family::Domains | Family::Hosts => phrase("binding", &names, &others),
             Family::Pathways if names.len() == 1 => format!("pathway {}", listed(&names)),
@@ -103,10 +115,10 @@ impl Subject<'_> {
             Family::Peers => "peer",
             _ => "domain",
         };
-        let name = |NodeId(target): NodeId| match &targets.matches[target][..] {
+        let name = |TargetId(target): TargetId| match &targets.matches[target][..] {
             [] => "*".to_owned(),
-            [one, other] if row.transition.is_overlap => {
-                format!("{} and {}", targets.arguments[*one], targets.arguments[*other])
+            [first, second] if row.transition.is_overlap => {
+                format!("{} and {}", targets.arguments[*first], targets.arguments[*second])
             }
             _ => targets.arguments[target].clone(),
         };
@@ -114,11 +126,13 @@ impl Subject<'_> {
         let text = if row.transition.is_overlap {
             let more = if names.len() > 1 { " or another such pair" } else { "" };
             format!("any {noun} that matches both {}{more}", listed(&names[..1]))
-        } else if row.targets.contains(NodeId(targets.other())) {
-            let others = (0..targets.other()).map(NodeId).filter(|&it| !row.targets.contains(it));
-            match Vec::from_iter(others.map(name)) {
-                others if others.is_empty() => format!("all {noun}s"),
-                others => format!("all {noun}s except {}", listed(&others)),
+        } else if row.targets.contains(targets.other()) {
+            let unaffected = targets.named().filter(|&target| !row.targets.contains(target));
+            let exceptions: Vec<_> = unaffected.map(name).collect();
+            if exceptions.is_empty() {
+                format!("all {noun}s")
+            } else {
+                format!("all {noun}s except {}", listed(&exceptions))
             }
         } else {
             format!("{noun}{} {}", if names.len() == 1 { "" } else { "s" }, listed(&names))
@@ -128,10 +142,11 @@ impl Subject<'_> {
 }
 
 /// Describes a set of common nodes.
-pub(super) fn nodes(sides: &Sides<'_>, nodes: &NodeSet) -> AffectedNames {
-    let label = |NodeId(pair): NodeId| sides.pairs[pair].0.to_owned();
+pub(super) fn nodes(sides: &Sides<'_>, nodes: &CommonNodes) -> AffectedNames {
+    let label = |node: CommonNode| sides.label(node).to_owned();
     let names: Vec<_> = nodes.iter().map(label).collect();
     let others: Vec<_> = (&sides.all() - nodes).iter().map(label).collect();
+    // "All nodes" would be wrong if some were not compared.
     let is_whole = !sides.is_filtered && sides.unpaired.is_empty();
     let text = if is_whole && (others.is_empty() || names.len() > MAX_IN_PHRASE) {
         phrase("node", &names, &others)
@@ -170,9 +185,9 @@ fn phrase(noun: &str, names: &[String], others: &[String]) -> String {
 /// Such as `a, b and c`, or `a, b, c and 4 more`.
 pub(super) fn listed(names: &[String]) -> String {
     let mut first: Vec<_> = names.iter().take(MAX_IN_PHRASE).map(|name| shown(name)).collect();
-    first.extend(
-        (names.len() > first.len()).then(|| format!("{} more", names.len() - MAX_IN_PHRASE)),
-    );
+    if names.len() > MAX_IN_PHRASE {
+        first.push(format!("{} more", names.len() - MAX_IN_PHRASE));
+    }
     match first.pop() {
         Some(last) if !first.is_empty() => format!("{} and {last}", first.join(", ")),
         last => last.unwrap_or_default(),
@@ -186,21 +201,27 @@ fn affected_names(text: String, names: &[String]) -> AffectedNames {
 
 fn place(setting: Setting<'_>) -> String {
     let stanza = setting.stanza();
-    stanza.parent().map_or_else(|| "the top level".to_owned(), |_| shown(&stanza.to_string()))
+    if stanza.parent().is_some() { shown(&stanza.to_string()) } else { "the top level".to_owned() }
 }
 
 /// The items that a long list gains and loses. The values are shortened, and hard to compare anyway.
 fn list_change(old: Setting<'_>, new: Setting<'_>) -> Option<String> {
-    let [before, after] =
-        [old, new].map(|it| it.value().items().map(|it| it.to_string()).collect::<BTreeSet<_>>());
+    let items = |setting: Setting<'_>| -> BTreeSet<String> {
+        setting.value().items().map(|item| item.to_string()).collect()
+    };
+    let before = items(old);
+    let after = items(new);
     // A password may be recognizable only from its surroundings.
-    let has_password = |it: Setting<'_>| it.masked() != it.value().to_string();
+    let has_password = |setting: Setting<'_>| setting.masked() != setting.value().to_string();
     if before.len().max(after.len()) <= MAX_IN_PHRASE || has_password(old) || has_password(new) {
         return None;
     }
-    let parts = [("adds", &after - &before), ("removes", &before - &after)].into_iter();
-    let parts = parts.filter(|(_, items)| !items.is_empty());
-    let parts: Vec<_> =
-        parts.map(|(verb, items)| format!("{verb} {}", listed(&Vec::from_iter(items)))).collect();
+
+    let mut parts = Vec::new();
+    for (verb, changed) in [("adds", &after - &before), ("removes", &before - &after)] {
+        if !changed.is_empty() {
+            parts.push(format!("{verb} {}", listed(&Vec::from_iter(changed))));
+        }
+    }
     Some(if parts.is_empty() { "same items".to_owned() } else { parts.join("; ") })
 }

@@ -2,9 +2,10 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `sides` | the two configurations, their common nodes, and the work budget |
+//! | `by_side`, `sides` | the two configurations, their common nodes, and the work budget |
 //! | `suspects` | finds the options whose effective values may differ |
 //! | `units` | the bindings, endpoints and pathways, each with the stanzas that it falls back to |
+//! | `families` | which of these units an option applies to |
 //! | `targets`, `overlap` | the domains, hosts and peers that one option can tell apart |
 //! | `layers`, `compare` | the values of one option in each stanza, and the differences that result |
 //! | `describe`, `stanzas`, `notes` | the parts of the result |
@@ -14,8 +15,10 @@
 //! bindings and nodes that get an option from the same stanzas are compared once. The tests check the result against
 //! `resolve` for every combination.
 
+mod by_side;
 mod compare;
 mod describe;
+mod families;
 mod layers;
 mod notes;
 mod overlap;
@@ -30,20 +33,18 @@ mod values;
 
 use ecconfigd_api::{AffectedNames, DiffNote, EffectiveDiff, StanzaChange, ValueChange};
 
-use self::compare::RowVisitor;
+use self::by_side::{BySide, Side};
+use self::compare::{Occurrences, RowVisitor};
 use self::sides::Sides;
 use self::suspects::Suspects;
 use self::units::Units;
 pub use self::values::{ChangedValue, ChangedValues, changed_values};
+use super::Configurations;
 use super::source::option_key;
 use super::tree::KeyMap;
-use super::{Configurations, MergedOption, NodeSet};
 
 /// Maximum number of changed values, and of stanzas, that are listed.
 const MAX_LISTED: usize = 500;
-
-/// A set of units or targets. It needs the same operations as a set of nodes.
-type IndexSet = NodeSet;
 
 /// A file that differs between two revisions.
 #[derive(Clone, Copy, Debug)]
@@ -74,10 +75,11 @@ pub fn effective_diff(
     changed: &[ChangedFile<'_>],
     node: Option<&str>,
 ) -> EffectiveDiff {
-    let sites = [before, after];
+    let sites = BySide { before, after };
     let mut diff = compare_all(&Sides::new(sites.map(|site| &site.mail_server), node));
     let managers = sites.map(|site| &site.manager);
-    let has_manager = managers.iter().any(|it| it.files().any(|(_, nodes)| !nodes.is_empty()));
+    let has_manager =
+        managers.iter().any(|manager| manager.files().any(|(_, nodes)| !nodes.is_empty()));
     if node.is_none() && has_manager {
         add_manager(&mut diff, compare_all(&Sides::new(managers, None)));
     }
@@ -114,25 +116,20 @@ fn compare_suspects<'c>(
         return Vec::new();
     }
     let units = Units::new(sides);
-    let mut options: KeyMap<[Vec<MergedOption<'_>>; 2]> =
-        suspects.keys().map(|name| (option_key(name), Default::default())).collect();
-    for (side, configuration) in sides.configurations.iter().enumerate() {
-        for option in configuration.options() {
+    let mut options: KeyMap<Occurrences<'_>> =
+        suspects.keys().map(|name| (option_key(name), BySide::default())).collect();
+    for side in Side::BOTH {
+        for option in sides.configurations[side].options() {
             if let Some(found) = options.get_mut(&option.name_key()) {
                 found[side].push(option);
             }
         }
     }
+
     let mut notes = Vec::new();
     for (name, suspect) in suspects.iter().take_while(|_| sides.spend(1)) {
-        notes.extend(compare::option(
-            sides,
-            &units,
-            name,
-            suspect,
-            &options[&option_key(name)],
-            visit,
-        ));
+        let occurrences = &options[&option_key(name)];
+        notes.extend(families::compare_option(sides, &units, name, suspect, occurrences, visit));
     }
     notes
 }
@@ -141,19 +138,20 @@ fn compare_suspects<'c>(
 fn add_manager(diff: &mut EffectiveDiff, mut manager: EffectiveDiff) {
     let nodes = AffectedNames { text: "the cluster manager".into(), count: 0, names: Vec::new() };
     manager.changes.retain(|new| {
-        let is_same = |it: &ValueChange| {
-            (&it.option, &it.before, &it.after) == (&new.option, &new.before, &new.after)
+        let is_same = |known: &ValueChange| {
+            known.option == new.option && known.before == new.before && known.after == new.after
         };
         !diff.changes.iter().any(is_same)
     });
     manager.stanzas.retain(|new| {
-        !diff.stanzas.iter().any(|it| (&it.change, &it.stanza) == (&new.change, &new.stanza))
+        !diff.stanzas.iter().any(|known| known.change == new.change && known.stanza == new.stanza)
     });
+
     let changes = manager.changes.into_iter();
-    diff.changes.extend(changes.map(|it| ValueChange { nodes: nodes.clone(), ..it }));
-    diff.changes.sort_by(|one, other| one.option.cmp(&other.option));
+    diff.changes.extend(changes.map(|change| ValueChange { nodes: nodes.clone(), ..change }));
+    diff.changes.sort_by(|left, right| left.option.cmp(&right.option));
     let stanzas = manager.stanzas.into_iter();
-    diff.stanzas.extend(stanzas.map(|it| StanzaChange { nodes: nodes.clone(), ..it }));
+    diff.stanzas.extend(stanzas.map(|stanza| StanzaChange { nodes: nodes.clone(), ..stanza }));
     diff.omitted += manager.omitted;
     diff.notes.extend(manager.notes.into_iter().filter(notes::applies_to_manager));
 }

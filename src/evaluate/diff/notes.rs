@@ -5,15 +5,18 @@ use std::collections::{BTreeMap, HashSet};
 use ecconfigd_api::DiffNote;
 use ecconfigd_base::secret_path::SUFFIX;
 
+use super::by_side::{BySide, Side};
 use super::describe::{listed, shown};
-use super::sides::Sides;
+use super::sides::{CommonNode, CommonNodes, Sides};
 use super::units::Family;
 use super::{ChangedFile, ChangedFileKind, describe};
 use crate::options::OptionScope;
-use crate::{Configurations, GapCause, NodeId, NodeSet};
+use crate::{Configurations, GapCause, Nodes};
 
 /// Maximum number of notes.
 const MAX_NOTES: usize = 50;
+/// Maximum number of gaps that are examined on each side. Many gaps can result in one note.
+const MAX_GAPS: usize = MAX_NOTES * MAX_NOTES;
 
 const LIMIT: &str = "limit";
 const UNREADABLE: &str = "unreadable";
@@ -51,7 +54,7 @@ pub(super) fn add_unknown(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
         let text = "the change is too large to compare completely, so this list is incomplete";
         notes.push(note(LIMIT, text.to_owned()));
     }
-    for (side, when) in ["before", "after"].into_iter().enumerate() {
+    for (side, when) in [(Side::Before, "before"), (Side::After, "after")] {
         let names = sides.unpaired.iter().filter(|(_, only)| *only == side);
         let names: Vec<_> = names.map(|(name, _)| (*name).to_owned()).collect();
         if !names.is_empty() {
@@ -62,22 +65,29 @@ pub(super) fn add_unknown(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
             notes.push(note(NODE, text));
         }
     }
-    let mut gaps: BTreeMap<_, [NodeSet; 2]> = BTreeMap::new();
-    for (side, configuration) in sides.configurations.iter().enumerate() {
-        for gap in configuration.gaps().take(MAX_NOTES * MAX_NOTES) {
+    add_gaps(sides, notes);
+}
+
+fn add_gaps(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
+    let mut gaps: BTreeMap<_, BySide<CommonNodes>> = BTreeMap::new();
+    for side in Side::BOTH {
+        for gap in sides.configurations[side].gaps().take(MAX_GAPS) {
             // Unknown text means something else in another stanza.
             let key = (gap.to_string(), gap.stanza.to_string().to_ascii_lowercase(), gap.cause);
             gaps.entry(key).or_default()[side] |= &sides.common(side, gap.nodes);
         }
     }
-    for ((gap, _, cause), [before, after]) in &gaps {
+    for ((gap, _, cause), BySide { before, after }) in &gaps {
         let code = if *cause == GapCause::Limit { LIMIT } else { DiffNote::UNCHANGED };
         let cases = [
             (UNREADABLE, after - before, "after the change, ", "its settings count as not set"),
             (UNREADABLE, before - after, "before the change, ", "its settings count as not set"),
             (code, before & after, "", "its settings were not compared"),
         ];
-        for (code, nodes, when, consequence) in cases.into_iter().filter(|it| !it.1.is_empty()) {
+        for (code, nodes, when, consequence) in cases {
+            if nodes.is_empty() {
+                continue;
+            }
             let nodes = describe::nodes(sides, &nodes).text;
             notes.push(note(code, format!("{when}{} (on {nodes}), so {consequence}", shown(gap))));
         }
@@ -86,21 +96,18 @@ pub(super) fn add_unknown(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
 
 /// Adds the scriptlets whose scripts change places, which changes no value but can change the policy.
 pub(super) fn add_reordered_scripts(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
-    let [before, after] = sides.configurations;
-    for scriptlet in after.root().children_in(OptionScope::Scriptlet) {
-        let both = scriptlet.children().filter_map(|new| Some([before.stanza(new.key())?, new]));
-        let both: Vec<_> = both.collect();
-        let is_reordered = |&node: &NodeId| {
-            let positions = both.iter().filter_map(|[old, new]| {
-                old.position(sides.node(0, node)).zip(new.position(sides.node(1, node)))
-            });
-            let mut positions: Vec<_> = positions.collect();
-            positions.sort_unstable();
-            !positions.is_sorted_by_key(|&(_, new)| new)
+    for scriptlet in sides.configurations.after.root().children_in(OptionScope::Scriptlet) {
+        let scripts: Vec<_> =
+            scriptlet.children().filter_map(|script| sides.with_earlier(script)).collect();
+        let is_reordered = |&node: &CommonNode| {
+            let mut positions: Vec<_> =
+                scripts.iter().filter_map(|&script| sides.positions(script, node)).collect();
+            positions.sort_unstable_by_key(|position| position.before);
+            !positions.is_sorted_by_key(|position| position.after)
         };
         let all = sides.all();
-        let nodes = all.iter().take_while(|_| sides.spend(1 + 2 * both.len()));
-        let nodes: NodeSet = nodes.filter(is_reordered).collect();
+        let nodes = all.iter().take_while(|_| sides.spend(1 + 2 * scripts.len()));
+        let nodes: CommonNodes = nodes.filter(is_reordered).collect();
         if !nodes.is_empty() {
             let name = shown(&scriptlet.to_string());
             let nodes = describe::nodes(sides, &nodes).text;
@@ -113,27 +120,19 @@ pub(super) fn add_reordered_scripts(sides: &Sides<'_>, notes: &mut Vec<DiffNote>
 /// Adds the changed files whose statements were not compared.
 pub(super) fn add_files(
     notes: &mut Vec<DiffNote>,
-    sites: [&Configurations; 2],
+    sites: BySide<&Configurations>,
     changed: &[ChangedFile<'_>],
     node: Option<&str>,
 ) {
-    let configurations = sites.map(|site| &site.mail_server);
-    let managers = sites.map(|site| &site.manager);
-    let gaps = configurations.iter().chain(&managers).flat_map(|it| it.gaps());
+    let configurations = sites.iter().flat_map(|site| [&site.mail_server, &site.manager]);
+    let gaps = configurations.flat_map(|configuration| configuration.gaps());
     let unreadable: HashSet<_> = gaps.map(|gap| gap.path).collect();
-    // A node does not use the directory of another one, unless its search path says so.
-    let is_of_other_node = |path: &str| {
-        let nodes = configurations[1].nodes();
-        let top = path.split_once('/')?.0;
-        let own = nodes.find(node?)?;
-        let other = nodes.find(top)?;
-        let is_searched = nodes[own].search_path.iter().any(|it| it.split('/').any(|it| it == top));
-        Some(own != other && !is_searched)
-    };
+
     let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for &ChangedFile { path, kind } in
-        changed.iter().filter(|file| is_of_other_node(file.path) != Some(true))
-    {
+    for &ChangedFile { path, kind } in changed {
+        if node.is_some_and(|node| is_of_other_node(sites.after.mail_server.nodes(), node, path)) {
+            continue;
+        }
         let is_read = sites.iter().any(|site| site.is_read(path));
         let kind = match kind {
             _ if path.ends_with(SUFFIX) => "changed secrets, which were not compared",
@@ -145,8 +144,18 @@ pub(super) fn add_files(
         };
         kinds.entry(kind).or_default().push(path.to_owned());
     }
-    notes
-        .extend(kinds.iter().map(|(kind, paths)| note(FILE, format!("{kind}: {}", listed(paths)))));
+    for (kind, paths) in &kinds {
+        notes.push(note(FILE, format!("{kind}: {}", listed(paths))));
+    }
+}
+
+/// Whether a file is in the directory of another node, and that is not on the search path of this one.
+fn is_of_other_node(nodes: &Nodes, node: &str, path: &str) -> bool {
+    let Some((top, _)) = path.split_once('/') else { return false };
+    let Some(own) = nodes.find(node) else { return false };
+    let Some(owner) = nodes.find(top) else { return false };
+    let mut searched = nodes[own].search_path.iter().flat_map(|directory| directory.split('/'));
+    own != owner && !searched.any(|name| name == top)
 }
 
 /// Sorts the notes by importance, and limits their number.

@@ -1,8 +1,10 @@
 //! Proves, in common cases, that no name matches two regular expressions.
 
-/// What a pattern requires at the start and, in reverse, at the end of a name. `None` is any one character.
-#[derive(Default)]
-pub(super) struct FixedEnds([Vec<Option<char>>; 2]);
+/// The characters that a pattern requires at the ends of a name. `None` is any one character.
+pub(super) struct FixedEnds {
+    prefix: Vec<Option<char>>,
+    reversed_suffix: Vec<Option<char>>,
+}
 
 #[derive(Clone, Copy, PartialEq)]
 enum Piece {
@@ -17,24 +19,36 @@ impl FixedEnds {
     pub(super) fn of(pattern: &str) -> Self {
         // As when the pattern is matched, `\\.` means the same as `\.`.
         let pieces = pieces(&pattern.replace(r"\\", r"\")).unwrap_or_default();
-        let fixed = |anchor: Piece, pieces: &mut dyn Iterator<Item = &Piece>| {
-            let is_anchored = pieces.next() == Some(&anchor);
-            let characters = pieces.map_while(|piece| match piece {
-                Piece::Character(character) if is_anchored => Some(*character),
-                _ => None,
-            });
-            characters.collect()
-        };
-        Self([fixed(Piece::Start, &mut pieces.iter()), fixed(Piece::End, &mut pieces.iter().rev())])
+        Self {
+            prefix: fixed_after(Piece::Start, pieces.iter().copied()),
+            reversed_suffix: fixed_after(Piece::End, pieces.iter().copied().rev()),
+        }
     }
 
-    /// `false` means that it is not known.
+    /// Whether no name can match both patterns. `false` means that it is not known.
     pub(super) fn excludes(&self, other: &Self) -> bool {
-        let mut pairs = self.0.iter().zip(&other.0).flat_map(|(one, other)| one.iter().zip(other));
-        pairs.any(
-            |pair| matches!(pair, (Some(one), Some(other)) if !one.eq_ignore_ascii_case(other)),
-        )
+        conflict(&self.prefix, &other.prefix)
+            || conflict(&self.reversed_suffix, &other.reversed_suffix)
     }
+}
+
+/// The characters at fixed distances from the anchor, if the pieces start with it.
+fn fixed_after(anchor: Piece, mut pieces: impl Iterator<Item = Piece>) -> Vec<Option<char>> {
+    let mut characters = Vec::new();
+    if pieces.next() == Some(anchor) {
+        while let Some(Piece::Character(character)) = pieces.next() {
+            characters.push(character);
+        }
+    }
+    characters
+}
+
+/// Whether they require different characters at any position.
+fn conflict(left: &[Option<char>], right: &[Option<char>]) -> bool {
+    left.iter().zip(right).any(|pair| match pair {
+        (Some(left), Some(right)) => !left.eq_ignore_ascii_case(right),
+        _ => false,
+    })
 }
 
 /// The top-level sequence of a pattern, or `None` if it has alternatives or less common syntax.
@@ -71,6 +85,7 @@ fn pieces(pattern: &str) -> Option<Vec<Piece>> {
             _ if depth > 0 => continue,
             '|' | '{' => return None,
             '*' | '+' | '?' => {
+                // The quantifier makes the length of the previous piece unknown.
                 pieces.pop();
                 Piece::Variable
             }
@@ -79,7 +94,9 @@ fn pieces(pattern: &str) -> Option<Vec<Piece>> {
             '.' => Piece::Character(None),
             _ => Piece::Character(Some(character)),
         };
-        pieces.extend((depth == 0).then_some(piece));
+        if depth == 0 {
+            pieces.push(piece);
+        }
     }
     Some(pieces)
 }

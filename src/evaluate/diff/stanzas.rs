@@ -5,8 +5,9 @@ use std::collections::HashMap;
 use ecconfigd_api::{EffectiveDiff, StanzaChange};
 
 use super::MAX_LISTED;
+use super::by_side::Side;
 use super::describe::{self, shown};
-use super::sides::Sides;
+use super::sides::{CommonNodes, Sides};
 use super::suspects::is_member;
 use super::units::is_selector;
 use crate::{MergedStanza, NodeSet};
@@ -14,57 +15,85 @@ use crate::{MergedStanza, NodeSet};
 /// Maximum number of statements that are shown for an added stanza.
 const MAX_OPTIONS: usize = 20;
 
+#[derive(Clone, Copy)]
+enum Edit<'c> {
+    Added,
+    Removed,
+    MovedFrom(MergedStanza<'c>),
+}
+
+/// Lists the stanzas. A member that a node loses in one place and gains in another has moved.
 pub(super) fn add(sides: &Sides<'_>, diff: &mut EffectiveDiff) {
-    let [mut removed, added] = [0, 1].map(|side| only_on(sides, side));
-    let identity = |it: MergedStanza<'_>| {
-        is_member(it).then(|| format!("{:?} {:?}", it.scope(), it.normalized_argument()))
-    };
-    let mut members: HashMap<_, Vec<usize>> = HashMap::new();
+    let mut removed = only_on(sides, Side::Before);
+    let mut removed_members: HashMap<_, Vec<usize>> = HashMap::new();
     for (index, (stanza, _)) in removed.iter().enumerate() {
-        identity(*stanza).into_iter().for_each(|it| members.entry(it).or_default().push(index));
-    }
-    let mut list = |change: &str, stanza: MergedStanza<'_>, from, nodes: &NodeSet| {
-        if diff.stanzas.len() == MAX_LISTED {
-            diff.omitted += 1;
-            return;
+        if let Some(identity) = member_identity(*stanza) {
+            removed_members.entry(identity).or_default().push(index);
         }
-        diff.stanzas.push(StanzaChange {
-            change: change.to_owned(),
-            stanza: shown(&stanza.to_string()),
-            from,
-            options: if change == "added" { statements(sides, stanza, nodes) } else { Vec::new() },
-            nodes: describe::nodes(sides, nodes),
-        });
-    };
-    for (stanza, mut nodes) in added {
-        let origins = identity(stanza).and_then(|it| members.get(&it));
-        for &origin in origins.into_iter().flatten().take_while(|_| sides.spend(1)) {
-            let (from, left) = &mut removed[origin];
-            let moved = &nodes & left;
-            if !moved.is_empty() {
-                list("moved", stanza, Some(shown(&from.to_string())), &moved);
-                (nodes, *left) = (&nodes - &moved, &*left - &moved);
+    }
+
+    for (stanza, mut added_on) in only_on(sides, Side::After) {
+        if let Some(identity) = member_identity(stanza)
+            && let Some(origins) = removed_members.get(&identity)
+        {
+            for &origin in origins.iter().take_while(|_| sides.spend(1)) {
+                let (from, removed_on) = &mut removed[origin];
+                let moved_on = &added_on & removed_on;
+                list(sides, diff, Edit::MovedFrom(*from), stanza, &moved_on);
+                added_on -= &moved_on;
+                *removed_on -= &moved_on;
             }
         }
-        if !nodes.is_empty() {
-            list("added", stanza, None, &nodes);
-        }
+        list(sides, diff, Edit::Added, stanza, &added_on);
     }
-    for (stanza, nodes) in removed.iter().filter(|(_, nodes)| !nodes.is_empty()) {
-        list("removed", *stanza, None, nodes);
+    for (stanza, removed_on) in &removed {
+        list(sides, diff, Edit::Removed, *stanza, removed_on);
     }
 }
 
+/// What identifies a binding or pathway in any group.
+fn member_identity(stanza: MergedStanza<'_>) -> Option<String> {
+    is_member(stanza).then(|| format!("{:?} {:?}", stanza.scope(), stanza.normalized_argument()))
+}
+
+fn list(
+    sides: &Sides<'_>,
+    diff: &mut EffectiveDiff,
+    edit: Edit<'_>,
+    stanza: MergedStanza<'_>,
+    nodes: &CommonNodes,
+) {
+    if nodes.is_empty() {
+        return;
+    }
+    if diff.stanzas.len() == MAX_LISTED {
+        diff.omitted += 1;
+        return;
+    }
+    let (change, from, options) = match edit {
+        Edit::Added => ("added", None, statements(sides, stanza, nodes)),
+        Edit::Removed => ("removed", None, Vec::new()),
+        Edit::MovedFrom(origin) => ("moved", Some(shown(&origin.to_string())), Vec::new()),
+    };
+    diff.stanzas.push(StanzaChange {
+        change: change.to_owned(),
+        stanza: shown(&stanza.to_string()),
+        from,
+        options,
+        nodes: describe::nodes(sides, nodes),
+    });
+}
+
 /// The stanzas that some nodes have only on this side. Those inside them are left out, except for a group's members.
-fn only_on<'c>(sides: &Sides<'c>, side: usize) -> Vec<(MergedStanza<'c>, NodeSet)> {
-    let stanzas = sides.configurations[side].stanzas().filter(|it| !is_selector(*it));
+fn only_on<'c>(sides: &Sides<'c>, side: Side) -> Vec<(MergedStanza<'c>, CommonNodes)> {
+    let stanzas = sides.configurations[side].stanzas().filter(|stanza| !is_selector(*stanza));
     let found = stanzas.filter_map(|stanza| {
         let mut nodes = sides.only_on(side, stanza);
         if !nodes.is_empty() && !is_member(stanza) {
-            let parent = stanza.ancestors().skip(1).find(|it| !is_selector(*it))?;
+            let parent = stanza.ancestors().skip(1).find(|outer| !is_selector(*outer))?;
             // A member that moves is not listed with its content, so what it gains must be listed here.
             if !is_member(parent) {
-                nodes = &nodes - &sides.only_on(side, parent);
+                nodes -= &sides.only_on(side, parent);
             }
         }
         (!nodes.is_empty()).then_some((stanza, nodes))
@@ -73,19 +102,21 @@ fn only_on<'c>(sides: &Sides<'c>, side: usize) -> Vec<(MergedStanza<'c>, NodeSet
 }
 
 /// What a new stanza sets on these nodes, at any depth.
-fn statements(sides: &Sides<'_>, stanza: MergedStanza<'_>, nodes: &NodeSet) -> Vec<String> {
+fn statements(sides: &Sides<'_>, stanza: MergedStanza<'_>, nodes: &CommonNodes) -> Vec<String> {
     let mut lines = Vec::new();
     let mut pending = vec![(String::new(), stanza)];
-    let is_read = |readers: &NodeSet| sides.common(1, readers).intersects(nodes);
+    let is_read = |readers: &NodeSet| sides.common(Side::After, readers).intersects(nodes);
     while let Some((prefix, stanza)) = pending.pop() {
         let winners = stanza.options().flat_map(|option| option.winners());
-        for (setting, _) in winners.filter(|(_, it)| is_read(it)).take(MAX_OPTIONS + 1) {
+        for (setting, _) in winners.filter(|(_, readers)| is_read(readers)).take(MAX_OPTIONS + 1) {
             let name = shown(setting.name());
             let value = describe::value(sides, setting);
             lines.push(format!("{prefix}{name} = {value}"));
         }
-        let children = stanza.children().filter(|it| !is_member(*it) && is_read(it.nodes()));
+        let children =
+            stanza.children().filter(|child| !is_member(*child) && is_read(child.nodes()));
         let children: Vec<_> = children.take(MAX_OPTIONS + 1).collect();
+        // An empty inner stanza would otherwise not appear at all.
         if !prefix.is_empty() && children.is_empty() && stanza.options().next().is_none() {
             lines.push(prefix.trim_end_matches([' ', '>']).to_owned());
         }
@@ -95,11 +126,9 @@ fn statements(sides: &Sides<'_>, stanza: MergedStanza<'_>, nodes: &NodeSet) -> V
             break;
         }
         for child in children.into_iter().rev() {
-            let argument = child.argument().map(|it| format!(" \"{it}\"")).unwrap_or_default();
-            pending.push((
-                format!("{prefix}{} > ", shown(&(child.name().to_owned() + &argument))),
-                child,
-            ));
+            let argument = child.argument().map(|text| format!(" \"{text}\"")).unwrap_or_default();
+            let heading = shown(&format!("{}{argument}", child.name()));
+            pending.push((format!("{prefix}{heading} > "), child));
         }
     }
     lines

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::sides::{Sides, ValueId};
+use super::by_side::{BySide, Side};
+use super::sides::{CommonNodes, Sides, ValueId};
 use crate::options::OptionScope::{Binding, Pathway, PathwayGroup, Peer};
-use crate::{MergedOption, MergedStanza, NodeId, NodeSet, Setting};
+use crate::{MergedOption, MergedStanza, NodeSet};
 
 /// Where an option may have changed.
 #[derive(Default)]
 pub(super) struct Suspect<'c> {
-    pub nodes: NodeSet,
+    pub nodes: CommonNodes,
     /// The regular expressions of the stanzas that are involved.
     pub patterns: BTreeSet<&'c str>,
 }
@@ -18,44 +19,53 @@ pub(super) struct Suspect<'c> {
 pub(super) type Suspects<'c> = BTreeMap<String, Suspect<'c>>;
 
 pub(super) fn find<'c>(sides: &Sides<'c>) -> Suspects<'c> {
-    let [before, after] = sides.configurations;
+    let BySide { before, after } = sides.configurations;
     let mut suspects = Suspects::new();
     for new in after.options() {
         let old = before.option(new.key());
         if !old.is_some_and(|old| is_plainly_same(sides, old, new)) {
-            add(&mut suspects, new, &differing(sides, [old, Some(new)]));
+            add(&mut suspects, new, &differing(sides, BySide { before: old, after: Some(new) }));
         }
     }
     for old in before.options().filter(|old| after.option(old.key()).is_none()) {
-        add(&mut suspects, old, &differing(sides, [Some(old), None]));
+        add(&mut suspects, old, &differing(sides, BySide { before: Some(old), after: None }));
     }
     for parent in after.stanzas() {
         add_reordered(sides, parent, &mut suspects);
     }
-    let selects = suspects.get("pathway").map(|it| it.nodes.clone()).unwrap_or_default();
-    for (side, configuration) in sides.configurations.iter().enumerate() {
-        for stanza in configuration.stanzas() {
+    // This comes last, because it needs to know where the option `pathway` has changed.
+    add_inherited(sides, &mut suspects);
+    suspects
+}
+
+/// Adds the options that may apply to other units or targets than before, even if nobody edited them.
+fn add_inherited<'c>(sides: &Sides<'c>, suspects: &mut Suspects<'c>) {
+    let reselecting =
+        suspects.get("pathway").map(|suspect| suspect.nodes.clone()).unwrap_or_default();
+    for side in Side::BOTH {
+        for stanza in sides.configurations[side].stanzas() {
             // A group's options reach the members that it gains, and a pathway's reach the listeners that select it.
-            let mut nodes = NodeSet::default();
+            let mut nodes = CommonNodes::default();
             let scope = stanza.scope();
             if matches!(scope, Some(Pathway | PathwayGroup)) {
-                nodes |= &selects;
+                nodes |= &reselecting;
             }
             if stanza.parent().is_some() {
                 // A peer hides the options of those with shorter prefixes.
                 let is_relevant =
-                    |it: &MergedStanza<'_>| is_member(*it) || it.scope() == Some(Peer);
+                    |child: &MergedStanza<'_>| is_member(*child) || child.scope() == Some(Peer);
                 for member in stanza.children().filter(is_relevant) {
                     nodes |= &sides.only_on(side, member);
                 }
             }
             if !nodes.is_empty() {
-                let inner = stanza.children().filter(|it| !is_member(*it)).chain([stanza]);
-                inner.flat_map(MergedStanza::options).for_each(|it| add(&mut suspects, it, &nodes));
+                let inner = stanza.children().filter(|child| !is_member(*child)).chain([stanza]);
+                for option in inner.flat_map(MergedStanza::options) {
+                    add(suspects, option, &nodes);
+                }
             }
         }
     }
-    suspects
 }
 
 /// Whether a stanza is identified by its name alone, whichever group it is in.
@@ -63,7 +73,7 @@ pub(super) fn is_member(stanza: MergedStanza<'_>) -> bool {
     matches!(stanza.scope(), Some(Binding | Pathway)) && stanza.argument().is_some()
 }
 
-fn add<'c>(suspects: &mut Suspects<'c>, option: MergedOption<'c>, nodes: &NodeSet) {
+fn add<'c>(suspects: &mut Suspects<'c>, option: MergedOption<'c>, nodes: &CommonNodes) {
     if !nodes.is_empty() {
         let suspect = suspects.entry(option.name().to_ascii_lowercase()).or_default();
         suspect.nodes |= nodes;
@@ -74,72 +84,85 @@ fn add<'c>(suspects: &mut Suspects<'c>, option: MergedOption<'c>, nodes: &NodeSe
 /// A quick test that holds for most options: the same nodes read the same texts, and none overrides another.
 fn is_plainly_same(sides: &Sides<'_>, old: MergedOption<'_>, new: MergedOption<'_>) -> bool {
     let count = new.settings().len();
+    if old.settings().len() != count {
+        return false;
+    }
     let mut seen = NodeSet::default();
-    let is_same = |(old, new): (Setting<'_>, Setting<'_>)| {
-        let one = old.value();
-        let other = new.value();
+    for (old, new) in old.settings().zip(new.settings()) {
+        let before = old.value();
+        let after = new.value();
+        let is_same_place = std::ptr::eq(before.source, after.source) && before.item == after.item;
+        let is_same_text =
+            is_same_place || (before.text().is_some() && before.text() == after.text());
         let overrides = seen.intersects(new.readers());
+        if overrides || !is_same_text || !sides.is_same(old.readers(), new.readers()) {
+            return false;
+        }
         if count > 1 {
             seen |= new.readers();
         }
-        let is_same_place = std::ptr::eq(one.source, other.source) && one.item == other.item;
-        !overrides
-            && (is_same_place || one.text().is_some() && one.text() == other.text())
-            && sides.is_same(old.readers(), new.readers())
-    };
-    old.settings().len() == count && old.settings().zip(new.settings()).all(is_same)
+    }
+    true
 }
 
 /// The nodes on which an option has different values in its own stanza.
-fn differing(sides: &Sides<'_>, options: [Option<MergedOption<'_>>; 2]) -> NodeSet {
-    let mut by_value: HashMap<ValueId, [NodeSet; 2]> = HashMap::new();
-    for (side, option) in options.into_iter().enumerate() {
-        for (setting, nodes) in option.into_iter().flat_map(MergedOption::winners) {
+fn differing(sides: &Sides<'_>, options: BySide<Option<MergedOption<'_>>>) -> CommonNodes {
+    let mut by_value: HashMap<ValueId, BySide<CommonNodes>> = HashMap::new();
+    for side in Side::BOTH {
+        let Some(option) = options[side] else { continue };
+        for (setting, nodes) in option.winners() {
             by_value.entry(sides.value(setting)).or_default()[side] |= &sides.common(side, &nodes);
         }
     }
-    let mut nodes = NodeSet::default();
-    for [before, after] in by_value.values() {
-        nodes |= &(&(before | after) - &(before & after));
+    let mut nodes = CommonNodes::default();
+    for BySide { before, after } in by_value.values() {
+        nodes |= &(before - after);
+        nodes |= &(after - before);
     }
     nodes
 }
 
-/// Adds the options of the regular expressions that change places within a stanza.
+/// Adds the options of the regular expressions that change places within a stanza, because the first match wins.
 fn add_reordered<'c>(sides: &Sides<'c>, parent: MergedStanza<'c>, suspects: &mut Suspects<'c>) {
-    let patterns = parent.children().filter(|it| it.pattern().is_some());
-    let both: Vec<_> = patterns
-        .filter_map(|new| Some([sides.configurations[0].stanza(new.key())?, new]))
-        .collect();
-    if both.len() < 2 {
+    let patterns = parent.children().filter(|child| child.pattern().is_some());
+    let patterns: Vec<_> = patterns.filter_map(|pattern| sides.with_earlier(pattern)).collect();
+    if patterns.len() < 2 {
         return;
     }
-    let mut nodes = sides.common(1, parent.nodes());
-    let groups = match [0, 1].map(|side| has_one_order(both.iter().map(|it| it[side]))) {
-        [true, true] => {
-            (0..2).for_each(|side| nodes = &nodes & &sides.common(side, both[0][side].nodes()));
-            vec![nodes]
+
+    // If all nodes read the patterns in the same order, one node can stand for them.
+    let mut nodes = sides.common(Side::After, parent.nodes());
+    let is_uniform = |side| has_one_order(patterns.iter().map(|pattern| pattern[side]));
+    let groups = if is_uniform(Side::Before) && is_uniform(Side::After) {
+        for side in Side::BOTH {
+            nodes = &nodes & &sides.common(side, patterns[0][side].nodes());
         }
-        _ => nodes.iter().map(|node| NodeSet::from_iter([node])).collect(),
+        vec![nodes]
+    } else {
+        nodes.iter().map(|node| CommonNodes::from_iter([node])).collect()
     };
-    for nodes in groups.iter().take_while(|_| sides.spend(2 * both.len())) {
-        let positions = |node: NodeId, pair: &[MergedStanza<'_>; 2]| {
-            Some([pair[0].position(sides.node(0, node))?, pair[1].position(sides.node(1, node))?])
-        };
-        let read = both.iter().filter_map(|pair| Some((positions(nodes.first()?, pair)?, pair[1])));
-        let mut before: Vec<_> = read.collect();
-        before.sort_by_key(|(positions, _)| positions[0]);
-        let mut after = before.clone();
-        after.sort_by_key(|(positions, _)| positions[1]);
-        for (_, (_, moved)) in before.iter().zip(after).filter(|(old, new)| old.1 != new.1) {
-            moved.options().for_each(|option| add(suspects, option, nodes));
+
+    for group in groups.iter().take_while(|_| sides.spend(2 * patterns.len())) {
+        let Some(node) = group.first() else { continue };
+        let mut old_order: Vec<_> = patterns
+            .iter()
+            .filter_map(|&pattern| Some((sides.positions(pattern, node)?, pattern.after)))
+            .collect();
+        old_order.sort_by_key(|(position, _)| position.before);
+        let mut new_order = old_order.clone();
+        new_order.sort_by_key(|(position, _)| position.after);
+        for ((_, old), (_, new)) in old_order.into_iter().zip(new_order) {
+            if old != new {
+                new.options().for_each(|option| add(suspects, option, group));
+            }
         }
     }
 }
 
 /// Whether all of these stanzas are in one file, so that the nodes that have one have all, in the same order.
 pub(super) fn has_one_order<'c>(stanzas: impl Iterator<Item = MergedStanza<'c>>) -> bool {
-    let mut files =
-        stanzas.flat_map(MergedStanza::openings).map(|it| (it.location.file, it.readers));
+    let mut files = stanzas
+        .flat_map(MergedStanza::openings)
+        .map(|opening| (opening.location.file, opening.readers));
     files.next().is_none_or(|first| files.all(|other| other == first))
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::overlap::FixedEnds;
-use super::sides::Sides;
+use super::sides::{Sides, TESTS_PER_STEP};
 use super::suspects::Suspect;
 use super::units::Family;
+use crate::id_set::set_member;
 use crate::{DomainPattern, MergedStanza, network};
 
 /// The cost of compiling a regular expression, in steps.
@@ -17,6 +18,18 @@ const MATCHED_PER_STEP: usize = 32;
 /// The cost of keeping a target for two regular expressions, which bounds their number.
 const OVERLAP_COST: usize = 300;
 
+/// An index into [`Targets::matches`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct TargetId(pub usize);
+set_member!(TargetId);
+
+/// An argument that is a regular expression.
+struct PatternArgument<'a> {
+    index: usize,
+    text: &'a str,
+    ends: FixedEnds,
+}
+
 /// The targets are numbered: first one for each argument, then one for everything else, then the overlaps.
 ///
 /// A regular expression stands for the names that match only it, and an overlap for those that match two. A name that
@@ -27,7 +40,7 @@ pub(super) struct Targets {
     /// The arguments that match each target.
     pub matches: Vec<Vec<usize>>,
     /// The targets that each argument matches.
-    pub matched: Vec<Vec<usize>>,
+    pub matched: Vec<Vec<TargetId>>,
     /// Whether a regular expression could not be applied to the names.
     pub has_unusable_pattern: bool,
 }
@@ -50,43 +63,70 @@ impl Targets {
             _ => targets.match_patterns(sides, suspect),
         }
         for (target, arguments) in targets.matches.iter().enumerate() {
-            arguments.iter().for_each(|&argument| targets.matched[argument].push(target));
+            for &argument in arguments {
+                targets.matched[argument].push(TargetId(target));
+            }
         }
         targets
     }
 
     /// The target for everything that no argument matches.
-    pub(super) fn other(&self) -> usize {
-        self.arguments.len()
+    pub(super) fn other(&self) -> TargetId {
+        TargetId(self.arguments.len())
     }
 
-    pub(super) fn index(&self, stanza: MergedStanza<'_>) -> Option<usize> {
+    pub(super) fn all(&self) -> impl Iterator<Item = TargetId> {
+        (0..self.matches.len()).map(TargetId)
+    }
+
+    /// The targets that stand for one argument each.
+    pub(super) fn named(&self) -> impl Iterator<Item = TargetId> {
+        (0..self.arguments.len()).map(TargetId)
+    }
+
+    pub(super) fn is_overlap(&self, TargetId(target): TargetId) -> bool {
+        target > self.arguments.len()
+    }
+
+    /// The index of a stanza's argument in `arguments`.
+    pub(super) fn argument_of(&self, stanza: MergedStanza<'_>) -> Option<usize> {
         self.arguments.binary_search(&argument(stanza)?).ok()
     }
 
+    /// Records for each network the wider ones that contain it.
     fn match_networks(&mut self, sides: &Sides<'_>) {
-        let networks: Vec<_> = self.arguments.iter().map(|it| network(it)).collect();
+        let networks: Vec<_> = self.arguments.iter().map(|argument| network(argument)).collect();
         for (target, inner) in networks.iter().enumerate() {
-            let Some(inner) = inner.filter(|_| sides.spend(networks.len() / 4)) else { continue };
-            let holds =
-                |&it: &usize| it != target && networks[it].is_some_and(|it| it.contains(&inner));
-            self.matches[target].extend((0..networks.len()).filter(holds));
+            let Some(inner) = inner else { continue };
+            if !sides.spend(networks.len() / TESTS_PER_STEP) {
+                return;
+            }
+            for (argument, outer) in networks.iter().enumerate() {
+                if argument != target && outer.is_some_and(|outer| outer.contains(inner)) {
+                    self.matches[target].push(argument);
+                }
+            }
         }
     }
 
+    /// Records for each name the regular expressions that match it, and adds the overlaps.
     fn match_patterns(&mut self, sides: &Sides<'_>, suspect: &Suspect<'_>) {
         let mut patterns = Vec::new();
         let mut names = Vec::new();
         for (index, argument) in self.arguments.iter().enumerate() {
-            match argument.strip_prefix('/').and_then(|it| it.strip_suffix('/')) {
-                Some(pattern) => patterns.push((index, pattern, FixedEnds::of(pattern))),
+            match argument.strip_prefix('/').and_then(|rest| rest.strip_suffix('/')) {
+                Some(text) => {
+                    patterns.push(PatternArgument { index, text, ends: FixedEnds::of(text) })
+                }
                 None => names.push((index, argument)),
             }
         }
+
         let bytes: usize = names.iter().map(|(_, name)| name.len() + 1).sum();
-        for (index, text, _) in
-            patterns.iter().take_while(|_| !names.is_empty() && sides.spend(COMPILE_COST))
-        {
+        for PatternArgument { index, text, .. } in &patterns {
+            if names.is_empty() || !sides.spend(COMPILE_COST) {
+                break;
+            }
             let Ok(pattern) = DomainPattern::new(text) else {
                 self.has_unusable_pattern = true;
                 continue;
@@ -99,17 +139,28 @@ impl Targets {
                 self.matches[*target].push(*index);
             }
         }
-        let is_suspect = |text: &str| suspect.patterns.contains(text);
-        let suspects = patterns.iter().filter(|(_, text, _)| is_suspect(text));
-        for (one, _, ends) in suspects.take_while(|_| sides.spend(patterns.len())) {
-            for (other, text, other_ends) in &patterns {
-                let is_new = other > one || !is_suspect(text);
-                if is_new && !ends.excludes(other_ends) && sides.spend(OVERLAP_COST) {
-                    self.matches.push(vec![*one.min(other), *one.max(other)]);
-                }
+        self.matches.extend(overlaps(sides, suspect, &patterns));
+    }
+}
+
+/// The pairs of patterns that one name might match, and of which at least one is involved in the change.
+fn overlaps(
+    sides: &Sides<'_>,
+    suspect: &Suspect<'_>,
+    patterns: &[PatternArgument<'_>],
+) -> Vec<Vec<usize>> {
+    let mut pairs = Vec::new();
+    let suspects = patterns.iter().filter(|pattern| suspect.patterns.contains(pattern.text));
+    for first in suspects.take_while(|_| sides.spend(patterns.len())) {
+        for second in patterns {
+            // Two suspects meet twice in these loops.
+            let is_new = second.index > first.index || !suspect.patterns.contains(second.text);
+            if is_new && !first.ends.excludes(&second.ends) && sides.spend(OVERLAP_COST) {
+                pairs.push(vec![first.index.min(second.index), first.index.max(second.index)]);
             }
         }
     }
+    pairs
 }
 
 fn argument(stanza: MergedStanza<'_>) -> Option<String> {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_api::{AffectedNames, EffectiveDiff, ValueChange};
 use proptest::prelude::*;
 
+use super::by_side::BySide;
 use super::sides::Sides;
 use super::{ChangedFile, ChangedFileKind, compare_all, effective_diff};
 use crate::options::OptionScope;
@@ -30,12 +31,14 @@ fn changed_file(path: &str) -> ChangedFile<'_> {
 
 /// The whole result for a change to the main file. `max` abbreviates `max_outbound_connections`.
 fn lines(before: &str, after: &str) -> Vec<String> {
-    let [before, after] = [before, after].map(|it| it.replace("max ", "max_outbound_connections "));
+    let [before, after] =
+        [before, after].map(|text| text.replace("max ", "max_outbound_connections "));
     let diff = diff_of(&[(MAIN, &before)], &[(MAIN, &after)]);
-    let changes = diff.changes.iter().map(|it| format!("{} {}", it.line(), it.extent()));
-    let all = diff.stanzas.iter().map(|it| it.line()).chain(changes);
-    let all = all.chain(diff.notes.iter().map(|it| it.text.clone()));
-    all.map(|it| it.replace("max_outbound_connections", "max").replace(", on all nodes", ""))
+    let changes =
+        diff.changes.iter().map(|change| format!("{} {}", change.line(), change.extent()));
+    let all = diff.stanzas.iter().map(|stanza| stanza.line()).chain(changes);
+    let all = all.chain(diff.notes.iter().map(|note| note.text.clone()));
+    all.map(|line| line.replace("max_outbound_connections", "max").replace(", on all nodes", ""))
         .collect()
 }
 
@@ -203,9 +206,10 @@ fn memory_of_changed_stanzas_counts_as_work() {
 #[test]
 fn large_site_is_not_enumerated() {
     let set = |value: usize| format!("Max_Outbound_Connections = {value}");
-    let bindings = (0..1_000)
-        .map(|it| format!("Binding b{it} {{ Domain d{}.test {{ {} }} }}\n", it % 500, set(7)));
-    let domains = (0..500).map(|it| format!("Domain d{it}.test {{ {} }}\n", set(4)));
+    let bindings = (0..1_000).map(|index| {
+        format!("Binding b{index} {{ Domain d{}.test {{ {} }} }}\n", index % 500, set(7))
+    });
+    let domains = (0..500).map(|index| format!("Domain d{index}.test {{ {} }}\n", set(4)));
     let shared: String = bindings.chain(domains).collect();
     let main = |value| format!("{} include shared.conf include node.conf", set(value));
     let mut files = TestSources::new(&[(MAIN, &main(24)), ("default/shared.conf", &shared)]);
@@ -214,7 +218,8 @@ fn large_site_is_not_enumerated() {
         files = files.with(&[(&format!("mta{node}/node.conf"), &text)]);
     }
     let sites = [files.site(), files.with(&[(MAIN, &main(30))]).site()];
-    let sides = Sides::new(sites.each_ref().map(|site| &site.mail_server), None);
+    let [before, after] = sites.each_ref().map(|site| &site.mail_server);
+    let sides = Sides::new(BySide { before, after }, None);
     let [change] = &compare_all(&sides).changes[..] else { panic!("expected one change") };
     assert!(change.extent().starts_with("for 1001 bindings (b0, ...), all domains except d0.test"));
     assert!(sides.work() < 200_000, "{}", sides.work());
@@ -281,7 +286,7 @@ fn site((statements, groups, has_pathway): &Model) -> Configurations {
     let main = format!("{} include node.conf {}", files[0], files[3]);
     let files = [(MAIN, &*main), ("mta1/node.conf", &files[1]), ("mta2/node.conf", &files[2])];
     TestSources::new(&files)
-        .with_nodes(NODES.map(|it| NodeProfile::new(it, None, None)).into())
+        .with_nodes(NODES.map(|name| NodeProfile::new(name, None, None)).into())
         .site()
 }
 
@@ -316,7 +321,10 @@ fn queries() -> Vec<(QueryScope, String, Vec<String>)> {
         let binding = QueryScope { binding: some(name), ..QueryScope::default() };
         for domain in DOMAINS.into_iter().chain(["xb.net", "x.org", "ax.org", "axb.net"]) {
             let matches = [domain.starts_with('a'), domain.contains('b'), domain.ends_with(".org")];
-            let patterns = PATTERNS.iter().zip(matches).filter(|it| it.1).map(|it| *it.0);
+            let patterns = PATTERNS
+                .iter()
+                .zip(matches)
+                .filter_map(|(&pattern, is_match)| is_match.then_some(pattern));
             let targets = patterns.chain([domain, "*"]).map(str::to_owned).collect();
             all.push((
                 QueryScope { domain: some(domain), ..binding.clone() },
@@ -334,7 +342,8 @@ fn queries() -> Vec<(QueryScope, String, Vec<String>)> {
             let listener = Some(OptionScope::EsmtpListener);
             let listen = some(port);
             let peer = some(peer);
-            let targets = PEERS[networks].iter().chain(&["*"]).map(|it| (*it).to_owned()).collect();
+            let targets =
+                PEERS[networks].iter().chain(&["*"]).map(|peer| (*peer).to_owned()).collect();
             let name = format!("ESMTP_Listener > Listen \"{port}\"");
             all.push((
                 QueryScope { listener, listen, peer, ..QueryScope::default() },
@@ -356,31 +365,31 @@ proptest! {
         let diff = effective_diff(&sites[0], &sites[1], &[], None);
         let resolvers = sites.each_ref().map(|site| Resolver::new(&site.mail_server));
         let mut confirmed = BTreeSet::new();
-        let names = |set: &Option<AffectedNames>| set.as_ref().map_or(Vec::new(), |it| it.names.clone());
-        for ((scope, unit, targets), node) in queries().iter().flat_map(|it| NODES.map(|node| (it, node))) {
+        let names = |set: &Option<AffectedNames>| set.as_ref().map_or(Vec::new(), |set| set.names.clone());
+        for ((scope, unit, targets), node) in queries().iter().flat_map(|query| NODES.map(|node| (query, node))) {
             let id = sites[0].mail_server.nodes().find(node).unwrap();
             let chains = resolvers.each_ref().map(|resolver| resolver.chain(scope, id));
             let count = if scope.host.is_some() { 2 } else { 3 };
             for &option in if scope.listener.is_some() { &OPTIONS[3..] } else { &OPTIONS[..count] } {
                 let resolved = chains.each_ref().map(|chain| chain.resolve(option));
-                let values = resolved.each_ref().map(|it| it.normalized(option));
-                let buckets = resolved.each_ref().map(|it| {
-                    let stanza = it.setting().filter(|_| option == OPTIONS[1])?.stanza().to_string();
+                let values = resolved.each_ref().map(|value| value.normalized(option));
+                let buckets = resolved.each_ref().map(|value| {
+                    let stanza = value.setting().filter(|_| option == OPTIONS[1])?.stanza().to_string();
                     Some(stanza.find("Binding \"").map_or(&*stanza, |at| &stanza[at..]).to_owned())
                 });
                 if values[0] == values[1] && buckets[0] == buckets[1] {
                     continue;
                 }
-                let covers = |it: &ValueChange| {
-                    it.option == option
-                        && [it.before.value.clone(), it.after.value.clone()] == values
-                        && names(&it.scopes).contains(unit)
-                        && it.nodes.names.iter().any(|it| it == node)
+                let covers = |change: &ValueChange| {
+                    change.option == option
+                        && [change.before.value.clone(), change.after.value.clone()] == values
+                        && names(&change.scopes).contains(unit)
+                        && change.nodes.names.iter().any(|name| name == node)
                 };
                 let mut is_covered = false;
-                for (row, change) in diff.changes.iter().enumerate().filter(|(_, it)| covers(it)) {
+                for (row, change) in diff.changes.iter().enumerate().filter(|(_, change)| covers(change)) {
                     for target in names(&change.targets) {
-                        if target.split(" and ").all(|part| targets.iter().any(|it| it == part)) {
+                        if target.split(" and ").all(|part| targets.iter().any(|name| name == part)) {
                             is_covered = true;
                             confirmed.extend([(row, target), (row, unit.clone()), (row, node.to_owned())]);
                         }
@@ -389,7 +398,7 @@ proptest! {
                 prop_assert!(is_covered, "{option} {values:?} for {scope} on {node} is not in {diff:#?}");
             }
         }
-        for (row, change) in diff.changes.iter().enumerate().filter(|(_, it)| it.targets.is_some()) {
+        for (row, change) in diff.changes.iter().enumerate().filter(|(_, change)| change.targets.is_some()) {
             for name in [names(&change.scopes), names(&change.targets), change.nodes.names.clone()].concat() {
                 prop_assert!(confirmed.contains(&(row, name.clone())), "{name} does not have {change:#?}");
             }

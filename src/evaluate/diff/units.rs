@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use super::by_side::{BySide, Side};
 use super::describe::shown;
-use super::sides::Sides;
+use super::sides::{CommonNodes, Sides};
+use crate::id_set::set_member;
 use crate::options::OptionScope::{
     self, Binding, BindingGroup, ControlListener, Domain, EcclusterListener, EcstreamListener,
     EsmtpListener, Host, HttpListener, Listen, MsgcserverListener, Pathway, PathwayGroup, Peer,
     XmppListener,
 };
-use crate::{MergedOption, MergedStanza, NodeSet, TreeKey};
+use crate::{MergedOption, MergedStanza, TreeKey};
 
 /// The binding and the group that exist without a stanza.
 pub(super) const DEFAULT: &str = "default";
@@ -38,19 +40,93 @@ pub(super) enum Family {
     Other,
 }
 
-/// A place to look for an option: a stanza itself, or with `true` its children that match the target.
-pub(super) type Place = (TreeKey, bool);
+/// A place to look for an option.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Place {
+    /// Directly in this stanza.
+    Stanza(TreeKey),
+    /// In the `Domain`, `Host` or `Peer` children of this stanza that match the target.
+    Selectors(TreeKey),
+}
+
+/// Something for each place in which a unit can look for an option, most specific first. See [`Ancestry`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Fallbacks<T> {
+    pub own_selectors: Option<T>,
+    pub parent_selectors: Option<T>,
+    pub own: Option<T>,
+    pub parent: Option<T>,
+    pub pathway: Option<T>,
+    pub pathway_group: Option<T>,
+    pub global_selectors: Option<T>,
+    pub global: Option<T>,
+}
+
+impl<T> Fallbacks<T> {
+    const NONE: Self = Self {
+        own_selectors: None,
+        parent_selectors: None,
+        own: None,
+        parent: None,
+        pathway: None,
+        pathway_group: None,
+        global_selectors: None,
+        global: None,
+    };
+
+    pub(super) fn in_order(&self) -> [&Option<T>; 8] {
+        [
+            &self.own_selectors,
+            &self.parent_selectors,
+            &self.own,
+            &self.parent,
+            &self.pathway,
+            &self.pathway_group,
+            &self.global_selectors,
+            &self.global,
+        ]
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.in_order().into_iter().flatten()
+    }
+
+    /// Calls `convert` for the most specific place first.
+    pub(super) fn filter_map<U>(self, mut convert: impl FnMut(T) -> Option<U>) -> Fallbacks<U> {
+        Fallbacks {
+            own_selectors: self.own_selectors.and_then(&mut convert),
+            parent_selectors: self.parent_selectors.and_then(&mut convert),
+            own: self.own.and_then(&mut convert),
+            parent: self.parent.and_then(&mut convert),
+            pathway: self.pathway.and_then(&mut convert),
+            pathway_group: self.pathway_group.and_then(&mut convert),
+            global_selectors: self.global_selectors.and_then(&mut convert),
+            global: self.global.and_then(&mut convert),
+        }
+    }
+
+    /// Whether it has both of the places whose order the manuals leave open.
+    pub(super) fn has_disputed_order(&self) -> bool {
+        self.parent_selectors.is_some() && self.own.is_some()
+    }
+}
 
 /// The stanzas that a unit falls back to on one side.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Ancestry {
     /// The binding, `Listen` stanza or pathway.
     pub own: Option<TreeKey>,
     /// The group or listener.
     pub parent: Option<TreeKey>,
-    /// The pathway that an endpoint selects, and its group.
-    pub pathway: [Option<TreeKey>; 2],
+    /// The pathway that an endpoint selects.
+    pub pathway: Option<TreeKey>,
+    pub pathway_group: Option<TreeKey>,
 }
+
+/// An index into the units for which an option is compared.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct UnitId(pub usize);
+set_member!(UnitId);
 
 /// A binding, endpoint or pathway on the nodes that have it before and after the change.
 #[derive(Clone)]
@@ -58,8 +134,8 @@ pub(super) struct Unit {
     /// A name is repeated, in adjacent units, if the ancestry differs between nodes.
     pub name: String,
     pub listener: Option<OptionScope>,
-    pub ancestry: [Ancestry; 2],
-    pub nodes: NodeSet,
+    pub ancestry: BySide<Ancestry>,
+    pub nodes: CommonNodes,
 }
 
 pub(super) struct Units {
@@ -70,8 +146,15 @@ pub(super) struct Units {
     pub has_peer_pathways: bool,
 }
 
-/// The variants of each unit on one side, by name and type of listener.
-type Variants = BTreeMap<String, (Option<OptionScope>, Vec<(Ancestry, NodeSet)>)>;
+/// A unit on one side, with each ancestry that some nodes have for it.
+#[derive(Default)]
+struct Definition {
+    listener: Option<OptionScope>,
+    variants: Vec<(Ancestry, CommonNodes)>,
+}
+
+/// By the name of the unit.
+type Definitions = BTreeMap<String, Definition>;
 
 impl Family {
     /// The scope of the stanzas that select by target.
@@ -84,27 +167,38 @@ impl Family {
         }
     }
 
-    /// The places of a unit, most specific first.
-    pub(super) fn places(self, ancestry: Ancestry, root: TreeKey) -> [Option<Place>; 7] {
-        let Ancestry { own, parent, pathway: [pathway, group] } = ancestry;
-        let root = Some(root);
-        let plain = |stanza: Option<TreeKey>| stanza.map(|it| (it, false));
-        let select = |stanza: Option<TreeKey>| stanza.map(|it| (it, true));
-        let inner = [select(own), select(parent), plain(own), plain(parent)];
-        let [a, b, c, d] = inner;
-        match self {
-            Self::Domains => [a, b, c, d, select(root), plain(root), None],
-            Self::Hosts => [a, b, None, None, select(root), None, None],
-            Self::Peers => [a, b, c, d, plain(pathway), plain(group), plain(root)],
-            Self::Pathways => [None, None, c, d, None, None, plain(root)],
-            Self::Other => [None, None, c, None, None, None, None],
+    pub(super) fn selects_by(self, stanza: MergedStanza<'_>) -> bool {
+        self.selector().is_some_and(|scope| stanza.scope() == Some(scope))
+    }
+
+    /// The places in which a unit looks for an option.
+    pub(super) fn places(self, ancestry: Ancestry, root: TreeKey) -> Fallbacks<Place> {
+        let mut places = Fallbacks::NONE;
+        if self.selector().is_some() {
+            places.own_selectors = ancestry.own.map(Place::Selectors);
+            places.parent_selectors = ancestry.parent.map(Place::Selectors);
         }
+        if matches!(self, Self::Domains | Self::Peers | Self::Pathways) {
+            places.own = ancestry.own.map(Place::Stanza);
+            places.parent = ancestry.parent.map(Place::Stanza);
+            places.global = Some(Place::Stanza(root));
+        }
+        match self {
+            Self::Domains | Self::Hosts => places.global_selectors = Some(Place::Selectors(root)),
+            Self::Peers => {
+                places.pathway = ancestry.pathway.map(Place::Stanza);
+                places.pathway_group = ancestry.pathway_group.map(Place::Stanza);
+            }
+            Self::Pathways => {}
+            Self::Other => places.own = ancestry.own.map(Place::Stanza),
+        }
+        places
     }
 }
 
 impl Ancestry {
     pub(super) fn of(own: Option<TreeKey>, parent: Option<TreeKey>) -> Self {
-        Self { own, parent, pathway: [None; 2] }
+        Self { own, parent, ..Self::default() }
     }
 
     fn of_member(member: MergedStanza<'_>) -> Self {
@@ -115,29 +209,33 @@ impl Ancestry {
 
 impl Units {
     pub(super) fn new(sides: &Sides<'_>) -> Self {
-        let pathways = [0, 1].map(|side| members(sides, side, Pathway, PathwayGroup));
-        let endpoints = [0, 1].map(|side| endpoints(sides, side, &pathways[side]));
-        let mut stanzas = sides.configurations.iter().flat_map(|it| it.stanzas());
+        let pathways = BySide::from_fn(|side| members(sides, side, Pathway, PathwayGroup));
+        let endpoints = BySide::from_fn(|side| endpoints(sides, side, &pathways[side]));
+        let mut stanzas =
+            sides.configurations.iter().flat_map(|configuration| configuration.stanzas());
         Self {
             has_peer_pathways: stanzas
-                .any(|it| it.scope() == Some(Peer) && it.option("pathway").is_some()),
-            bindings: joined(sides, &[0, 1].map(|side| bindings(sides, side))),
+                .any(|stanza| stanza.scope() == Some(Peer) && stanza.option("pathway").is_some()),
+            bindings: joined(sides, &BySide::from_fn(|side| bindings(sides, side))),
             endpoints: joined(sides, &endpoints),
             pathways: joined(sides, &pathways),
         }
     }
 
     /// The nodes that have, on both sides, what this stanza configures.
-    pub(super) fn on_both_sides(&self, sides: &Sides<'_>, stanza: MergedStanza<'_>) -> NodeSet {
-        let owner = stanza.ancestors().find(|it| !is_selector(*it)).unwrap_or(stanza);
+    pub(super) fn on_both_sides(&self, sides: &Sides<'_>, stanza: MergedStanza<'_>) -> CommonNodes {
+        let owner = stanza.ancestors().find(|outer| !is_selector(*outer)).unwrap_or(stanza);
         let (units, name) = match (owner.scope(), owner.normalized_argument()) {
             (Some(Binding), Some(name)) => (&self.bindings, name),
             (Some(Pathway), Some(name)) => (&self.pathways, name),
-            _ => return &sides.nodes_of(0, owner.key()) & &sides.nodes_of(1, owner.key()),
+            _ => {
+                return &sides.nodes_of(Side::Before, owner.key())
+                    & &sides.nodes_of(Side::After, owner.key());
+            }
         };
         let later = &units[units.partition_point(|unit| *unit.name < *name)..];
         let same = later.iter().take_while(|unit| unit.name == name);
-        same.fold(NodeSet::default(), |nodes, unit| &nodes | &unit.nodes)
+        same.fold(CommonNodes::default(), |nodes, unit| &nodes | &unit.nodes)
     }
 }
 
@@ -146,15 +244,24 @@ pub(super) fn is_selector(stanza: MergedStanza<'_>) -> bool {
     matches!(stanza.scope(), Some(Domain | Host | Peer)) && stanza.argument().is_some()
 }
 
-fn joined(sides: &Sides<'_>, [before, after]: &[Variants; 2]) -> Vec<Unit> {
+/// One unit for each pair of an old and a new ancestry that some node has, ordered by name.
+fn joined(sides: &Sides<'_>, definitions: &BySide<Definitions>) -> Vec<Unit> {
     let mut units = Vec::new();
-    for (name, (listener, new)) in after {
-        let old = before.get(name).into_iter().flat_map(|(_, old)| old);
-        for (old, old_nodes) in old.take_while(|_| sides.spend(new.len())) {
-            for (new, nodes) in new.iter().filter(|(_, nodes)| nodes.intersects(old_nodes)) {
-                let name = name.clone();
-                let nodes = old_nodes & nodes;
-                units.push(Unit { name, listener: *listener, ancestry: [*old, *new], nodes });
+    for (name, new) in &definitions.after {
+        let Some(old) = definitions.before.get(name) else { continue };
+        for (before, old_nodes) in &old.variants {
+            if !sides.spend(new.variants.len()) {
+                break;
+            }
+            for (after, new_nodes) in &new.variants {
+                if new_nodes.intersects(old_nodes) {
+                    units.push(Unit {
+                        name: name.clone(),
+                        listener: new.listener,
+                        ancestry: BySide { before: *before, after: *after },
+                        nodes: old_nodes & new_nodes,
+                    });
+                }
             }
         }
     }
@@ -162,72 +269,107 @@ fn joined(sides: &Sides<'_>, [before, after]: &[Variants; 2]) -> Vec<Unit> {
 }
 
 /// The bindings or pathways. If a node has one in two groups, which is an error, the first counts.
-fn members(sides: &Sides<'_>, side: usize, scope: OptionScope, group: OptionScope) -> Variants {
+fn members(sides: &Sides<'_>, side: Side, scope: OptionScope, group: OptionScope) -> Definitions {
     let root = sides.configurations[side].root();
     let grouped = root.children_in(group).flat_map(|group| group.children_in(scope));
-    let mut variants = Variants::new();
-    let mut seen = HashMap::<_, NodeSet>::new();
+    let mut definitions = Definitions::new();
+    let mut seen = HashMap::<_, CommonNodes>::new();
     for member in root.children_in(scope).chain(grouped) {
         let Some(name) = member.normalized_argument() else { continue };
         let seen = seen.entry(name.clone()).or_default();
         let nodes = &sides.common(side, member.nodes()) - seen;
         *seen |= &nodes;
         if !nodes.is_empty() {
-            variants.entry(name.into()).or_default().1.push((Ancestry::of_member(member), nodes));
+            let definition = definitions.entry(name.into()).or_default();
+            definition.variants.push((Ancestry::of_member(member), nodes));
         }
     }
-    variants
+    definitions
 }
 
-fn bindings(sides: &Sides<'_>, side: usize) -> Variants {
-    let mut variants = members(sides, side, Binding, BindingGroup);
-    let (_, default) = variants.entry(DEFAULT.to_owned()).or_default();
+fn bindings(sides: &Sides<'_>, side: Side) -> Definitions {
+    let mut definitions = members(sides, side, Binding, BindingGroup);
+    // The default binding also exists on the nodes that have no stanza for it.
+    let default = &mut definitions.entry(DEFAULT.to_owned()).or_default().variants;
     let rest = default.iter().fold(sides.all(), |rest, (_, nodes)| &rest - nodes);
-    default.push((Ancestry::of(None, None), rest));
-    variants
+    default.push((Ancestry::default(), rest));
+    definitions
 }
 
-fn endpoints(sides: &Sides<'_>, side: usize, pathways: &Variants) -> Variants {
-    let mut variants = Variants::new();
-    let listeners = sides.configurations[side].root().children();
-    for listener in listeners.filter(|it| it.scope().is_some_and(|it| LISTENERS.contains(&it))) {
-        let mut add = |endpoint: Option<MergedStanza<'_>>, mut rest: NodeSet| {
-            let name = [Some(listener), endpoint].into_iter().flatten().map(|stanza| {
-                let argument = stanza.normalized_argument().map(|it| format!(" \"{it}\""));
-                let label = stanza.scope().map_or("", OptionScope::label);
-                shown(&format!("{label}{}", argument.unwrap_or_default()))
-            });
-            let name = name.collect::<Vec<_>>().join(" > ");
-            let (_, found) = variants.entry(name).or_insert((listener.scope(), Vec::new()));
-            let plain = Ancestry::of(endpoint.map(MergedStanza::key), Some(listener.key()));
-            let selections = endpoint.into_iter().chain([listener]);
-            let selections = selections.filter_map(|it| it.option("pathway"));
-            for (setting, nodes) in selections.flat_map(MergedOption::winners) {
-                let selecting = &sides.common(side, &nodes) & &rest;
-                rest = &rest - &selecting;
-                let name = setting.value().text().unwrap_or_default().to_ascii_lowercase();
-                let mut undefined = selecting.clone();
-                let defined = pathways.get(&name).into_iter().flat_map(|(_, it)| it);
-                for (pathway, nodes) in defined.filter(|(_, it)| it.intersects(&selecting)) {
-                    undefined = &undefined - nodes;
-                    let pathway = [pathway.own, pathway.parent];
-                    found.push((Ancestry { pathway, ..plain }, &selecting & nodes));
-                }
-                found.push((plain, undefined));
-            }
-            found.push((plain, rest));
-            found.retain(|(_, nodes)| !nodes.is_empty());
+fn endpoints(sides: &Sides<'_>, side: Side, pathways: &Definitions) -> Definitions {
+    let mut definitions = Definitions::new();
+    for listener in sides.configurations[side].root().children() {
+        if !listener.scope().is_some_and(|scope| LISTENERS.contains(&scope)) {
+            continue;
+        }
+        let mut add = |endpoint: Option<MergedStanza<'_>>, nodes: CommonNodes| {
+            let name = match endpoint {
+                Some(endpoint) => format!("{} > {}", heading(listener), heading(endpoint)),
+                None => heading(listener),
+            };
+            let definition = definitions.entry(name).or_default();
+            definition.listener = listener.scope();
+            definition
+                .variants
+                .extend(split_by_pathway(sides, side, pathways, listener, endpoint, nodes));
         };
+
         // The listener stands for its endpoints on the nodes that keep none of them.
         let mut without_endpoint = sides.common(side, listener.nodes());
         for endpoint in listener.children_in(Listen).take_while(|_| sides.spend(sides.pairs.len()))
         {
             let nodes = sides.common(side, endpoint.nodes());
-            without_endpoint =
-                &without_endpoint - &(&nodes & &sides.nodes_of(1 - side, endpoint.key()));
+            let keeping = &nodes & &sides.nodes_of(side.opposite(), endpoint.key());
+            without_endpoint -= &keeping;
             add(Some(endpoint), nodes);
         }
         add(None, without_endpoint);
     }
+    definitions
+}
+
+/// A stanza's name and argument in a standard spelling, so that both sides have the same name for a unit.
+fn heading(stanza: MergedStanza<'_>) -> String {
+    let label = stanza.scope().map_or("", OptionScope::label);
+    match stanza.normalized_argument() {
+        Some(argument) => shown(&format!("{label} \"{argument}\"")),
+        None => shown(label),
+    }
+}
+
+/// Partitions the nodes of an endpoint by the pathway that it selects on them.
+fn split_by_pathway(
+    sides: &Sides<'_>,
+    side: Side,
+    pathways: &Definitions,
+    listener: MergedStanza<'_>,
+    endpoint: Option<MergedStanza<'_>>,
+    mut remaining: CommonNodes,
+) -> Vec<(Ancestry, CommonNodes)> {
+    let plain = Ancestry::of(endpoint.map(MergedStanza::key), Some(listener.key()));
+    let mut variants = Vec::new();
+    // The endpoint comes first, because its selection overrides that of the listener.
+    let stanzas = endpoint.into_iter().chain([listener]);
+    let selections = stanzas.filter_map(|stanza| stanza.option("pathway"));
+    for (setting, winning) in selections.flat_map(MergedOption::winners) {
+        let selecting = &sides.common(side, &winning) & &remaining;
+        remaining -= &selecting;
+
+        let name = setting.value().text().unwrap_or_default().to_ascii_lowercase();
+        let mut undefined = selecting.clone();
+        if let Some(definition) = pathways.get(&name) {
+            for (pathway, defining) in &definition.variants {
+                if defining.intersects(&selecting) {
+                    undefined -= defining;
+                    let ancestry =
+                        Ancestry { pathway: pathway.own, pathway_group: pathway.parent, ..plain };
+                    variants.push((ancestry, &selecting & defining));
+                }
+            }
+        }
+        variants.push((plain, undefined));
+    }
+    variants.push((plain, remaining));
+    variants.retain(|(_, nodes)| !nodes.is_empty());
     variants
 }

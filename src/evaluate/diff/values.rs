@@ -2,10 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use super::by_side::{BySide, Side};
 use super::describe::shown;
-use super::sides::Sides;
+use super::sides::{NodePair, Sides};
+use super::units::UnitId;
 use super::{compare_suspects, suspects};
 use crate::{Configuration, NodeId, NodeSet, Resolved};
+
+/// How many nodes of a row are converted in one step of the budget.
+const NODES_PER_STEP: usize = 16;
 
 /// An effective value that changes for some of the bindings, endpoints or pathways that both revisions have.
 #[derive(Clone, Debug)]
@@ -41,8 +46,11 @@ pub fn changed_values<'c>(
     pairs: impl Iterator<Item = [NodeId; 2]>,
     is_wanted: &dyn Fn(&str) -> bool,
 ) -> ChangedValues<'c> {
-    let labeled = pairs.map(|pair| (after.nodes()[pair[1]].label(), pair));
-    let sides = Sides::of_pairs([before, after], labeled.collect());
+    let pairs = pairs.map(|[old, new]| NodePair {
+        label: after.nodes()[new].label(),
+        ids: BySide { before: old, after: new },
+    });
+    let sides = Sides::of_pairs(BySide { before, after }, pairs.collect());
     let mut suspects = suspects::find(&sides);
     let edited = suspects.keys().cloned().collect();
     suspects.retain(|name, _| is_wanted(name));
@@ -58,15 +66,16 @@ pub fn changed_values<'c>(
         let certain = rows
             .iter()
             .filter(|row| !row.transition.is_overlap && row.transition.buckets.is_none());
-        for row in certain.take_while(|row| sides.spend(row.nodes.len() / 16)) {
-            let [before, after] = row.hits.map(|hit| hit.setting.map_or(unset, Resolved::Set));
-            let example = row.units.first().map(|NodeId(unit)| shown(&subject.units[unit].name));
+        for row in certain.take_while(|row| sides.spend(row.nodes.len() / NODES_PER_STEP)) {
+            let BySide { before, after } =
+                row.hits.map(|hit| hit.setting.map_or(unset, Resolved::Set));
+            let example = row.units.first().map(|UnitId(unit)| shown(&subject.units[unit].name));
             values.push(ChangedValue {
                 option: subject.name.to_owned(),
                 before,
                 after,
                 example: example.unwrap_or_default(),
-                nodes: row.nodes.iter().map(|node| sides.node(1, node)).collect(),
+                nodes: row.nodes.iter().map(|node| sides.node(Side::After, node)).collect(),
             });
         }
     });

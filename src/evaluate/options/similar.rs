@@ -20,8 +20,8 @@ pub fn similar<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
         let is_numbered_variant = is_numbered(&written, &letters);
         (!is_numbered_variant).then(|| (osa_distance(&written, &letters), known))
     };
-    let closest = known.into_iter().filter_map(distance).min()?;
-    (closest.0 <= max_distance).then_some(closest.1)
+    let (edits, closest) = known.into_iter().filter_map(distance).min()?;
+    (edits <= max_distance).then_some(closest)
 }
 
 /// Like [`similar`], among the documented names that satisfy `is_possible`. A site can have thousands of unknown
@@ -44,8 +44,8 @@ pub fn similar_option(
             && !is_numbered(&written, &known.letters)
     };
     let distance = |known: &Known| (osa_distance(&written, &known.letters), known.spec.name);
-    let closest = candidates.filter(is_candidate).map(distance).min()?;
-    (closest.0 <= max_distance).then_some(closest.1)
+    let (edits, closest) = candidates.filter(is_candidate).map(distance).min()?;
+    (edits <= max_distance).then_some(closest)
 }
 
 /// A documented name, normalized for comparison.
@@ -86,9 +86,9 @@ fn letters(name: &str) -> String {
 }
 
 /// Whether the names differ only in a trailing number, such as `server1` and `server2`.
-fn is_numbered(a: &str, b: &str) -> bool {
+fn is_numbered(left: &str, right: &str) -> bool {
     let stem = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()).len();
-    a != b && a[..stem(a)] == b[..stem(b)]
+    left != right && left[..stem(left)] == right[..stem(right)]
 }
 
 /// Capitalizes `known` to match `written`. For example, `TLS_Verfy` yields `TLS_Verify`.

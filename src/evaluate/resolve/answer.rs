@@ -19,6 +19,8 @@ const MAX_OTHERS: usize = 20;
 pub(super) const MAX_STEPS: usize = 20_000_000;
 /// What it costs to describe one value, in steps.
 const VALUE_STEPS: usize = 200;
+/// How many bytes of a value or pattern count as one step.
+pub(super) const BYTES_PER_STEP: usize = 64;
 /// Maximum total length of the values in one answer.
 const MAX_BYTES: usize = 16 * 1024 * 1024;
 
@@ -29,6 +31,19 @@ struct Class<'c> {
     nodes: NodeSet,
     /// The nodes by search path.
     groups: Vec<NodeSet>,
+}
+
+impl<'c> Class<'c> {
+    /// The option in each stanza of the chain that has it on any node.
+    fn occurrences(&self, name: &str) -> impl Iterator<Item = MergedOption<'c>> {
+        self.chain.steps.iter().filter_map(move |step| step.stanza.option(name))
+    }
+
+    /// Whether each stanza that has the option sets it once for all of the nodes.
+    fn is_uniform(&self, name: &str) -> bool {
+        self.occurrences(name)
+            .all(|option| option.settings().len() == 1 && self.nodes.is_subset(&option.nodes()))
+    }
 }
 
 /// The nodes on which one statement, or the default, takes effect.
@@ -79,6 +94,7 @@ impl OptionQuery {
             steps: 0,
             bytes: 0,
         };
+
         let mut notes = Notes::default();
         if found != *nodes {
             let text = format!("{scope} is not defined");
@@ -86,19 +102,24 @@ impl OptionQuery {
         }
         notes.fatal_gaps(root, nodes);
         notes.of_scripts(root, scope, &found);
+
         let classes = evaluator.classes(&mut notes)?;
         let mut options = BTreeSet::from_iter(option.clone());
         match &query.option {
             Some(name) => {
-                check_option(classes.iter().map(|it| &it.chain), root, OptionRule::of(name))?
+                let chains = classes.iter().map(|class| &class.chain);
+                check_option(chains, root, OptionRule::of(name))?;
             }
             None => {
                 for class in &classes {
-                    evaluator.spend(class.chain.stanzas().map(|it| it.options().count()).sum())?;
+                    evaluator.spend(
+                        class.chain.stanzas().map(|stanza| stanza.options().count()).sum(),
+                    )?;
                     options.extend(class.chain.candidates());
                 }
             }
         }
+
         let mut values = Vec::new();
         for option in &options {
             values.extend(evaluator.values(&classes, OptionRule::of(option))?);
@@ -125,6 +146,7 @@ impl<'c> Evaluator<'_, 'c> {
         }
     }
 
+    /// Groups the nodes by their chains, and adds the notes that apply to all options.
     fn classes(&mut self, notes: &mut Notes) -> Result<Vec<Class<'c>>, QueryError> {
         let mut classes: Vec<Class<'c>> = Vec::new();
         for group in self.resolver.root.configuration().groups() {
@@ -132,10 +154,15 @@ impl<'c> Evaluator<'_, 'c> {
             let Some(node) = group.first() else { continue };
             let chain = self.resolver.chain(self.scope, node);
             notes.of_scope(self.resolver, self.scope, &chain, &group);
+            // A query for one option reports only the gaps that could change it, with its value.
             let gaps = if self.is_detailed { Vec::new() } else { gaps_of(&chain) };
             self.spend(chain.steps.len() + classes.len() + gaps.len() * VALUE_STEPS)?;
-            gaps.into_iter().for_each(|(_, gap)| notes.gap(gap, "these values", &group));
-            let is_same = |it: &Chain<'c>| it.steps == chain.steps && it.levels == chain.levels;
+            for (_, gap) in gaps {
+                notes.gap(gap, "these values", &group);
+            }
+
+            let is_same =
+                |other: &Chain<'c>| other.steps == chain.steps && other.levels == chain.levels;
             match classes.iter_mut().find(|class| is_same(&class.chain)) {
                 Some(class) => {
                     class.nodes |= &group;
@@ -147,23 +174,22 @@ impl<'c> Evaluator<'_, 'c> {
         Ok(classes)
     }
 
-    fn values(
+    /// The distinct values of an option, the most common first.
+    fn drafts(
         &mut self,
         classes: &[Class<'c>],
         rule: OptionRule<'_>,
-    ) -> Result<Vec<EffectiveValue>, QueryError> {
+    ) -> Result<Vec<Draft<'c>>, QueryError> {
         let mut drafts = Vec::new();
         for class in classes {
-            let stanzas = || class.chain.steps.iter().map(|step| step.stanza);
-            let options = |name| stanzas().filter_map(move |stanza| stanza.option(name));
-            // Most options are set once for all nodes, so one node can stand for the class.
+            // Most options are set once for all nodes, so one node can stand for the class. The notes on a value also
+            // depend on `adaptive_enabled`, and for a host on stanzas that the chain does not use.
             let is_uniform = !self.is_detailed
                 && !class.chain.is_host()
-                && options(rule.name).chain(options("adaptive_enabled")).all(|option| {
-                    option.settings().len() == 1 && class.nodes.is_subset(&option.nodes())
-                });
+                && class.is_uniform(rule.name)
+                && class.is_uniform("adaptive_enabled");
             let settings: usize =
-                options(rule.name).flat_map(MergedOption::settings).map(cost).sum();
+                class.occurrences(rule.name).flat_map(MergedOption::settings).map(cost).sum();
             let parts = if is_uniform { std::slice::from_ref(&class.nodes) } else { &class.groups };
             let mut chain = class.chain.clone();
             for nodes in parts {
@@ -173,6 +199,15 @@ impl<'c> Evaluator<'_, 'c> {
             }
         }
         drafts.sort_by_key(|draft| (Reverse(draft.nodes.len()), draft.nodes.first()));
+        Ok(drafts)
+    }
+
+    fn values(
+        &mut self,
+        classes: &[Class<'c>],
+        rule: OptionRule<'_>,
+    ) -> Result<Vec<EffectiveValue>, QueryError> {
+        let drafts = self.drafts(classes, rule)?;
         let resolver = self.resolver;
         let scope = self.scope;
         let mut sharing = Sharing { resolver, scope, rule, users: HashMap::new() };
@@ -192,9 +227,10 @@ impl<'c> Evaluator<'_, 'c> {
                 notes: draft.notes.finish(names, &draft.nodes),
             };
             let origins = value.origin.iter().chain(&value.overrides).chain(&value.hides);
-            self.bytes += origins.map(|it| it.value.len() + it.stanza.len()).sum::<usize>();
+            self.bytes +=
+                origins.map(|origin| origin.value.len() + origin.stanza.len()).sum::<usize>();
             self.bytes += value.chain.iter().map(String::len).sum::<usize>();
-            self.spend(value.sharing.as_ref().map_or(0, |it| it.binding_count))?;
+            self.spend(value.sharing.as_ref().map_or(0, |sharing| sharing.binding_count))?;
             values.push(value);
         }
         Ok(values)
@@ -214,12 +250,13 @@ impl<'c> Evaluator<'_, 'c> {
         if !self.is_detailed && !chain.steps.iter().any(is_read) {
             return Ok(());
         }
+
         let value = chain.resolve(rule.name);
         let searched = chain.steps.iter().filter(|step| {
             self.is_detailed && step.doubt.is_none() && chain.admits_step(rule, step)
         });
         let searched: Vec<_> = searched.map(|step| step.stanza).collect();
-        let known = drafts.iter().position(|it| it.value == value && it.chain == searched);
+        let known = drafts.iter().position(|draft| draft.value == value && draft.chain == searched);
         let index = known.unwrap_or(drafts.len());
         if known.is_none() {
             drafts.push(Draft {
@@ -233,17 +270,19 @@ impl<'c> Evaluator<'_, 'c> {
                 nodes: NodeSet::default(),
             });
         }
+
         let draft = &mut drafts[index];
         draft.nodes |= nodes;
         if let Some((_, setting)) = winner {
-            extend(&mut draft.overrides, setting.option().overridden(chain.node));
+            add_distinct(&mut draft.overrides, setting.option().overridden(chain.node));
         }
-        extend(&mut draft.hides, found.map(|(_, setting)| setting));
+        add_distinct(&mut draft.hides, found.map(|(_, setting)| setting));
         draft.notes.of_value(self.resolver, self.scope, chain, rule, nodes);
+
         let gaps = if self.is_detailed { gaps_of(chain) } else { Vec::new() };
         self.spend(gaps.len() * VALUE_STEPS)?;
         for (step, gap) in gaps {
-            if could_change(chain, rule, (step, gap), winner) {
+            if could_change(chain, rule, step, gap, winner) {
                 draft.notes.gap(gap, "the value", nodes);
             }
         }
@@ -254,10 +293,10 @@ impl<'c> Evaluator<'_, 'c> {
 /// The steps for examining a setting, which depend on the length of its value.
 fn cost(setting: Setting<'_>) -> usize {
     let span = setting.value().location().span;
-    1 + (span.end - span.start) / 64
+    1 + (span.end - span.start) / BYTES_PER_STEP
 }
 
-fn extend<'c>(list: &mut Vec<Setting<'c>>, settings: impl IntoIterator<Item = Setting<'c>>) {
+fn add_distinct<'c>(list: &mut Vec<Setting<'c>>, settings: impl IntoIterator<Item = Setting<'c>>) {
     for setting in settings {
         if list.len() < MAX_OTHERS && !list.contains(&setting) {
             list.push(setting);
@@ -270,7 +309,9 @@ fn needs_restart(chain: &Chain<'_>, rule: OptionRule<'_>, value: Resolved<'_>) -
     let is_fixed = |stanza: MergedStanza<'_>| {
         let outer: Option<OptionScope> = stanza.parent().and_then(MergedStanza::scope);
         let mut specs = specs(stanza.name()).iter();
-        specs.any(|spec| spec.needs_restart && outer.is_some_and(|it| spec.scopes.contains(&it)))
+        specs.any(|spec| {
+            spec.needs_restart && outer.is_some_and(|scope| spec.scopes.contains(&scope))
+        })
     };
     let stanza = value.setting().map(Setting::stanza).or_else(|| chain.stanzas().next());
     chain.spec(rule).is_some_and(|spec| spec.needs_restart)
@@ -278,24 +319,29 @@ fn needs_restart(chain: &Chain<'_>, rule: OptionRule<'_>, value: Resolved<'_>) -
 }
 
 fn label(stanza: MergedStanza<'_>) -> String {
-    stanza.parent().map_or_else(|| "global".to_owned(), |_| stanza.to_string())
+    if stanza.parent().is_some() { stanza.to_string() } else { "global".to_owned() }
+}
+
+/// The line on which the last item or entry of a value starts, at any depth.
+fn last_line(value: SettingValue<'_>) -> u32 {
+    let last = if value.is_list() {
+        value.items().last()
+    } else {
+        value.entries().last().map(|(_, entry)| entry)
+    };
+    match last {
+        Some(part) => last_line(part),
+        None => value.location().line,
+    }
 }
 
 pub(super) fn origin(setting: Setting<'_>) -> ValueOrigin {
-    fn last_part(value: &SettingValue<'_>) -> u32 {
-        let last = if value.is_list() {
-            value.items().last()
-        } else {
-            value.entries().last().map(|(_, it)| it)
-        };
-        last.as_ref().map_or(value.location().line, last_part)
-    }
     let location = setting.location();
     ValueOrigin {
         value: setting.masked(),
         file: location.file.to_owned(),
         line: location.line,
-        last_line: last_part(&setting.value()),
+        last_line: last_line(setting.value()),
         stanza: label(setting.stanza()),
         revision: None,
         author: None,

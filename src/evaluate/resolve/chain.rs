@@ -32,6 +32,25 @@ pub(super) enum Level {
     Global,
 }
 
+impl Level {
+    /// Whether text in a stanza of this level can set an option at the level `inner`.
+    pub(super) fn can_hold(self, inner: Self) -> bool {
+        if inner == self {
+            return true;
+        }
+        match self {
+            Self::Global => true,
+            Self::Group => inner < Self::Group && inner != Self::Host,
+            Self::Binding => matches!(inner, Self::BindingHost | Self::BindingDomain),
+            Self::Listener => inner < Self::Listener,
+            Self::Listen => inner == Self::ListenPeer,
+            Self::PathwayGroup => inner == Self::Pathway,
+            Self::Enclosing => inner == Self::Own,
+            _ => false,
+        }
+    }
+}
+
 /// A reading of the manuals under which an option has another value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Doubt {
@@ -113,6 +132,7 @@ impl<'c> Resolved<'c> {
     pub fn masked(self) -> Option<String> {
         match self {
             Self::Set(setting) => Some(setting.masked()),
+            // A default is shown as it would be written: texts in quotes, but not numbers, booleans or lists.
             Self::Default(text) if normalize("", text).starts_with('"') && !text.contains('(') => {
                 Some(format!("\"{text}\""))
             }
@@ -177,6 +197,8 @@ impl<'c> Chain<'c> {
         let mut found = self.found(OptionRule::of(option));
         let mut others = Vec::new();
         let mut winner = None;
+        // Doubtful stanzas that rank above the winner. Only the first of each reading could take effect, but each
+        // unknown pattern may or may not match.
         for (step, setting) in found.by_ref() {
             let Some(doubt) = step.doubt else {
                 winner = Some(step.level);
@@ -186,6 +208,8 @@ impl<'c> Chain<'c> {
                 others.push((setting, doubt));
             }
         }
+
+        // Stanzas below the winner that another reading ranks above it.
         for (step, setting) in found.filter(|(step, _)| step.doubt.is_none()) {
             let doubt = match (winner, step.level) {
                 (Some(Level::GroupDomain), Level::Binding) => Doubt::BindingBeforeGroupDomain,
@@ -199,6 +223,7 @@ impl<'c> Chain<'c> {
                 others.push((setting, doubt));
             }
         }
+
         if !others.is_empty() {
             let value = self.resolve(option).normalized(option);
             others.retain(|(setting, _)| Some(setting.normalized()) != value);
@@ -225,6 +250,7 @@ impl<'c> Chain<'c> {
                 let is_of_scope = step.level != Level::Global
                     || self.levels.len() == 1
                     || self.levels.iter().any(is_inherited);
+                // A misplaced option is listed so that it gets a note.
                 let is_misplaced = !rule.is_valid(step.stanza.scope());
                 if is_of_scope && (self.admits_step(rule, step) || is_misplaced) {
                     names.insert(rule.name.to_ascii_lowercase());
@@ -254,17 +280,20 @@ impl<'c> Chain<'c> {
         level: Level,
         scope: Option<OptionScope>,
     ) -> bool {
-        match (self.levels.first(), level) {
-            (_, Level::Own) => true,
-            // A module's option is unrelated to a core option of the same name.
-            (Some(&(Level::Own, own)), _) => {
-                !scope.is_some_and(OptionScope::is_core) && level != Level::Global
-                    || rule.spec(own).is_some_and(|spec| rule.spec(scope) == Some(spec))
-            }
-            (_, Level::GroupHost | Level::GroupDomain) if rule.is(CLUSTER_CONNECTIONS) => false,
-            _ if self.is_host() && level > Level::Host && !rule.is(CLUSTER_CONNECTIONS) => false,
-            _ => rule.is_valid(scope),
+        if level == Level::Own {
+            return true;
         }
+        if let Some(&(Level::Own, own)) = self.levels.first() {
+            // A module's option is unrelated to a core option of the same name.
+            let is_core = level == Level::Global || scope.is_some_and(OptionScope::is_core);
+            return !is_core || rule.spec(own).is_some_and(|spec| rule.spec(scope) == Some(spec));
+        }
+        let is_skipped = if rule.is(CLUSTER_CONNECTIONS) {
+            matches!(level, Level::GroupHost | Level::GroupDomain)
+        } else {
+            self.is_host() && level > Level::Host
+        };
+        !is_skipped && rule.is_valid(scope)
     }
 
     pub(super) fn is_host(&self) -> bool {
@@ -278,6 +307,7 @@ impl<'c> Chain<'c> {
     }
 
     pub(super) fn default(&self, rule: OptionRule<'_>) -> Option<&'static str> {
+        // A host has no limit of its own unless a stanza sets one.
         if self.is_host() && rule.is("max_outbound_connections") {
             return Some("-1");
         }

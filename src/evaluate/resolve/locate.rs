@@ -3,11 +3,12 @@
 use super::chain::{Chain, OptionRule};
 use super::query::KEYWORDS;
 use super::{DEFAULT, OptionQuery, QueryError, QueryScope, Resolver};
+use crate::nodes::listed;
 use crate::options::{OptionScope, OptionSpec, ValueType, similar, similar_option};
 use crate::{MergedStanza, NodeSet};
 
 /// Maximum number of names in a list for users.
-const MAX_LISTED: usize = 5;
+pub(super) const MAX_LISTED: usize = 5;
 
 /// A query with the groups and the listener filled in.
 pub(super) struct Located {
@@ -24,16 +25,17 @@ pub(super) fn locate(
     let root = resolver.root;
     let mut located = Located { query: query.clone(), nodes: nodes.clone() };
     let is_stanza =
-        |name: &str| root.option(name).is_none() && root.children().any(|it| it.is(name));
+        |name: &str| root.option(name).is_none() && root.children().any(|child| child.is(name));
     let is_global = query.scope == QueryScope::default();
-    if !query.scope.stanzas.is_empty()
-        || is_global && query.option.as_deref().is_some_and(is_stanza)
-    {
+    // A single word is parsed as an option, but may be the name of a module's stanza.
+    let is_lone_stanza = is_global && query.option.as_deref().is_some_and(is_stanza);
+    if !query.scope.stanzas.is_empty() || is_lone_stanza {
         let words: Vec<_> =
             query.scope.words().into_iter().chain(query.option.as_deref()).collect();
         located.follow(resolver, &words)?;
         return Ok(located);
     }
+
     let scope = &query.scope;
     located.query.scope.binding_group =
         located.member(resolver, OptionScope::Binding, &scope.binding_group, &scope.binding)?;
@@ -66,18 +68,19 @@ impl Located {
             self.child(root, &group_kind, Some(group))?;
         }
         let Some(name) = name else { return Ok(group.clone()) };
+
         let mut defined = resolver.definitions(scope, name);
-        defined.retain(|it| it.nodes().intersects(&self.nodes));
+        defined.retain(|stanza| stanza.nodes().intersects(&self.nodes));
         let Some(&first) = defined.first() else {
             if is_implicit(name) {
                 return Ok(group.clone());
             }
-            let all = root.configuration().stanzas().filter(|it| it.scope() == Some(scope));
+            let all = root.configuration().stanzas().filter(|stanza| stanza.scope() == Some(scope));
             return Err(self.undefined(root, &kind, Some(name), all.collect()));
         };
         if let Some(group) = group {
             let parent = root.child(&group_kind, Some(group));
-            defined.retain(|it| it.parent() == parent);
+            defined.retain(|stanza| stanza.parent() == parent);
             if defined.is_empty() {
                 let summary = format!("{kind} \"{name}\" is not in {group_kind} \"{group}\"");
                 return Err(
@@ -85,9 +88,13 @@ impl Located {
                 );
             }
         }
+
+        // The default binding also exists on the nodes that have no stanza for it.
         if !is_implicit(name) {
             let mut nodes = NodeSet::default();
-            defined.iter().for_each(|it| nodes |= it.nodes());
+            for stanza in &defined {
+                nodes |= stanza.nodes();
+            }
             self.nodes = &self.nodes & &nodes;
         }
         Ok(match defined[..] {
@@ -105,41 +112,45 @@ impl Located {
         self.query = OptionQuery::default();
         while let [name, tail @ ..] = rest {
             let next = tail.first().copied();
-            let same: Vec<_> = stanza.children().filter(|it| it.is(name)).take(2).collect();
+            let same: Vec<_> = stanza.children().filter(|child| child.is(name)).take(2).collect();
             if tail.is_empty() && (same.is_empty() || stanza.option(name).is_some()) {
                 self.query.option = Some((*name).to_owned());
                 break;
             }
-            let named = next.and_then(|next| match name.eq_ignore_ascii_case("binding") {
-                true if stanza == resolver.root => {
-                    resolver.definitions(OptionScope::Binding, next).first().copied()
+
+            let named = match next {
+                // A binding is found in whichever group it is.
+                Some(argument)
+                    if name.eq_ignore_ascii_case("binding") && stanza == resolver.root =>
+                {
+                    resolver.definitions(OptionScope::Binding, argument).first().copied()
                 }
-                _ => stanza.child(name, Some(next)),
-            });
-            let is_inside = |it: MergedStanza<'_>, word: &str| {
-                it.option(word).is_some()
-                    || it.children().any(|child| child.is(word))
-                    || !OptionRule::of(word).specs.is_empty()
+                Some(argument) => stanza.child(name, Some(argument)),
+                None => None,
             };
             // The name of the only instance can be left out.
-            let unnamed = stanza.child(name, None).or(match same[..] {
-                [only] if next.is_none_or(|next| is_inside(only, next)) => Some(only),
+            let only_instance = match same[..] {
+                [only] if next.is_none_or(|word| can_be_inside(only, word)) => Some(only),
                 _ => None,
-            });
+            };
+            let unnamed = stanza.child(name, None).or(only_instance);
+
             rest = if named.is_some() { &tail[1..] } else { tail };
-            stanza = match named.or(unnamed).filter(|it| it.nodes().intersects(&self.nodes)) {
+            stanza = match named.or(unnamed).filter(|child| child.nodes().intersects(&self.nodes)) {
                 Some(found) => found,
                 None => self.child(stanza, name, next.filter(|_| !same.is_empty()))?,
             };
             self.nodes = &self.nodes & stanza.nodes();
         }
-        let path = stanza.ancestors().filter(|it| it.parent().is_some());
-        let path = path.map(|it| (it.name().to_owned(), it.argument().map(str::to_owned)));
+
+        let path = stanza.ancestors().filter(|outer| outer.parent().is_some());
+        let path = path.map(|outer| (outer.name().to_owned(), outer.argument().map(str::to_owned)));
         self.query.scope.stanzas = path.collect();
         self.query.scope.stanzas.reverse();
         Ok(())
     }
 
+    /// Finds a child stanza, and narrows the nodes to those that have it.
     fn child<'c>(
         &mut self,
         parent: MergedStanza<'c>,
@@ -152,7 +163,7 @@ impl Located {
             self.nodes = &self.nodes & child.nodes();
             return Ok(child);
         }
-        let others = parent.children().filter(|it| it.is(name)).collect();
+        let others = parent.children().filter(|child| child.is(name)).collect();
         Err(self.undefined(parent, name, argument, others))
     }
 
@@ -165,14 +176,17 @@ impl Located {
         others: Vec<MergedStanza<'_>>,
     ) -> QueryError {
         let nodes = parent.configuration().nodes();
-        let subject =
-            name.map_or(format!("stanza \"{kind}\""), |name| format!("{kind} \"{name}\""));
-        if let Some(elsewhere) = others.iter().find(|it| it.argument() == name) {
+        let subject = match name {
+            Some(name) => format!("{kind} \"{name}\""),
+            None => format!("stanza \"{kind}\""),
+        };
+        if let Some(elsewhere) = others.iter().find(|other| other.argument() == name) {
             let summary = format!("{subject} is not defined on {}", nodes.describe(&self.nodes));
             let note = format!("it is defined on {}", nodes.describe(elsewhere.nodes()));
             return QueryError::not_found(summary).note(note);
         }
-        let mut names: Vec<_> = others.iter().filter_map(|it| it.argument()).collect();
+
+        let mut names: Vec<_> = others.iter().filter_map(|other| other.argument()).collect();
         names.sort_unstable();
         names.dedup();
         let mut error = QueryError::not_found(match name {
@@ -180,14 +194,15 @@ impl Located {
             _ => format!("{subject} is not defined"),
         });
         if !names.is_empty() {
-            error = error.note(format!("defined: {}", listed(&names)));
+            error = error.note(format!("defined: {}", listed(&names, MAX_LISTED)));
         }
         if let Some(gap) = parent.gaps().find(|gap| gap.nodes.intersects(&self.nodes)) {
             error = error.note(format!("{gap}, so the configuration is not completely known"));
         }
         error.suggest(match name {
             Some(name) => {
-                let other_case = names.iter().copied().find(|it| it.eq_ignore_ascii_case(name));
+                let other_case =
+                    names.iter().copied().find(|other| other.eq_ignore_ascii_case(name));
                 other_case.or_else(|| similar(name, names))
             }
             None if names.is_empty() => {
@@ -198,6 +213,13 @@ impl Located {
     }
 }
 
+/// Whether the word names something in the stanza, or any documented option.
+fn can_be_inside(stanza: MergedStanza<'_>, word: &str) -> bool {
+    stanza.option(word).is_some()
+        || stanza.children().any(|child| child.is(word))
+        || !OptionRule::of(word).specs.is_empty()
+}
+
 /// Rejects an option that is not set in any of the chains and is not documented for their scope.
 pub(super) fn check_option<'a, 'c: 'a>(
     mut chains: impl Iterator<Item = &'a Chain<'c>>,
@@ -205,16 +227,19 @@ pub(super) fn check_option<'a, 'c: 'a>(
     rule: OptionRule<'_>,
 ) -> Result<(), QueryError> {
     let name = rule.name;
-    let is_option = |it: &&OptionSpec| it.value_type != ValueType::Stanza;
+    let is_option = |spec: &&OptionSpec| spec.value_type != ValueType::Stanza;
     let is_known = |chain: &Chain<'_>| {
-        let is_documented = chain.spec(rule).is_some_and(|it| is_option(&it) || rule.is("pathway"));
-        let is_misplaced =
-            |it: MergedStanza<'_>| it.option(name).is_some() && !rule.is_valid(it.scope());
+        let is_documented =
+            chain.spec(rule).is_some_and(|spec| is_option(&spec) || rule.is("pathway"));
+        let is_misplaced = |stanza: MergedStanza<'_>| {
+            stanza.option(name).is_some() && !rule.is_valid(stanza.scope())
+        };
         is_documented || chain.found(rule).next().is_some() || chain.stanzas().any(is_misplaced)
     };
     if chains.any(is_known) {
         return Ok(());
     }
+
     let scopes = rule.specs.iter().filter(is_option).flat_map(|spec| spec.scopes);
     let scopes: Vec<_> = scopes.map(|scope| scope.label()).collect();
     if !scopes.is_empty() {
@@ -232,17 +257,5 @@ pub(super) fn check_option<'a, 'c: 'a>(
     } else {
         Err(QueryError::not_found(format!("unknown option \"{name}\""))
             .suggest(similar_option(name, |_| true)))
-    }
-}
-
-/// A phrase such as `a, b and c` or `a, b, c, d, e and 7 more`.
-pub(super) fn listed(names: &[&str]) -> String {
-    match names {
-        [] => String::new(),
-        [only] => (*only).to_owned(),
-        [first @ .., last] if first.len() <= MAX_LISTED => {
-            format!("{} and {last}", first.join(", "))
-        }
-        _ => format!("{} and {} more", names[..MAX_LISTED].join(", "), names.len() - MAX_LISTED),
     }
 }

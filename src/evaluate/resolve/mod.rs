@@ -26,7 +26,6 @@ pub use pattern::{DomainPattern, PatternError};
 pub use query::{OptionQuery, QueryError, QueryScope};
 pub use resolver::Resolver;
 pub use resolver::network;
-pub use sharing::is_throttle;
 
 /// The binding and the binding group that exist without a stanza.
 const DEFAULT: &str = "default";

@@ -5,9 +5,10 @@ use ecconfigd_api::{EvaluationNote, EvaluationNoteKind as Kind, ValueOrigin};
 use super::answer::{names_unless_all, origin};
 use super::chain::{Chain, ChainStep, Doubt, Level, OptionRule};
 use super::resolver::MAX_PATTERNS;
-use super::{QueryScope, Resolved, Resolver, is_throttle};
+use super::sharing::is_throttle;
+use super::{QueryScope, Resolved, Resolver};
 use crate::options::{OptionScope, specs};
-use crate::{FileLookup, Gap, GapCause, MergedStanza, NodeSet, Nodes, Setting};
+use crate::{FileLookup, Gap, GapCause, MergedStanza, NodeId, NodeSet, Nodes, Setting};
 
 /// Maximum number of notes of one kind on one value, or on the answer as a whole.
 const MAX_NOTES: usize = 10;
@@ -72,9 +73,9 @@ impl Notes {
         chain: &Chain<'c>,
         nodes: &NodeSet,
     ) {
-        let root = resolver.root;
         let node = chain.node;
-        let at = |level| chain.steps.iter().find(|step| step.level == level).map(|it| it.stanza);
+        let at =
+            |level| chain.steps.iter().find(|step| step.level == level).map(|step| step.stanza);
         if let Some(setting) = chain.resolve("enable").setting()
             && at(Level::Listener).is_some()
             && setting.value().as_bool() == Some(false)
@@ -92,7 +93,9 @@ impl Notes {
         }
         if let (Some(name), Some(used)) = (&scope.binding, at(Level::Binding)) {
             let mut defined = resolver.definitions(OptionScope::Binding, name).into_iter();
-            if let Some(other) = defined.find(|&it| it != used && it.nodes().contains(node)) {
+            if let Some(other) =
+                defined.find(|&stanza| stanza != used && stanza.nodes().contains(node))
+            {
                 let text = format!("this answer is for {used}, but {other} is defined too");
                 self.add(Kind::Uncertain, text, nodes);
             }
@@ -102,6 +105,11 @@ impl Notes {
                 format!("only the first {MAX_PATTERNS} regular expressions of a scope are used");
             self.add(Kind::Pattern, text, nodes);
         }
+        self.of_local_changes(resolver, node, nodes);
+    }
+
+    /// Adds that `Local_Changes_File` can override any value, unless it is in the repository and so was read.
+    fn of_local_changes(&mut self, resolver: &Resolver<'_>, node: NodeId, nodes: &NodeSet) {
         let local = resolver.outbound(None, None, node).resolve("local_changes_file");
         let path = match local {
             Resolved::Set(setting) => setting.value().text(),
@@ -109,7 +117,7 @@ impl Notes {
             Resolved::Unset => None,
         };
         if let Some(path) = path.filter(|path| !path.is_empty())
-            && !matches!(root.configuration().lookup(node, path), FileLookup::File(_))
+            && !matches!(resolver.root.configuration().lookup(node, path), FileLookup::File(_))
         {
             let text = format!("`config set` and {path} on a node override the repository");
             self.add(Kind::LocalChanges, text, nodes);
@@ -144,30 +152,30 @@ impl Notes {
         nodes: &NodeSet,
     ) {
         let name = rule.name;
+        // One more than the maximum results in the note that some are not shown.
         for (setting, doubt) in chain.alternatives(name).into_iter().take(MAX_NOTES + 1) {
             let (kind, text) = alternative(resolver, scope, setting, doubt);
             self.add_with(kind, text, Some(origin(setting)), nodes);
         }
-        for stanza in chain.stanzas().filter(|it| !rule.is_valid(it.scope())) {
+
+        for stanza in chain.stanzas().filter(|stanza| !rule.is_valid(stanza.scope())) {
             if let (Some(setting), Some(scope)) = (stanza.get(name, chain.node), stanza.scope()) {
                 let text = format!(
-                    "the setting at {} is not used here, because the option is not valid in {}; the mail \
-                     server probably rejects the configuration",
+                    "the setting at {} is not used here, because the option is not valid in {}; \
+                     the mail server probably rejects the configuration",
                     setting.location(),
                     scope.label()
                 );
                 self.add(Kind::Validity, text, nodes);
             }
         }
+
         let is_module = chain.levels.first().is_some_and(|&(level, _)| level == Level::Own);
         if rule.specs.is_empty() && !is_module {
             let text = "the option is not documented, so its scopes and default are unknown";
             self.add(Kind::Validity, text.to_owned(), nodes);
         }
-        let is_tuned = is_throttle(name) && name.starts_with("outbound_")
-            || !specs(&format!("adaptive_{name}")).is_empty()
-            || name == "suspend_delivery";
-        if is_tuned
+        if is_adaptive(name)
             && !is_module
             && let Some(setting) = chain.resolve("adaptive_enabled").setting()
             && setting.value().as_bool() == Some(true)
@@ -176,12 +184,15 @@ impl Notes {
             let text = format!("adaptive delivery ({location}) can change the value at run time");
             self.add(Kind::RunTime, text, nodes);
         }
+
+        // The value of a host does not replace that of the binding and domain.
         if chain.is_host() && !chain.admits(rule, Level::Global, Some(OptionScope::Global)) {
             let other = resolver.chain(&QueryScope { host: None, ..scope.clone() }, chain.node);
             let value = other.resolve(name);
             if let Some(text) = value.masked() {
-                let place =
-                    value.setting().map_or("default".into(), |it| it.location().to_string());
+                let place = value
+                    .setting()
+                    .map_or("default".into(), |setting| setting.location().to_string());
                 let text =
                     format!("the limit of the binding and domain also applies: {text} ({place})");
                 self.add(Kind::Scope, text, nodes);
@@ -195,54 +206,58 @@ impl Notes {
     }
 }
 
+/// Whether adaptive delivery can change the option.
+fn is_adaptive(name: &str) -> bool {
+    (is_throttle(name) && name.starts_with("outbound_"))
+        || !specs(&format!("adaptive_{name}")).is_empty()
+        || name == "suspend_delivery"
+}
+
 fn described(gap: Gap<'_>) -> String {
-    gap.include.map_or_else(|| gap.to_string(), |include| format!("{gap} (included at {include})"))
+    match gap.include {
+        Some(include) => format!("{gap} (included at {include})"),
+        None => gap.to_string(),
+    }
 }
 
 /// The gaps in the stanzas of the chain that do not stop the mail server.
 pub(super) fn gaps_of<'c>(chain: &Chain<'c>) -> Vec<(ChainStep<'c>, Gap<'c>)> {
     use GapCause::{Limit, NotAnalyzed, Outside, Secret};
-    let own = |&step: &ChainStep<'c>| {
-        let gaps = step.stanza.gaps().take_while(move |gap| gap.stanza == step.stanza);
-        gaps.map(move |gap| (step, gap))
-    };
-    let gaps = chain.steps.iter().flat_map(own);
-    let gaps = gaps.filter(|(_, gap)| matches!(gap.cause, Outside | Secret | NotAnalyzed | Limit));
-    gaps.filter(|(_, gap)| gap.nodes.contains(chain.node)).collect()
+    let mut gaps = Vec::new();
+    for &step in &chain.steps {
+        // The stanza's own gaps come before those of the enclosing stanzas.
+        for gap in step.stanza.gaps().take_while(|gap| gap.stanza == step.stanza) {
+            if matches!(gap.cause, Outside | Secret | NotAnalyzed | Limit)
+                && gap.nodes.contains(chain.node)
+            {
+                gaps.push((step, gap));
+            }
+        }
+    }
+    gaps
 }
 
 /// Whether unknown text in a step of the chain could override the setting or outrank it.
 pub(super) fn could_change(
     chain: &Chain<'_>,
     rule: OptionRule<'_>,
-    (step, gap): (ChainStep<'_>, Gap<'_>),
+    step: ChainStep<'_>,
+    gap: Gap<'_>,
     winner: Option<(ChainStep<'_>, Setting<'_>)>,
 ) -> bool {
-    use Level::{Binding, Enclosing, Global, Group, Listen, Listener, PathwayGroup};
-    let can_hold = |inner: Level| match step.level {
-        _ if inner == step.level => true,
-        Global => true,
-        Group => inner < Group && inner != Level::Host,
-        Binding => matches!(inner, Level::BindingHost | Level::BindingDomain),
-        Listener => inner < Listener,
-        Listen => inner == Level::ListenPeer,
-        PathwayGroup => inner == Level::Pathway,
-        Enclosing => inner == Level::Own,
-        _ => false,
-    };
-    let outranks = |level: Level| {
-        winner.is_none_or(|(won, _)| {
-            // A literal name, or an earlier pattern, outranks a pattern of the same level.
-            level < won.level
-                || level == won.level && won.stanza.pattern().is_some() && won.stanza != step.stanza
-        })
-    };
-    let mut levels = chain.levels.iter();
-    levels.any(|&(level, scope)| {
-        can_hold(level) && outranks(level) && chain.admits(rule, level, scope)
-    }) || winner.is_some_and(|(won, setting)| {
-        won.stanza.ancestors().any(|it| it == step.stanza) && gap.follows(setting, chain.node)
-    })
+    let mut settable = chain
+        .levels
+        .iter()
+        .filter(|&&(level, scope)| step.level.can_hold(level) && chain.admits(rule, level, scope));
+    let Some((won, setting)) = winner else { return settable.next().is_some() };
+
+    // A literal name, or an earlier pattern, outranks a pattern of the same level.
+    let can_lose_tie = won.stanza.pattern().is_some() && won.stanza != step.stanza;
+    if settable.any(|&(level, _)| level < won.level || (level == won.level && can_lose_tie)) {
+        return true;
+    }
+    // Otherwise the text would have to set the option again in the winner's stanza.
+    won.stanza.ancestors().any(|outer| outer == step.stanza) && gap.follows(setting, chain.node)
 }
 
 fn alternative<'c>(
@@ -261,9 +276,14 @@ fn alternative<'c>(
         }
         Doubt::UnknownPattern => {
             let name = if stanza.is("host") { &scope.host } else { &scope.domain };
-            let error = stanza.pattern().zip(name.as_deref());
-            let error = error.and_then(|(pattern, name)| resolver.test(pattern, name).err());
-            let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
+            let reason = if let Some(pattern) = stanza.pattern()
+                && let Some(name) = name
+                && let Err(error) = resolver.test(pattern, name)
+            {
+                format!(" ({error})")
+            } else {
+                String::new()
+            };
             let text = format!(
                 "{stanza} cannot be evaluated{reason}; if it matches, the value is {other}"
             );

@@ -130,6 +130,7 @@ struct Translator<'t> {
     output: String,
     /// The first unsupported construct after which the rest could still be checked.
     unsupported: Option<&'static str>,
+    /// The product that [`MAX_EXPANSION`] limits.
     expansion: u32,
 }
 
@@ -157,8 +158,10 @@ impl<'t> Translator<'t> {
             }
             can_repeat = !matches!(c, '(' | '|' | '^');
         }
+        if depth > 0 {
+            return Err(UNCLOSED_GROUP);
+        }
         match this.unsupported {
-            _ if depth > 0 => Err(UNCLOSED_GROUP),
             Some(reason) => Err(Unsupported(reason)),
             None => Ok(this.output),
         }
@@ -171,30 +174,41 @@ impl<'t> Translator<'t> {
     }
 
     fn skip(&mut self, prefix: &str) -> bool {
-        self.rest.strip_prefix(prefix).map(|rest| self.rest = rest).is_some()
+        let Some(rest) = self.rest.strip_prefix(prefix) else { return false };
+        self.rest = rest;
+        true
+    }
+
+    /// Records an unsupported construct and goes on, because the rest may still show that the pattern is invalid.
+    fn mark_unsupported(&mut self, reason: &'static str) {
+        self.unsupported.get_or_insert(reason);
     }
 
     fn literal(&mut self, c: char) {
-        match c {
-            _ if c.is_ascii_alphanumeric() => self.output.push(c),
-            _ if c.is_ascii() => self.output += &format!(r"\x{:02x}", u32::from(c)),
-            _ => self.unsupported = self.unsupported.or(Some("characters other than ASCII")),
+        if c.is_ascii_alphanumeric() {
+            self.output.push(c);
+        } else if c.is_ascii() {
+            // In hexadecimal, no character has a special meaning, inside or outside of a class.
+            self.output += &format!(r"\x{:02x}", u32::from(c));
+        } else {
+            self.mark_unsupported("characters other than ASCII");
         }
     }
 
     /// Translates what follows `(`, and returns whether it opens a group.
     fn group(&mut self) -> Result<bool, PatternError> {
-        let is_verb = |it: &str| it.starts_with(|c: char| c.is_alphabetic() || c == ':');
+        let is_verb = |text: &str| text.starts_with(|c: char| c.is_alphabetic() || c == ':');
         if self.rest.strip_prefix('*').is_some_and(is_verb) {
             return Err(Unsupported("control verb"));
         }
         if !self.skip("?") || self.skip(":") {
             self.output += "(?:";
         } else if ["=", "!", "<=", "<!", ">"].iter().any(|start| self.skip(start)) {
-            self.unsupported = self.unsupported.or(Some("lookaround or atomic group"));
+            self.mark_unsupported("lookaround or atomic group");
         } else if self.skip("P<") || self.skip("<") {
-            self.rest =
-                self.rest.split_once('>').ok_or(Unsupported("unsupported kind of group"))?.1;
+            let (_name, rest) =
+                self.rest.split_once('>').ok_or(Unsupported("unsupported kind of group"))?;
+            self.rest = rest;
             self.output += "(?:";
         } else {
             let rest = self.rest.trim_start_matches(['i', 'm', 's', '-']);
@@ -215,10 +229,11 @@ impl<'t> Translator<'t> {
         let after = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
         let inner = &self.rest[..self.rest.len() - after.len()];
         let (min, max) = inner.split_once(',').unwrap_or((inner, ""));
-        let Some(rest) = after.strip_prefix('}').filter(|_| !min.is_empty() && !max.contains(','))
-        else {
+        let Some(rest) = after.strip_prefix('}') else { return Ok(None) };
+        if min.is_empty() || max.contains(',') {
             return Ok(None);
-        };
+        }
+
         let count = |text: &str| {
             let count = text.parse().ok().filter(|&count: &u32| count <= MAX_COUNT);
             count.ok_or(Unsupported("too large"))
@@ -227,11 +242,12 @@ impl<'t> Translator<'t> {
         if count(min)? > largest {
             return Err(COUNT_ORDER);
         }
+
         if self.output.ends_with([')', '}', '?', '*', '+']) {
             self.expansion = self.expansion.saturating_mul(largest.max(1));
         }
         if self.expansion > MAX_EXPANSION {
-            self.unsupported = self.unsupported.or(Some("too large"));
+            self.mark_unsupported("too large");
         }
         self.rest = rest;
         Ok(Some(format!("{{{inner}}}")))
@@ -244,7 +260,7 @@ impl<'t> Translator<'t> {
         self.output += operator;
         // Laziness does not affect whether there is a match.
         if !self.skip("?") && self.skip("+") {
-            self.unsupported = self.unsupported.or(Some("possessive repetition"));
+            self.mark_unsupported("possessive repetition");
         }
         if self.rest.starts_with(['*', '+', '?']) {
             return Err(Unsupported("repeated quantifier"));
@@ -266,7 +282,7 @@ impl<'t> Translator<'t> {
             // A control character can be written with a bracket.
             'c' => return Err(Unsupported("unsupported escape")),
             c if c.is_ascii_alphanumeric() => {
-                self.unsupported = self.unsupported.or(Some("unsupported escape"));
+                self.mark_unsupported("unsupported escape");
             }
             c => self.literal(c),
         }
@@ -277,8 +293,10 @@ impl<'t> Translator<'t> {
     fn class(&mut self) -> Result<(), PatternError> {
         let start = if self.skip("^") { "[^" } else { "[" };
         self.output += start;
+        // A `]` at the start is literal.
         let mut is_first = true;
-        while std::mem::take(&mut is_first) || !self.skip("]") {
+        while is_first || !self.skip("]") {
+            is_first = false;
             let Some(low) = self.member()? else { continue };
             self.literal(low);
             if !self.rest.starts_with("-]") && self.skip("-") {
@@ -291,6 +309,7 @@ impl<'t> Translator<'t> {
                         self.output.push('-');
                         self.literal(high);
                     }
+                    // Before a set such as `\d`, the `-` is literal.
                     None => self.output.insert_str(end, r"\x2d"),
                 }
             }
@@ -302,7 +321,9 @@ impl<'t> Translator<'t> {
     /// Reads one character of a class, or translates a set such as `\d` or `[:alpha:]` and returns `None`.
     fn member(&mut self) -> Result<Option<char>, PatternError> {
         let c = self.next().ok_or(UNCLOSED_CLASS)?;
-        if let Some(name) = self.rest.strip_prefix(':').filter(|_| c == '[') {
+        if c == '['
+            && let Some(name) = self.rest.strip_prefix(':')
+        {
             let after = name.trim_start_matches(|c: char| c.is_ascii_lowercase() || c == '^');
             if let Some(rest) = after.strip_prefix(":]") {
                 self.output += &format!("[:{}:]", &name[..name.len() - after.len()]);
@@ -373,7 +394,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_pattern_panics(pattern in r"[]\[()|*+?{}\\^$:,<>PQEdi12aü-]{0,16}") {
-            let _ = DomainPattern::new(&pattern).map(|it| it.is_match("a1.test"));
+            let _ = DomainPattern::new(&pattern).map(|compiled| compiled.is_match("a1.test"));
         }
     }
 }

@@ -11,11 +11,9 @@ use crate::options::{OptionScope, ValueType, similar, specs};
 const MAX_WORDS: usize = 32;
 /// Maximum length of a word in bytes.
 const MAX_WORD_LENGTH: usize = 1024;
-/// The words that are followed by a name, in the order of [`QueryScope::names`].
+/// The words that are followed by a name, in the order in which a scope is printed.
 pub(super) const KEYWORDS: [&str; 8] =
     ["binding_group", "binding", "domain", "host", "listen", "peer", "pathway_group", "pathway"];
-/// The index of the first inbound keyword.
-const INBOUND: usize = 4;
 
 /// A place for which options have values. The default is the global scope. `Display` formats it as the words of a
 /// query.
@@ -108,27 +106,28 @@ impl OptionQuery {
         if words.len() > MAX_WORDS || words.iter().any(|word| word.len() > MAX_WORD_LENGTH) {
             return Err(QueryError::invalid("the query is too long"));
         }
-        let mut names: [Option<String>; KEYWORDS.len()] = Default::default();
-        let mut listener = None;
+
+        let mut scope = QueryScope::default();
         let mut option = None;
         let mut rest = &words[..];
         while let [word, tail @ ..] = rest {
-            let keyword = KEYWORDS.iter().position(|it| it.eq_ignore_ascii_case(word));
             let kind = OptionScope::named(word).filter(|&scope| is_listener(scope));
-            let is_inbound = listener.is_some() || names[INBOUND..].iter().any(Option::is_some);
+            let is_inbound = scope.is_inbound();
+            let is_first = rest.len() == words.len();
             rest = tail;
-            match (keyword, tail) {
-                (Some(index), [name, tail @ ..]) => {
-                    if names[index].replace((*name).to_owned()).is_some() {
+            match (scope.field_mut(word), tail) {
+                (Some(field), [name, tail @ ..]) => {
+                    if field.replace((*name).to_owned()).is_some() {
                         return Err(QueryError::invalid(format!("\"{word}\" is given twice")));
                     }
                     rest = tail;
                 }
+                // `pathway` is also the option with which a listener selects one.
                 (Some(_), []) if !(is_inbound && word.eq_ignore_ascii_case("pathway")) => {
                     return Err(QueryError::invalid(format!("missing name after \"{word}\"")));
                 }
                 (None, _) if kind.is_some() => {
-                    if std::mem::replace(&mut listener, kind).is_some() {
+                    if std::mem::replace(&mut scope.listener, kind).is_some() {
                         return Err(QueryError::invalid("only one listener can be given"));
                     }
                 }
@@ -137,7 +136,7 @@ impl OptionQuery {
                     let error = QueryError::invalid(format!("option \"{word}\" precedes a scope"));
                     return Err(error.note("a query has at most one option, which comes last"));
                 }
-                _ if rest.len() + 1 == words.len() || OptionScope::named(word).is_some() => {
+                _ if is_first || OptionScope::named(word).is_some() => {
                     return Ok(Self::paired(&words));
                 }
                 _ => {
@@ -147,25 +146,20 @@ impl OptionQuery {
                 }
             }
         }
-        let has_outbound = names[..INBOUND].iter().any(Option::is_some);
-        let [binding_group, binding, domain, host, listen, peer, pathway_group, pathway] = names;
-        let is_port = |text: &str| text.parse::<u16>().is_ok();
-        let listen = listen.map(|it| if is_port(&it) { format!(":{it}") } else { it });
-        let domain = domain.map(plain_name);
-        let host = host.map(plain_name);
-        let scope = QueryScope {
-            binding_group,
-            binding,
-            domain,
-            host,
-            listener,
-            listen,
-            peer,
-            pathway_group,
-            pathway,
-            stanzas: Vec::new(),
-        };
-        if has_outbound && scope.is_inbound() {
+        Self::normalized(scope, option)
+    }
+
+    /// Brings the names into their standard forms, and checks that they belong together.
+    fn normalized(mut scope: QueryScope, option: Option<String>) -> Result<Self, QueryError> {
+        if let Some(listen) = &mut scope.listen
+            && listen.parse::<u16>().is_ok()
+        {
+            listen.insert(0, ':');
+        }
+        scope.domain = scope.domain.map(plain_name);
+        scope.host = scope.host.map(plain_name);
+
+        if scope.is_outbound() && scope.is_inbound() {
             return Err(QueryError::invalid("outbound and inbound scopes cannot be combined")
                 .note("binding_group, binding, domain and host apply only to outbound mail"));
         }
@@ -180,7 +174,8 @@ impl OptionQuery {
 
     fn paired(words: &[&str]) -> Self {
         let (pairs, rest) = words.as_chunks();
-        let stanzas = pairs.iter().map(|&[name, it]| (name.to_owned(), Some(it.to_owned())));
+        let stanzas =
+            pairs.iter().map(|&[name, argument]| (name.to_owned(), Some(argument.to_owned())));
         Self {
             scope: QueryScope { stanzas: stanzas.collect(), ..QueryScope::default() },
             option: rest.first().map(|&option| option.to_owned()),
@@ -189,7 +184,7 @@ impl OptionQuery {
 }
 
 fn is_keyword(word: &str) -> bool {
-    KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(word))
+    KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(word))
 }
 
 fn is_option(word: &str) -> bool {
@@ -209,17 +204,53 @@ fn plain_name(name: String) -> String {
 
 impl QueryScope {
     pub(super) fn is_inbound(&self) -> bool {
-        self.listener.is_some() || self.names()[INBOUND..].iter().any(|name| name.is_some())
+        self.listener.is_some()
+            || self.listen.is_some()
+            || self.peer.is_some()
+            || self.pathway_group.is_some()
+            || self.pathway.is_some()
+    }
+
+    fn is_outbound(&self) -> bool {
+        self.binding_group.is_some()
+            || self.binding.is_some()
+            || self.domain.is_some()
+            || self.host.is_some()
     }
 
     pub(super) fn words(&self) -> Vec<&str> {
-        let named = KEYWORDS.into_iter().zip(self.names());
-        let named = named.filter_map(|(keyword, name)| Some([keyword, name.as_deref()?]));
-        let others = self.stanzas.iter().flat_map(|(name, it)| [Some(&**name), it.as_deref()]);
-        let listener = self.listener.into_iter().map(|it| -> &str { it.label() });
-        listener.chain(named.flatten()).chain(others.flatten()).collect()
+        let mut words = Vec::new();
+        if let Some(listener) = self.listener {
+            words.push(listener.label());
+        }
+        for (keyword, name) in KEYWORDS.into_iter().zip(self.names()) {
+            if let Some(name) = name {
+                words.extend([keyword, name.as_str()]);
+            }
+        }
+        for (name, argument) in &self.stanzas {
+            words.push(name);
+            words.extend(argument.as_deref());
+        }
+        words
     }
 
+    /// The field for one of the [`KEYWORDS`], ignoring case.
+    fn field_mut(&mut self, keyword: &str) -> Option<&mut Option<String>> {
+        match keyword.to_ascii_lowercase().as_str() {
+            "binding_group" => Some(&mut self.binding_group),
+            "binding" => Some(&mut self.binding),
+            "domain" => Some(&mut self.domain),
+            "host" => Some(&mut self.host),
+            "listen" => Some(&mut self.listen),
+            "peer" => Some(&mut self.peer),
+            "pathway_group" => Some(&mut self.pathway_group),
+            "pathway" => Some(&mut self.pathway),
+            _ => None,
+        }
+    }
+
+    /// The fields in the order of [`KEYWORDS`].
     fn names(&self) -> [&Option<String>; KEYWORDS.len()] {
         [
             &self.binding_group,

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use ipnet::IpNet;
 
+use super::answer::BYTES_PER_STEP;
 use super::chain::{Chain, ChainStep, Doubt, Level};
 use super::pattern::MAX_SIZE;
 use super::{DEFAULT, DomainPattern, PatternError, QueryScope};
@@ -23,6 +24,8 @@ const MAX_MATCH_STEPS: usize = 200_000_000;
 const MIN_COST: usize = 1024;
 /// What it costs to build a chain, in steps.
 const CHAIN_STEPS: usize = 20;
+/// Enough for the six levels of a binding and domain, or the seven of a peer, without growing.
+const CHAIN_CAPACITY: usize = 8;
 const OVER_BUDGET: PatternError = PatternError::Unsupported("too many regular expressions");
 
 /// Builds the chains of one configuration. It caches regular expressions and their results, within a budget.
@@ -36,8 +39,29 @@ pub struct Resolver<'c> {
     pub(super) steps: Cell<usize>,
 }
 
-/// A pattern and the names that it was tested on.
-type Compiled = (DomainPattern, HashMap<String, bool>);
+struct Compiled {
+    pattern: DomainPattern,
+    /// Whether it matches, for each name that it was tested on.
+    results: HashMap<String, bool>,
+}
+
+/// Which stanzas a chain includes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Presence {
+    OnThisNode,
+    OnAnyNode,
+}
+
+/// A scope for outbound mail.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Outbound<'n, 'c> {
+    /// The stanza of a binding or of a group.
+    pub owner: Option<MergedStanza<'c>>,
+    /// Set to give the scope a binding even if that has no stanza.
+    pub has_binding: bool,
+    pub domain: Option<&'n str>,
+    pub host: Option<&'n str>,
+}
 
 /// The children of a stanza that cannot be found by name.
 #[derive(Default)]
@@ -53,8 +77,7 @@ struct Index<'c> {
 pub(super) struct ChainBuilder<'r, 'c> {
     resolver: &'r Resolver<'c>,
     chain: Chain<'c>,
-    /// Whether to include the stanzas that the node lacks.
-    is_union: bool,
+    presence: Presence,
 }
 
 impl<'c> Resolver<'c> {
@@ -72,7 +95,7 @@ impl<'c> Resolver<'c> {
 
     /// The chain of a scope. Stanzas that the node lacks are left out.
     pub fn chain(&self, scope: &QueryScope, node: NodeId) -> Chain<'c> {
-        let mut builder = self.builder(node, false);
+        let mut builder = self.builder(node, Presence::OnThisNode);
         let on_node = |stanza: &MergedStanza<'c>| stanza.nodes().contains(node);
         let child = |name, argument: &Option<String>| {
             self.root.child(name, Some(argument.as_deref()?)).filter(on_node)
@@ -95,12 +118,15 @@ impl<'c> Resolver<'c> {
             let group = child("binding_group", &scope.binding_group);
             let binding = scope.binding.as_deref().and_then(|name| {
                 let mut defined = self.definitions(OptionScope::Binding, name);
-                defined.retain(|it| group.is_none() || it.parent() == group);
-                defined.into_iter().filter(on_node).min_by_key(|it| it.position(node))
+                defined.retain(|binding| group.is_none() || binding.parent() == group);
+                defined.into_iter().filter(on_node).min_by_key(|binding| binding.position(node))
             });
-            let domain = scope.domain.as_deref();
-            let host = scope.host.as_deref();
-            builder.outbound(binding.or(group), scope.binding.is_some(), domain, host);
+            builder.outbound(Outbound {
+                owner: binding.or(group),
+                has_binding: scope.binding.is_some(),
+                domain: scope.domain.as_deref(),
+                host: scope.host.as_deref(),
+            });
         }
         builder.finish()
     }
@@ -109,15 +135,20 @@ impl<'c> Resolver<'c> {
     pub fn chain_of(&self, stanza: MergedStanza<'c>, node: NodeId) -> Chain<'c> {
         use OptionScope::{Binding, BindingGroup, Domain, Global, Host};
         use OptionScope::{Listen, Pathway, PathwayGroup, Peer};
-        let find = |scope| stanza.ancestors().find(|it| it.scope() == Some(scope));
+        let find = |scope| stanza.ancestors().find(|outer| outer.scope() == Some(scope));
         let argument = |scope| find(scope).and_then(MergedStanza::argument);
-        let listener = stanza.ancestors().find(|it| it.scope().is_some_and(is_listener));
-        let mut builder = self.builder(node, false);
+        let listener = stanza.ancestors().find(|outer| outer.scope().is_some_and(is_listener));
+        let mut builder = self.builder(node, Presence::OnThisNode);
         match (stanza.scope(), listener.and_then(MergedStanza::scope)) {
             _ if stanza.parent().is_none() => {}
             (Some(Global | Binding | BindingGroup | Domain | Host), _) => {
                 let owner = find(Binding).or_else(|| find(BindingGroup));
-                builder.outbound(owner, false, argument(Domain), argument(Host));
+                builder.outbound(Outbound {
+                    owner,
+                    has_binding: false,
+                    domain: argument(Domain),
+                    host: argument(Host),
+                });
             }
             (Some(Pathway | PathwayGroup), _) => {
                 builder.pathway(find(PathwayGroup), argument(Pathway));
@@ -133,7 +164,7 @@ impl<'c> Resolver<'c> {
 
     /// The chain for the clients of a `Listen` stanza that have this address or are in this network.
     pub fn inbound(&self, listen: MergedStanza<'c>, peer: &str, node: NodeId) -> Chain<'c> {
-        let mut builder = self.builder(node, false);
+        let mut builder = self.builder(node, Presence::OnThisNode);
         if let Some(kind) = listen.parent().and_then(MergedStanza::scope) {
             builder.listener(kind, listen.parent(), listen.argument(), Some(peer));
         }
@@ -148,8 +179,8 @@ impl<'c> Resolver<'c> {
         domain: Option<&str>,
         node: NodeId,
     ) -> Chain<'c> {
-        let mut builder = self.builder(node, false);
-        builder.outbound(owner, false, domain, None);
+        let mut builder = self.builder(node, Presence::OnThisNode);
+        builder.outbound(Outbound { owner, domain, ..Outbound::default() });
         builder.finish()
     }
 
@@ -158,15 +189,15 @@ impl<'c> Resolver<'c> {
         match stanza.pattern() {
             Some(_) if name.starts_with('/') => Some(stanza.argument() == Some(name)),
             Some(pattern) => self.test(pattern, name).ok(),
-            None => Some(stanza.argument().is_some_and(|it| it.eq_ignore_ascii_case(name))),
+            None => Some(stanza.argument().is_some_and(|own| own.eq_ignore_ascii_case(name))),
         }
     }
 
     pub(super) fn test(&self, pattern: &'c str, name: &str) -> Result<bool, PatternError> {
-        self.steps.update(|steps| steps + 1 + pattern.len() / 64);
+        self.steps.update(|steps| steps + 1 + pattern.len() / BYTES_PER_STEP);
         let mut patterns = self.patterns.borrow_mut();
         let compiled = patterns.entry(pattern).or_insert_with(|| self.compile(pattern));
-        let (compiled, results) = compiled.as_mut().map_err(|error| *error)?;
+        let Compiled { pattern: compiled, results } = compiled.as_mut().map_err(|error| *error)?;
         if let Some(&is_match) = results.get(name) {
             return Ok(is_match);
         }
@@ -182,10 +213,12 @@ impl<'c> Resolver<'c> {
         if self.size.get() > MAX_TOTAL_SIZE {
             return Err(OVER_BUDGET);
         }
-        let compiled = DomainPattern::check(pattern).map(|()| DomainPattern::new(pattern))?;
+        // A pattern that fails the cheap check costs nothing. One that fails later may have reached the maximum size.
+        DomainPattern::check(pattern)?;
+        let compiled = DomainPattern::new(pattern);
         let size = compiled.as_ref().map_or(MAX_SIZE, DomainPattern::size);
         self.size.set(self.size.get() + size.max(MIN_COST) + pattern.len());
-        Ok((compiled?, HashMap::new()))
+        Ok(Compiled { pattern: compiled?, results: HashMap::new() })
     }
 
     /// The stanzas that define a binding or pathway on any node, inside groups first.
@@ -202,22 +235,22 @@ impl<'c> Resolver<'c> {
 
     /// The listener that the scope names, or else the one that has its endpoint.
     pub(super) fn listener(&self, scope: &QueryScope) -> Option<OptionScope> {
-        if scope.listener.is_some() || scope.listen.is_none() && scope.peer.is_none() {
+        if scope.listener.is_some() || (scope.listen.is_none() && scope.peer.is_none()) {
             return scope.listener;
         }
-        let owner = self.root.children().find(|it| {
-            it.scope().is_some_and(is_listener)
+        let owner = self.root.children().find(|stanza| {
+            stanza.scope().is_some_and(is_listener)
                 && scope.listen.is_some()
-                && it.child("listen", scope.listen.as_deref()).is_some()
+                && stanza.child("listen", scope.listen.as_deref()).is_some()
         });
         owner.map_or(Some(OptionScope::EsmtpListener), MergedStanza::scope)
     }
 
-    pub(super) fn builder(&self, node: NodeId, is_union: bool) -> ChainBuilder<'_, 'c> {
-        let steps = Vec::with_capacity(8);
-        let levels = Vec::with_capacity(8);
+    pub(super) fn builder(&self, node: NodeId, presence: Presence) -> ChainBuilder<'_, 'c> {
+        let steps = Vec::with_capacity(CHAIN_CAPACITY);
+        let levels = Vec::with_capacity(CHAIN_CAPACITY);
         let chain = Chain { node, steps, levels, is_truncated: false };
-        ChainBuilder { resolver: self, chain, is_union }
+        ChainBuilder { resolver: self, chain, presence }
     }
 
     fn index(&self, parent: MergedStanza<'c>) -> Rc<Index<'c>> {
@@ -261,6 +294,7 @@ impl<'c> Index<'c> {
 impl<'c> ChainBuilder<'_, 'c> {
     pub(super) fn finish(mut self) -> Chain<'c> {
         self.add(Level::Global, Some(OptionScope::Global), Some(self.resolver.root), None);
+        // The sort must be stable, because the stanzas of one level were added in order of precedence.
         self.chain.steps.sort_by_key(|step| step.level);
         self.chain.levels.sort_unstable();
         self.chain.levels.dedup();
@@ -268,17 +302,11 @@ impl<'c> ChainBuilder<'_, 'c> {
         self.chain
     }
 
-    /// `owner` is a binding or a group. `has_binding` is for a binding without a stanza.
-    pub(super) fn outbound(
-        &mut self,
-        owner: Option<MergedStanza<'c>>,
-        has_binding: bool,
-        domain: Option<&str>,
-        host: Option<&str>,
-    ) {
+    pub(super) fn outbound(&mut self, scope: Outbound<'_, 'c>) {
         use OptionScope::{Binding, BindingGroup, Domain, Host};
+        let Outbound { owner, has_binding, domain, host } = scope;
         let root = self.resolver.root;
-        let find = |scope| owner?.ancestors().find(|it| it.scope() == Some(scope));
+        let find = |scope| owner?.ancestors().find(|outer| outer.scope() == Some(scope));
         let binding = find(Binding);
         let has_binding = has_binding || binding.is_some();
         let (group, doubt) = match find(BindingGroup) {
@@ -287,9 +315,14 @@ impl<'c> ChainBuilder<'_, 'c> {
             }
             group => (group, None),
         };
+
         let mut add_names = |parent, doubt, host_level, domain_level| {
-            host.into_iter().for_each(|it| self.named(host_level, Host, parent, it, doubt));
-            domain.into_iter().for_each(|it| self.named(domain_level, Domain, parent, it, doubt));
+            if let Some(host) = host {
+                self.named(host_level, Host, parent, host, doubt);
+            }
+            if let Some(domain) = domain {
+                self.named(domain_level, Domain, parent, domain, doubt);
+            }
         };
         add_names(Some(root), None, Level::Host, Level::Domain);
         if group.is_some() {
@@ -313,19 +346,18 @@ impl<'c> ChainBuilder<'_, 'c> {
         name: &str,
         doubt: Option<Doubt>,
     ) {
-        self.add(
-            level,
-            Some(scope),
-            parent.and_then(|it| it.child(scope.label(), Some(name))),
-            doubt,
-        );
-        let can_match =
-            |it: &MergedStanza<'_>| !name.starts_with('/') && it.children().next().is_some();
-        let Some(parent) = parent.filter(can_match) else { return };
+        let exact = parent.and_then(|parent| parent.child(scope.label(), Some(name)));
+        self.add(level, Some(scope), exact, doubt);
+
+        let Some(parent) = parent else { return };
+        // `/PATTERN/` stands for a name that no other pattern matches.
+        if name.starts_with('/') || parent.children().next().is_none() {
+            return;
+        }
         let index = self.resolver.index(parent);
         self.chain.is_truncated |= index.is_truncated;
         let start = self.chain.steps.len();
-        for &stanza in index.patterns.iter().filter(|it| it.scope() == Some(scope)) {
+        for &stanza in index.patterns.iter().filter(|stanza| stanza.scope() == Some(scope)) {
             match self.resolver.matches(stanza, name) {
                 Some(true) => self.push(level, stanza, doubt),
                 Some(false) => {}
@@ -343,7 +375,7 @@ impl<'c> ChainBuilder<'_, 'c> {
         listen: Option<&str>,
         peer: Option<&str>,
     ) {
-        let endpoint = listen.and_then(|_| listener?.child("listen", listen));
+        let endpoint = listen.and_then(|address| listener?.child("listen", Some(address)));
         if let Some(peer) = peer {
             if listen.is_some() {
                 self.peers(Level::ListenPeer, endpoint, peer);
@@ -359,7 +391,7 @@ impl<'c> ChainBuilder<'_, 'c> {
     /// Adds the `Peer` stanzas that contain the address, longest prefix first.
     fn peers(&mut self, level: Level, parent: Option<MergedStanza<'c>>, peer: &str) {
         let Some(address) = network(peer) else {
-            let socket = parent.and_then(|it| it.child("peer", Some(peer)));
+            let socket = parent.and_then(|parent| parent.child("peer", Some(peer)));
             return self.add(level, Some(OptionScope::Peer), socket, None);
         };
         self.add(level, Some(OptionScope::Peer), None, None);
@@ -374,16 +406,16 @@ impl<'c> ChainBuilder<'_, 'c> {
     }
 
     /// Adds the named pathway, or else the one that the stanzas so far select.
-    fn pathway(&mut self, group: Option<MergedStanza<'c>>, name: Option<&str>) {
-        let selected = self.chain.resolve("pathway").setting().and_then(|it| it.value().text());
-        let mut group = group;
+    fn pathway(&mut self, mut group: Option<MergedStanza<'c>>, name: Option<&str>) {
+        let selected =
+            self.chain.resolve("pathway").setting().and_then(|setting| setting.value().text());
         if let Some(name) = name.or(selected) {
             let node = self.chain.node;
             self.add(Level::Pathway, Some(OptionScope::Pathway), None, None);
             for stanza in self.resolver.definitions(OptionScope::Pathway, name) {
-                let parent = stanza.parent().filter(|&it| it != self.resolver.root);
-                if stanza.nodes().contains(node) && (group.and(parent).is_none() || parent == group)
-                {
+                let parent = stanza.parent().filter(|&parent| parent != self.resolver.root);
+                let is_in_other_group = group.is_some() && parent.is_some() && parent != group;
+                if stanza.nodes().contains(node) && !is_in_other_group {
                     group = group.or(parent);
                     self.push(Level::Pathway, stanza, None);
                 }
@@ -394,15 +426,18 @@ impl<'c> ChainBuilder<'_, 'c> {
         }
     }
 
+    /// Adds a stanza without fallback rules of its own, and those around it. `scope` is used if it does not exist.
     fn other(&mut self, stanza: Option<MergedStanza<'c>>, scope: Option<OptionScope>) {
         self.add(Level::Own, stanza.map_or(scope, MergedStanza::scope), stanza, None);
-        for outer in stanza.into_iter().flat_map(MergedStanza::ancestors).skip(1) {
+        let Some(stanza) = stanza else { return };
+        for outer in stanza.ancestors().skip(1) {
             if outer.parent().is_some() {
                 self.add(Level::Enclosing, outer.scope(), Some(outer), None);
             }
         }
     }
 
+    /// Records a level even without a stanza, because it determines defaults and where a gap could set an option.
     fn add(
         &mut self,
         level: Level,
@@ -411,11 +446,16 @@ impl<'c> ChainBuilder<'_, 'c> {
         doubt: Option<Doubt>,
     ) {
         self.chain.levels.push((level, scope));
-        stanza.into_iter().for_each(|stanza| self.push(level, stanza, doubt));
+        if let Some(stanza) = stanza {
+            self.push(level, stanza, doubt);
+        }
     }
 
     fn push(&mut self, level: Level, stanza: MergedStanza<'c>, doubt: Option<Doubt>) {
-        if self.is_union || level == Level::Global || stanza.nodes().contains(self.chain.node) {
+        if self.presence == Presence::OnAnyNode
+            || level == Level::Global
+            || stanza.nodes().contains(self.chain.node)
+        {
             self.chain.steps.push(ChainStep { stanza, level, doubt });
         }
     }

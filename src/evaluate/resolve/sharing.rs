@@ -6,8 +6,10 @@ use ecconfigd_api::LimitSharing;
 
 use super::answer::MAX_STEPS;
 use super::chain::{ChainStep, Level, OptionRule};
-use super::locate::listed;
+use super::locate::MAX_LISTED;
+use super::resolver::{Outbound, Presence};
 use super::{DEFAULT, QueryScope, Resolved, Resolver};
+use crate::nodes::listed;
 use crate::options::{OptionScope, ValueType, specs};
 use crate::{MergedStanza, NodeId, NodeSet, TreeKey};
 
@@ -15,7 +17,7 @@ use crate::{MergedStanza, NodeId, NodeSet, TreeKey};
 const MAX_BINDINGS: usize = 100;
 
 /// Whether the option is inherited by reference, so that all who fall back to one stanza share one rate.
-pub fn is_throttle(option: &str) -> bool {
+pub(super) fn is_throttle(option: &str) -> bool {
     specs(option).iter().any(|spec| spec.value_type == ValueType::Rate && spec.is_core())
 }
 
@@ -40,31 +42,41 @@ impl<'c> Sharing<'_, 'c> {
         let is_limit = |value: String| !matches!(value.as_str(), "0" | "-1");
         let extent =
             if name.starts_with("cluster_") { "across the cluster" } else { "on each node" };
-        let plain = |is_shared, text| LimitSharing { is_shared, text, ..LimitSharing::default() };
+        let shared = |text| LimitSharing { is_shared: true, text, ..LimitSharing::default() };
         if !value.normalized(name).is_some_and(is_limit) {
             return None;
         }
         if name == "max_outbound_connections" {
             let each = if self.scope.host.is_some() { "host" } else { "binding and domain" };
-            return Some(plain(
-                false,
-                format!("not shared: each {each} has its own limit {extent}"),
-            ));
+            let text = format!("not shared: each {each} has its own limit {extent}");
+            return Some(LimitSharing { is_shared: false, text, ..LimitSharing::default() });
         }
+
         let step = step?;
         let place = match step.level {
             Level::Global => "the global scope".to_owned(),
             _ => step.stanza.to_string(),
         };
         if name.ends_with("scope_max_outbound_connections") {
-            return Some(plain(true, format!("shared by all connections of {place}, {extent}")));
+            return Some(shared(format!("shared by all connections of {place}, {extent}")));
         }
         if !is_throttle(name) {
             return None;
         }
         if !name.contains("outbound") {
-            return Some(plain(true, format!("shared by all mail that uses {place}, {extent}")));
+            return Some(shared(format!("shared by all mail that uses {place}, {extent}")));
         }
+        self.describe_outbound(step, nodes, &place, extent)
+    }
+
+    /// Names the bindings and the domains or hosts that count towards an outbound throttle.
+    fn describe_outbound(
+        &mut self,
+        step: ChainStep<'c>,
+        nodes: &NodeSet,
+        place: &str,
+        extent: &str,
+    ) -> Option<LimitSharing> {
         let node = nodes.first()?;
         let Self { resolver, scope, rule, users } = self;
         let users = users.entry(step.stanza.key());
@@ -72,6 +84,7 @@ impl<'c> Sharing<'_, 'c> {
         let users = users.iter().filter(|(_, on)| on.intersects(nodes));
         let mut names: Vec<_> = users.map(|&(name, _)| name).collect();
         names.dedup();
+
         let kind = step.stanza.name().to_ascii_lowercase();
         let is_named = matches!(step.stanza.scope(), Some(OptionScope::Domain | OptionScope::Host));
         let is_single = is_named && step.stanza.pattern().is_none();
@@ -81,15 +94,15 @@ impl<'c> Sharing<'_, 'c> {
             None => "all domains without their own throttle together".to_owned(),
         };
         let is_shared = names.len() > 1 || !is_single;
-        let users = match names[..] {
+        let who = match names[..] {
             [] => format!("the bindings of {place} without their own throttle"),
             [only] => format!("binding {only}"),
-            _ => format!("bindings {}", listed(&names)),
+            _ => format!("bindings {}", listed(&names, MAX_LISTED)),
         };
         let verb = if names.len() == 1 { "used only by" } else { "shared by" };
         Some(LimitSharing {
             is_shared,
-            text: format!("{verb} {users}, for {targets}, {extent}"),
+            text: format!("{verb} {who}, for {targets}, {extent}"),
             binding_count: names.len(),
             bindings: names.into_iter().take(MAX_BINDINGS).map(str::to_owned).collect(),
         })
@@ -109,7 +122,7 @@ fn bindings<'c>(
     let is = |scope| origin.stanza.scope() == Some(scope);
     let domain = scope.domain.as_deref().filter(|_| is(OptionScope::Domain));
     let host = scope.host.as_deref().filter(|_| is(OptionScope::Host));
-    let is_binding = |it: &MergedStanza<'_>| it.scope() == Some(OptionScope::Binding);
+    let is_binding = |stanza: &MergedStanza<'_>| stanza.scope() == Some(OptionScope::Binding);
     let all: Vec<_> = match origin.stanza.ancestors().find(is_binding) {
         Some(own) => vec![own],
         None => {
@@ -118,9 +131,11 @@ fn bindings<'c>(
             stanzas.inspect(charge).filter(is_binding).collect()
         }
     };
+
+    // Below, `None` stands for the default binding on the nodes that have no stanza for it.
     let mut implicit = root.configuration().nodes().all().clone();
     for defined in resolver.definitions(OptionScope::Binding, DEFAULT) {
-        implicit = &implicit - defined.nodes();
+        implicit -= defined.nodes();
     }
     let mut users = Vec::new();
     for binding in all.into_iter().map(Some).chain([None]) {
@@ -128,19 +143,20 @@ fn bindings<'c>(
         if resolver.steps.get() > MAX_STEPS {
             break;
         }
-        let mut builder = resolver.builder(node, true);
-        builder.outbound(binding, true, domain, host);
+        let mut builder = resolver.builder(node, Presence::OnAnyNode);
+        builder.outbound(Outbound { owner: binding, has_binding: true, domain, host });
         let chain = builder.finish();
         let mut nodes = binding.map_or(&implicit, MergedStanza::nodes).clone();
         for step in
-            chain.steps.iter().filter(|it| it.doubt.is_none() && chain.admits_step(rule, it))
+            chain.steps.iter().filter(|step| step.doubt.is_none() && chain.admits_step(rule, step))
         {
             if step.stanza == origin.stanza {
                 users.push((binding.and_then(MergedStanza::argument).unwrap_or(DEFAULT), nodes));
                 break;
             }
             if let Some(option) = step.stanza.option(rule.name) {
-                nodes = &nodes - &option.nodes();
+                // These nodes have a more specific throttle.
+                nodes -= &option.nodes();
             }
         }
     }

@@ -42,7 +42,7 @@ fn example() -> TestSources {
         ("mta1/node.conf", "Message_Expiration = 70000"),
         ("mta2/node.conf", "# empty"),
     ]);
-    files.with_nodes(["mta1", "mta2", "mta3"].map(|it| NodeProfile::new(it, None, None)).into())
+    files.with_nodes(["mta1", "mta2", "mta3"].map(|name| NodeProfile::new(name, None, None)).into())
 }
 
 fn single(text: &str) -> TestSources {
@@ -75,10 +75,10 @@ fn place(origin: &ValueOrigin) -> String {
 fn brief(value: &EffectiveValue) -> String {
     let default = || format!("{} default", value.value.as_deref().unwrap_or("no"));
     let mut parts = vec![value.origin.as_ref().map_or_else(default, place)];
-    parts.extend(value.overrides.iter().map(|it| format!("overrides {}", place(it))));
-    parts.extend(value.hides.iter().map(|it| format!("hides {}", place(it))));
+    parts.extend(value.overrides.iter().map(|origin| format!("overrides {}", place(origin))));
+    parts.extend(value.hides.iter().map(|origin| format!("hides {}", place(origin))));
     let others = value.notes.iter().filter_map(|note| note.alternative.as_ref());
-    parts.extend(others.map(|it| format!("or {}", place(it))));
+    parts.extend(others.map(|origin| format!("or {}", place(origin))));
     parts.join(", ")
 }
 
@@ -91,7 +91,7 @@ fn assert_answers(files: &TestSources, node: &str, cases: &[(&str, &str)]) {
 
 fn has_note(files: &TestSources, words: &str, kind: Kind) -> bool {
     let answer = query(files, "", words).expect(words);
-    let mut notes = answer.notes.iter().chain(answer.values.iter().flat_map(|it| &it.notes));
+    let mut notes = answer.notes.iter().chain(answer.values.iter().flat_map(|value| &value.notes));
     notes.any(|note| note.kind == kind)
 }
 
@@ -187,7 +187,7 @@ fn example_12_a_missing_include_is_reported_for_its_node() {
     let note = &answer.notes[0];
     assert!(note.text.starts_with("node.conf is not found"), "{note:?}");
     assert!(note.text.ends_with("probably does not start") && note.nodes == ["mta3"]);
-    let nodes: Vec<_> = answer.values.iter().map(|it| it.nodes.join(" ")).collect();
+    let nodes: Vec<_> = answer.values.iter().map(|value| value.nodes.join(" ")).collect();
     assert_eq!(nodes, ["mta2 mta3", "mta1"]);
 }
 
@@ -197,7 +197,7 @@ fn a_scope_without_an_option_lists_what_is_set_for_it() {
     let answer = query(&files, "mta2", "binding b2").unwrap();
     assert_eq!(answer.scope, "binding_group bulk binding b2");
     assert_eq!(
-        Vec::from_iter(answer.values.iter().map(|it| &it.option)),
+        Vec::from_iter(answer.values.iter().map(|value| &value.option)),
         [
             "max_outbound_connections",
             "message_expiration",
@@ -206,7 +206,7 @@ fn a_scope_without_an_option_lists_what_is_set_for_it() {
         ]
     );
     let global = query(&files, "", "").unwrap().values;
-    let spool: Vec<_> = global.iter().filter(|it| it.option == "spoolbase").collect();
+    let spool: Vec<_> = global.iter().filter(|value| value.option == "spoolbase").collect();
     assert!(matches!(spool[..], [only] if only.nodes == ["mta2"] && only.needs_restart));
 }
 
@@ -403,7 +403,9 @@ fn nodes_that_lack_the_binding_are_left_out() {
     let files = example().with(&[("mta1/node.conf", "Binding \"local\" {}")]);
     let answer = query(&files, "", "binding local retry_interval").unwrap();
     assert_eq!(answer.nodes, ["mta1"]);
-    assert!(answer.notes.iter().any(|it| it.kind == Kind::Scope && it.nodes == ["mta2", "mta3"]));
+    assert!(
+        answer.notes.iter().any(|note| note.kind == Kind::Scope && note.nodes == ["mta2", "mta3"])
+    );
     assert_eq!(
         query(&files, "mta2", "binding local").unwrap_err().to_string(),
         "binding \"local\" is not defined on mta2\nnote: it is defined on mta1"

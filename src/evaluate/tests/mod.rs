@@ -58,7 +58,10 @@ fn last_setting_wins_on_each_node() {
     assert_eq!(winners("b"), [format!("{MAIN}:4 all nodes")]);
     assert_eq!(winners("c"), ["default/site.conf:1 all nodes"]);
     let overridden = it.root().option("b").unwrap().overridden(node(it, "mta1"));
-    assert_eq!(Vec::from_iter(overridden.iter().map(|it| it.location().file)), ["mta1/node.conf"]);
+    assert_eq!(
+        Vec::from_iter(overridden.iter().map(|setting| setting.location().file)),
+        ["mta1/node.conf"]
+    );
     assert_eq!(reads(it, "mta1"), [MAIN, "default/site.conf", "mta1/node.conf"]);
     assert_eq!(gaps(it), ["node.conf is not found [] mta3 and mta4"]);
     assert_eq!(it.groups().len(), 3);
@@ -76,7 +79,8 @@ fn stanzas_merge_by_name_and_argument() {
         TestSources::new(&[(MAIN, main), ("default/a.conf", other), ("default/in.conf", "z = 1")])
             .site();
     let root = site.mail_server.root();
-    let arguments = Vec::from_iter(root.children().map(|it| it.argument().unwrap_or_default()));
+    let arguments =
+        Vec::from_iter(root.children().map(|child| child.argument().unwrap_or_default()));
     assert_eq!(arguments, ["B", "a.test", "/\\d/", "", "b", "/\\D/"]);
     assert_eq!(root.child("DOMAIN", Some("a.TEST")).unwrap().options().count(), 2);
     let listen = root.child("esmtp_listener", None).unwrap().child("listen", Some(":25")).unwrap();
@@ -101,7 +105,7 @@ fn global_hides_the_main_file_unless_the_node_has_another_profile() {
     assert_eq!(reads(it, "mta1"), ["global/ecelerity.conf"]);
     assert_eq!(reads(it, "mta2"), ["peers/east/main.cfg", "default/more"]);
     assert_eq!(it.root().get("a", node(it, "mta2")).unwrap().normalized(), "3");
-    assert_eq!(Vec::from_iter(it.hidden_files().iter().map(|it| it.path)), [MAIN]);
+    assert_eq!(Vec::from_iter(it.hidden_files().iter().map(|file| file.path)), [MAIN]);
     assert!(site.is_read("default/eccluster.conf") && !site.is_read(MAIN));
 }
 
@@ -172,8 +176,9 @@ fn other_files_are_found_along_the_search_path() {
         TestSources::new(&[(MAIN, "a = 1"), ("mta1/a.lua", "--"), ("global/k/a.key.age", "?")]);
     let site = files.clone().with_nodes(known(&["mta1", "mta2"])).site();
     let it = &site.mail_server;
-    let found =
-        |path| Vec::from_iter(it.lookup_all(it.nodes().all(), path).into_iter().map(|it| it.0));
+    let found = |path| {
+        Vec::from_iter(it.lookup_all(it.nodes().all(), path).into_iter().map(|(found, _)| found))
+    };
     assert_eq!(found("a.lua"), [FileLookup::File("mta1/a.lua"), FileLookup::Missing]);
     assert_eq!(
         found("/opt/msys/ecelerity/etc/conf/global/k/a.key"),
@@ -251,7 +256,8 @@ fn stanza_that_is_read_twice_keeps_its_first_position_and_its_last_value() {
     let site = TestSources::new(&[(MAIN, main), ("default/a", "first { x = 1 } only { }")]).site();
     let root = site.mail_server.root();
     let node = node(&site.mail_server, "");
-    let [first, only, second] = ["first", "only", "second"].map(|it| root.child(it, None).unwrap());
+    let [first, only, second] =
+        ["first", "only", "second"].map(|name| root.child(name, None).unwrap());
     assert!(only.position(node) < second.position(node));
     assert_eq!(first.get("x", node).unwrap().normalized(), "1");
     assert_eq!(reads(&site.mail_server, ""), [MAIN, "default/a", "default/a"]);
