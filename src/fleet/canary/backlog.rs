@@ -63,6 +63,7 @@ fn outstanding(
     balance: impl Fn(&TrafficInterval, Option<f64>) -> Option<f64>,
 ) -> Vec<Option<Sample>> {
     let mut samples = vec![None; intervals.len()];
+    // What later intervals have passed on beyond their own mail. That is why the newest comes first.
     let mut credit = 0.0;
     for (index, interval) in intervals.iter().enumerate().rev() {
         let growth = intervals[..index].last().and_then(|previous| growth(previous, interval));

@@ -15,10 +15,16 @@ use ecconfigd_api::{GateMetric, GateResult, GateVerdict, TrafficReport};
 
 use shares::ShareTest;
 use silence::Silence;
-use window::{Tracks, Window};
+use window::{Tracks, Window, figures};
 
 /// The number of nodes of each group that are used. More would add cost, but no precision that matters.
 pub const MAX_NODES: usize = 100;
+/// The horizon is the bake time, but at least this many seconds, so that not every burst becomes a failure.
+const MIN_HORIZON: u32 = 120;
+/// It is at most this many, so that a long bake time does not prolong the damage.
+const MAX_HORIZON: u32 = 600;
+/// A silent node has no share to compare. So an outage explains its silence if it would explain a rise by this much.
+const SILENCE_AS_RISE: f64 = 0.5;
 
 /// The traffic that one node has reported.
 #[derive(Clone, Copy, Debug)]
@@ -67,74 +73,103 @@ pub fn analyze(
     thresholds: &GateThresholds,
     bake: u32,
 ) -> Vec<GateResult> {
-    // A short bake time must not turn every burst into a failure, and a long one must not prolong the damage.
-    let horizon = f64::from(bake.clamp(120, 600));
+    let horizon = f64::from(bake.clamp(MIN_HORIZON, MAX_HORIZON));
     // Counters that have stopped working must not pass a wave on its first seconds.
     let is_blind = updated.iter().all(|node| node.report.error.is_some());
     let window = Window::new(if is_blind { &[] } else { updated }, others, horizon);
 
-    let rejected = window.tracks(GateMetric::Rejected);
-    let deferred = window.tracks(GateMetric::Deferred);
-    let failed = window.tracks(GateMetric::Failed);
-    let mut received = window.tracks(GateMetric::Received);
-    let mut delivered = window.tracks(GateMetric::Delivered);
-    let mut waiting = window.tracks(GateMetric::Backlog);
-    let unaccounted = window.tracks(GateMetric::Unaccounted);
+    let rejected = ShareGate::new(&window, GateMetric::Rejected, thresholds.rejected);
+    let deferred = ShareGate::new(&window, GateMetric::Deferred, thresholds.deferred);
+    let failed = ShareGate::new(&window, GateMetric::Failed, thresholds.failed);
+    let backlog = ShareGate::new(&window, GateMetric::Backlog, thresholds.deferred);
+    let unaccounted = ShareGate::new(&window, GateMetric::Unaccounted, thresholds.failed);
 
-    let mut results = vec![
-        result(GateMetric::Rejected, &rejected),
-        result(GateMetric::Deferred, &deferred),
-        result(GateMetric::Failed, &failed),
-        result(GateMetric::Received, &received),
-        result(GateMetric::Delivered, &delivered),
-        result(GateMetric::Backlog, &waiting),
-        result(GateMetric::Unaccounted, &unaccounted),
-    ];
-
-    let rejections = ShareTest::new(&window, rejected, thresholds.rejected);
-    let deferrals = ShareTest::new(&window, deferred, thresholds.deferred);
-    let failures = ShareTest::new(&window, failed, thresholds.failed);
-    waiting.updated.iter_mut().for_each(backlog::excuse_surge);
-    let backlog = ShareTest::new(&window, waiting, thresholds.deferred);
-    let losses = ShareTest::new(&window, unaccounted, thresholds.failed);
-    received.cap_weight();
-    delivered.cap_weight();
-    let is_shared = |shares: &ShareTest, since| shares.is_shared(window.slices_since(since), 0.5);
-    let inbound = Silence::find(&received, horizon, |since| is_shared(&rejections, since));
-    let outbound = Silence::find(&delivered, horizon, |since| {
-        inbound == Silence::Shared || is_shared(&deferrals, since) || is_shared(&failures, since)
+    let is_outage =
+        |gate: &ShareGate, since| gate.test.is_shared(window.slices_since(since), SILENCE_AS_RISE);
+    let received = SilenceGate::new(&window, GateMetric::Received, horizon, |since| {
+        is_outage(&rejected, since)
+    });
+    let delivered = SilenceGate::new(&window, GateMetric::Delivered, horizon, |since| {
+        // If no node receives mail, there is none to deliver either.
+        received.is_shared() || is_outage(&deferred, since) || is_outage(&failed, since)
     });
 
-    let verdicts = [
-        rejections.verdict(horizon),
-        deferrals.verdict(horizon),
-        failures.verdict(horizon),
-        inbound.verdict(),
-        outbound.verdict(),
-        backlog.verdict(horizon),
-        losses.verdict(horizon),
-    ];
-
     // An outage must not hold the rollout. So messages that it has deferred count, and so does a shared silence.
-    let messages = |gates: &[usize]| gates.iter().map(|gate| results[*gate].updated.messages).max();
-    let minimum = Some(thresholds.min_messages.max(1));
-    let has_inbound = inbound == Silence::Shared || messages(&[0, 3]) >= minimum;
-    let has_outbound = outbound == Silence::Shared || messages(&[1, 2, 4]) >= minimum;
-    for (result, verdict) in results.iter_mut().zip(verdicts) {
-        let is_outbound = matches!(
-            result.metric,
-            GateMetric::Deferred | GateMetric::Failed | GateMetric::Delivered
-        );
-        let has_enough =
-            result.updated.nodes > 0 && if is_outbound { has_outbound } else { has_inbound };
-        if has_enough || verdict != GateVerdict::Passed {
-            result.verdict = verdict;
+    let is_enough = |result: &GateResult| result.updated.messages >= thresholds.min_messages.max(1);
+    let has_inbound =
+        received.is_shared() || is_enough(&received.result) || is_enough(&rejected.result);
+    let has_outbound = delivered.is_shared()
+        || is_enough(&delivered.result)
+        || is_enough(&deferred.result)
+        || is_enough(&failed.result);
+
+    vec![
+        conclude(rejected.result, rejected.test.verdict(horizon), has_inbound, updated),
+        conclude(deferred.result, deferred.test.verdict(horizon), has_outbound, updated),
+        conclude(failed.result, failed.test.verdict(horizon), has_outbound, updated),
+        conclude(received.result, received.silence.verdict(), has_inbound, updated),
+        conclude(delivered.result, delivered.silence.verdict(), has_outbound, updated),
+        conclude(backlog.result, backlog.test.verdict(horizon), has_inbound, updated),
+        conclude(unaccounted.result, unaccounted.test.verdict(horizon), has_inbound, updated),
+    ]
+}
+
+/// A gate that fails if a share of the mail rises.
+struct ShareGate {
+    result: GateResult,
+    test: ShareTest,
+}
+
+impl ShareGate {
+    fn new(window: &Window, metric: GateMetric, percentage_points: u32) -> Self {
+        let mut tracks = window.tracks(metric);
+        let result = inconclusive_result(metric, &tracks);
+        if metric == GateMetric::Backlog {
+            tracks.updated.iter_mut().for_each(backlog::excuse_surge);
         }
-        if verdict == GateVerdict::Failed {
-            result.reply = typical_reply(updated, result.metric);
-        }
+        Self { result, test: ShareTest::new(window, tracks, percentage_points) }
     }
-    results
+}
+
+/// A gate that fails if a node's mail stops.
+struct SilenceGate {
+    result: GateResult,
+    silence: Silence,
+}
+
+impl SilenceGate {
+    fn new(
+        window: &Window,
+        metric: GateMetric,
+        horizon: f64,
+        is_outage: impl Fn(f64) -> bool,
+    ) -> Self {
+        let mut tracks = window.tracks(metric);
+        let result = inconclusive_result(metric, &tracks);
+        tracks.cap_weight();
+        Self { result, silence: Silence::find(&tracks, horizon, is_outage) }
+    }
+
+    fn is_shared(&self) -> bool {
+        self.silence == Silence::Shared
+    }
+}
+
+/// Adds the verdict of a gate's test to its figures. A test that finds nothing in too little mail has proven nothing.
+fn conclude(
+    mut result: GateResult,
+    verdict: GateVerdict,
+    has_enough_mail: bool,
+    updated: &[NodeSeries],
+) -> GateResult {
+    let may_pass = has_enough_mail && result.updated.nodes > 0;
+    if may_pass || verdict != GateVerdict::Passed {
+        result.verdict = verdict;
+    }
+    if verdict == GateVerdict::Failed {
+        result.reply = typical_reply(updated, result.metric);
+    }
+    result
 }
 
 /// The conclusion for a wave: that of its worst gate.
@@ -159,17 +194,16 @@ fn typical_reply(nodes: &[NodeSeries], metric: GateMetric) -> Option<String> {
     replies.iter().copied().max_by_key(frequency).cloned()
 }
 
-/// The figures of a gate, without a conclusion.
-fn result(metric: GateMetric, tracks: &Tracks) -> GateResult {
-    let [updated, others, baseline] = tracks.figures();
+/// The figures of a gate. They are taken before a test weights the tracks, or they would not match the nodes' counters.
+fn inconclusive_result(metric: GateMetric, tracks: &Tracks) -> GateResult {
     let is_estimate = metric == GateMetric::Deferred
         && tracks.updated.iter().chain(&tracks.others).any(|track| track.is_estimate);
     GateResult {
         metric,
         verdict: GateVerdict::Inconclusive,
-        updated,
-        others,
-        baseline,
+        updated: figures(tracks.updated.iter().map(|track| &track.current[..])),
+        others: figures(tracks.others.iter().map(|track| &track.current[..])),
+        baseline: figures(tracks.updated.iter().map(|track| &track.baseline[..])),
         is_estimate,
         reply: None,
     }

@@ -1,4 +1,4 @@
-//! The gates on shares: rejected, deferred and failed.
+//! The gates on shares: rejected, deferred, failed, backlog and unaccounted.
 //!
 //! Each node is compared with its own baseline, so that a shift of traffic between unequal nodes changes nothing.
 //! Slices in which the other nodes are worse too are left out. Every stretch of the rest that reaches to the present is
@@ -8,7 +8,7 @@ use std::ops::{Add, Range};
 
 use ecconfigd_api::GateVerdict;
 
-use super::statistics::{SIGNIFICANT, SUGGESTIVE, Sample, cluster_size, effective};
+use super::statistics::{NOTICEABLE, SIGNIFICANT, SUGGESTIVE, Sample, cluster_size, effective};
 use super::window::{MetricTrack, Period, Tracks, Window, total};
 
 /// The updated nodes may be this many times as exposed to a provider's outage as the average of the others.
@@ -30,6 +30,18 @@ const MIN_SLICES: usize = 3;
 const MIN_NODES_FOR_OUTLIER: usize = 3;
 /// A share of fewer messages is too uncertain to be used without a test.
 const FEW_MESSAGES: f64 = 20.0;
+/// The messages that a missing baseline counts as: so few that the node's level is practically unknown.
+const UNKNOWN_BASELINE: f64 = 0.1;
+/// The messages that a baseline counts as where it is taken as exact.
+const EXACT_BASELINE: f64 = 1000.0;
+/// The others' share weighs at most this many times a node's own baseline, so that it cannot replace a missing one.
+const MAX_PRIOR_WEIGHT: f64 = 15.0;
+/// A spike of fewer events cannot be significant.
+const MIN_SPIKE_EVENTS: f64 = 2.0;
+/// The updated nodes are not much worse than the others unless they have risen by more than this factor.
+const SIMILAR_RISE: f64 = 3.0;
+/// A rise must last for the horizon divided by this. It is the condition "sustained" in `docs/canary-analysis.md`.
+const SUSTAINED_DIVISOR: f64 = 6.0;
 
 /// The traffic within some slices, and the events that the baselines predict for it.
 #[derive(Clone, Copy, Default)]
@@ -90,8 +102,7 @@ impl Group {
             nodes.push(node);
             let weight = total(&track.current).messages;
             weights += weight;
-            // Without a baseline, the node's level is practically unknown.
-            variance += weight * weight / baseline.messages.max(0.1);
+            variance += weight * weight / baseline.messages.max(UNKNOWN_BASELINE);
         }
         let baseline_messages = if variance > 0.0 { weights * weights / variance } else { 0.0 };
         Self { nodes, slices, baseline_messages }
@@ -116,27 +127,39 @@ fn discount_clusters(track: &mut MetricTrack) {
         track.baseline.iter().chain(&track.current).map(|period| period.sample).collect();
     let weight = cluster_size(&samples).recip();
     samples.iter_mut().for_each(|sample| *sample = sample.scaled(weight));
-    let sample = |index: usize| samples.get(index).copied().filter(|sample| sample.messages > 0.0);
-    let by_share = |a: &Sample, b: &Sample| a.share().total_cmp(&b.share());
+
     let baseline_length = track.baseline.len();
     for (index, period) in track.baseline.iter_mut().chain(&mut track.current).enumerate() {
         period.sample = samples[index];
-        // Fewer events cannot be significant.
-        if period.sample.events < 2.0
+        if period.sample.events < MIN_SPIKE_EVENTS
             || (index >= baseline_length && period.seconds() > SPIKE_SECONDS)
         {
             continue;
         }
-        let before = [1, 2].into_iter().filter_map(|back| sample(index.checked_sub(back)?));
-        let around = match [index + 1, index + 2].into_iter().filter_map(sample).min_by(by_share) {
-            Some(after) => before.min_by(by_share).into_iter().chain([after]).max_by(by_share),
-            // Nothing shows yet whether it has ended, so two periods in a row count.
-            None => before.max_by(by_share),
-        };
-        if let Some(around) = around.filter(|around| period.sample.is_far_above(*around)) {
+        if let Some(around) = surroundings(&samples, index)
+            && period.sample.is_far_above(around)
+        {
             let rest = period.sample.messages - period.sample.events;
             period.sample = Sample::with_share(around.share(), rest / (1.0 - around.share()));
         }
+    }
+}
+
+/// The neighbor that the sample at `index` must far exceed to be a spike.
+///
+/// On each side, the lower of two neighbors counts, because a spike can span two periods. Of the two sides, the higher
+/// counts, so that the start of a lasting rise is no spike.
+fn surroundings(samples: &[Sample], index: usize) -> Option<Sample> {
+    let at = |index: usize| samples.get(index).copied().filter(|sample| sample.messages > 0.0);
+    let by_share = |left: &Sample, right: &Sample| left.share().total_cmp(&right.share());
+    let before = (0..index).rev().take(2).filter_map(at);
+    let Some(after) = (index + 1..=index + 2).filter_map(at).min_by(by_share) else {
+        // Nothing shows yet whether it has ended, so two periods in a row count.
+        return before.max_by(by_share);
+    };
+    match before.min_by(by_share) {
+        Some(before) if by_share(&before, &after).is_gt() => Some(before),
+        _ => Some(after),
     }
 }
 
@@ -152,7 +175,7 @@ fn remove_outlier(tracks: &mut Vec<MetricTrack>) {
         samples.map(|sample| (sample.events - sample.messages * level).max(0.0)).sum()
     };
     let excesses = tracks.iter().map(excess).enumerate();
-    if let Some((index, _)) = excesses.max_by(|one, other| one.1.total_cmp(&other.1)) {
+    if let Some((index, _)) = excesses.max_by(|(_, left), (_, right)| left.total_cmp(right)) {
         tracks.swap_remove(index);
     }
 }
@@ -161,6 +184,7 @@ fn remove_outlier(tracks: &mut Vec<MetricTrack>) {
 ///
 /// So an earlier outage cannot hide the next failure.
 fn usual(baseline: &[Period]) -> Sample {
+    // The latest part is the one with the lowest upper bound, so that a few good seconds do not win by chance.
     let mut latest = Sample::default();
     let mut best = f64::INFINITY;
     let mut start = baseline.len();
@@ -168,7 +192,8 @@ fn usual(baseline: &[Period]) -> Sample {
         latest = latest + period.sample;
         let bound = latest.upper_bound(SIGNIFICANT);
         if bound <= best {
-            (best, start) = (bound, index);
+            best = bound;
+            start = index;
         }
     }
     let reduced = |periods: &[Period]| effective(periods.iter().map(|period| period.sample));
@@ -189,10 +214,10 @@ fn reference(baseline: &[Period], fleet: Sample) -> Sample {
     }
     // A baseline of seconds says little by itself. If it agrees with the others, they serve as a prior that is worth
     // at most one event, which leaves room for nodes whose shares differ severalfold.
-    if usual.z_above(fleet, 0.0) >= 1.0 {
+    if usual.z_above(fleet, 0.0) >= NOTICEABLE {
         return usual;
     }
-    let weight = (fleet.messages / fleet.events.max(1.0)).min(15.0 * usual.messages);
+    let weight = (fleet.messages / fleet.events.max(1.0)).min(MAX_PRIOR_WEIGHT * usual.messages);
     let both = usual + Sample::with_share(fleet.share(), weight);
     Sample::with_share(both.share().max(usual.share()), both.messages)
 }
@@ -231,9 +256,10 @@ impl ShareTest {
         let verdict = verdicts.max().unwrap_or(GateVerdict::Passed);
 
         let count = self.updated.slices.len();
-        let mut stretches = [0, count.saturating_sub(MIN_SLICES)].into_iter();
+        let latest = count.saturating_sub(MIN_SLICES)..count;
         if verdict != GateVerdict::Failed
-            && stretches.all(|first| self.is_equal_outage(first..count))
+            && self.is_equal_outage(0..count)
+            && self.is_equal_outage(latest)
         {
             return GateVerdict::Passed;
         }
@@ -253,7 +279,8 @@ impl ShareTest {
         let others = sum(&self.others.slices, slices);
         // Less than the margin is ordinary drift, unless the updated nodes have not risen much more.
         let margin = self.margin(others);
-        others.rise() >= (rise / 3.0).min(margin).max(margin / 2.0).max(rise / MAX_EXPOSURE)
+        let drift = (rise / SIMILAR_RISE).min(margin).max(margin / 2.0);
+        others.rise() >= drift.max(rise / MAX_EXPOSURE)
             && self.others.z_of_rise(others) >= SIGNIFICANT
     }
 
@@ -304,10 +331,11 @@ impl ShareTest {
     /// A short baseline makes a rise hard to prove, but no less suspect. So it is taken as exact here.
     fn is_suspect(&self, updated: Tally) -> bool {
         updated.rise() >= self.margin(updated)
-            && updated.sample.z_above(Sample::with_share(updated.level(), 1000.0), 0.0)
+            && updated.sample.z_above(Sample::with_share(updated.level(), EXACT_BASELINE), 0.0)
                 >= SUGGESTIVE
     }
 
+    /// The verdict on a stretch of calm slices that reaches to the last one. It `is_late` unless it begins with the first.
     fn test(&self, stretch: &[usize], is_late: bool, horizon: f64) -> GateVerdict {
         let updated = sum(&self.updated.slices, stretch.iter().copied());
         if !self.is_suspect(updated) || self.has_recovered(stretch) {
@@ -318,7 +346,10 @@ impl ShareTest {
         if self.is_shared(stretch.iter().copied(), updated.rise()) {
             return GateVerdict::Passed;
         }
-        if others.rise() * MAX_EXPOSURE >= updated.rise() && self.others.z_of_rise(others) >= 1.0 {
+        // The others show signs of an outage that could explain the rise, but too few to be sure.
+        if others.rise() * MAX_EXPOSURE >= updated.rise()
+            && self.others.z_of_rise(others) >= NOTICEABLE
+        {
             return GateVerdict::Inconclusive;
         }
         // The others need enough traffic to have shown an outage, even one that hits them half as hard.
@@ -340,12 +371,14 @@ impl ShareTest {
         (1..=stretch.len().saturating_sub(shortest)).any(|split| {
             let (first, last) = stretch.split_at(split);
             let last = sum(slices, last.iter().copied());
-            last.rise() < self.margin(last) / 2.0 && {
-                let first = first.iter().map(|slice| slices[*slice].sample);
-                let reduced = effective(first.clone());
-                let weight = reduced.messages / first.sum::<Sample>().messages;
-                reduced.z_above(last.sample.scaled(weight), 0.0) >= SIGNIFICANT
+            let is_normal = last.rise() < self.margin(last) / 2.0;
+            if !is_normal {
+                return false;
             }
+            let first = first.iter().map(|slice| slices[*slice].sample);
+            let reduced = effective(first.clone());
+            let weight = reduced.messages / first.sum::<Sample>().messages;
+            reduced.z_above(last.sample.scaled(weight), 0.0) >= SIGNIFICANT
         })
     }
 
@@ -361,7 +394,7 @@ impl ShareTest {
         // This mean is over time, so that a short burst of volume does not dominate it.
         let seconds = stretch.len() as f64 * self.slice_seconds;
         let rise = slices.iter().map(|tally| tally.rise()).sum::<f64>() / slices.len() as f64;
-        if seconds < horizon / 6.0 || rise * seconds < self.effect * horizon {
+        if seconds < horizon / SUSTAINED_DIVISOR || rise * seconds < self.effect * horizon {
             return false;
         }
 
@@ -371,7 +404,8 @@ impl ShareTest {
         let baseline = self.updated.baseline(tally);
         let third =
             |index: usize| sum(&slices, index * slices.len() / 3..(index + 1) * slices.len() / 3);
-        (0..3).all(|index| third(index).rise() >= tally.rise() / 2.0)
+        let is_even = (0..3).all(|index| third(index).rise() >= tally.rise() / 2.0);
+        is_even
             && sample.z_above(baseline, margin) >= SUGGESTIVE
             && sample.z_above(baseline, 0.0) >= SIGNIFICANT
     }
@@ -380,7 +414,7 @@ impl ShareTest {
     fn is_one_node(&self, stretch: &[usize]) -> bool {
         let mut nodes: Vec<Tally> =
             self.updated.nodes.iter().map(|node| sum(node, stretch.iter().copied())).collect();
-        nodes.sort_by(|a, b| b.excess().total_cmp(&a.excess()));
+        nodes.sort_by(|left, right| right.excess().total_cmp(&left.excess()));
         let rest = sum(&nodes, 1..nodes.len());
         rest.sample.messages >= FEW_MESSAGES && rest.rise() < self.margin(rest)
     }

@@ -11,6 +11,14 @@ use super::window::{MetricTrack, Period, Tracks, seconds, total};
 const IMPLAUSIBLE: f64 = 14.0;
 /// Below e⁻⁵, it is worth waiting for.
 const SUSPICIOUS: f64 = 5.0;
+/// Another node counts as silent too if its volume has fallen by this factor.
+const NODE_DROP: f64 = 10.0;
+/// The same for the other nodes together.
+const FLEET_DROP: f64 = 4.0;
+/// A silence must last for this part of the horizon to fail. See `docs/canary-analysis.md`.
+const MIN_PART_OF_HORIZON: f64 = 0.25;
+/// Senders pause between mailings, so it must also be this many times as long as any pause that the node has had.
+const PAUSE_FACTOR: f64 = 3.0;
 
 /// What the silence of a node means, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,45 +63,24 @@ fn of_node(
         return Silence::Normal;
     }
 
-    let mut seen = 0.0;
-    let mut expected = 0.0;
-    let mut stopped = 0.0;
-    let mut nodes = 0.0;
-    for other in others {
-        let earlier = &other.current[..other.current.partition_point(|period| period.end <= since)];
-        let rate = (total(&other.baseline) + total(earlier)).events
-            / (seconds(&other.baseline) + seconds(earlier)).max(1.0);
-        let mut own_seen = 0.0;
-        let mut own_expected = 0.0;
-        for period in other.current.iter().filter(|period| period.end > since) {
-            let overlap = period.end - period.start.max(since);
-            own_seen += period.sample.events * overlap / period.seconds();
-            own_expected += rate * overlap;
-        }
-        (seen, expected) = (seen + own_seen, expected + own_expected);
-        if own_expected >= SUSPICIOUS {
-            stopped += f64::from(own_seen < own_expected / 10.0);
-            nodes += 1.0;
-        }
-    }
-    // A busy node that continues must not hide that many small ones have stopped.
-    let is_widespread = nodes > 0.0 && stopped >= nodes / 2.0;
-    if is_widespread || (expected >= IMPLAUSIBLE && seen < expected / 4.0) || is_outage(since) {
+    let others = OtherNodes::since(others, since);
+    if others.are_silent() || is_outage(since) {
         return Silence::Shared;
     }
+    // The release cannot have caused what had begun before the reload.
     let began_before = silent.len() == node.current.len()
         && usual.surprise(seconds(silent_end(&node.baseline))) >= SUSPICIOUS;
     if began_before {
         return Silence::Shared;
     }
 
-    // Senders pause between mailings, so the silence must also be much longer than any that the node has had.
     let pauses = before.split(|period| period.sample.events > 0.0).map(seconds);
-    let is_long = length >= (horizon / 4.0).max(3.0 * pauses.fold(0.0, f64::max));
+    let longest_pause = pauses.fold(0.0, f64::max);
+    let is_long = length >= (horizon * MIN_PART_OF_HORIZON).max(PAUSE_FACTOR * longest_pause);
     // The node's volume may have fallen like that of the others, and by half again.
-    let activity = (seen / expected.max(1.0)).min(1.0) / 2.0;
+    let activity = (others.seen / others.expected.max(1.0)).min(1.0) / 2.0;
     if is_long
-        && seen.min(expected) >= SUSPICIOUS
+        && others.seen.min(others.expected) >= SUSPICIOUS
         && usual.surprise(length * activity) >= IMPLAUSIBLE
     {
         Silence::Implausible
@@ -102,9 +89,57 @@ fn of_node(
     }
 }
 
+/// The periods after the last message.
 fn silent_end(periods: &[Period]) -> &[Period] {
-    &periods
-        [periods.iter().rposition(|period| period.sample.events > 0.0).map_or(0, |last| last + 1)..]
+    match periods.iter().rposition(|period| period.sample.events > 0.0) {
+        Some(last) => &periods[last + 1..],
+        None => periods,
+    }
+}
+
+/// The mail of the other nodes while an updated one has been silent.
+#[derive(Default)]
+struct OtherNodes {
+    /// The messages that they have counted.
+    seen: f64,
+    /// The messages that their earlier rates predict.
+    expected: f64,
+    /// The nodes with enough mail for a silence to show.
+    busy: usize,
+    /// Those of them that have fallen silent.
+    stopped: usize,
+}
+
+impl OtherNodes {
+    fn since(others: &[MetricTrack], since: f64) -> Self {
+        let mut all = Self::default();
+        for other in others {
+            let earlier =
+                &other.current[..other.current.partition_point(|period| period.end <= since)];
+            let rate = (total(&other.baseline) + total(earlier)).events
+                / (seconds(&other.baseline) + seconds(earlier)).max(1.0);
+            let mut seen = 0.0;
+            let mut expected = 0.0;
+            for period in other.current.iter().filter(|period| period.end > since) {
+                let overlap = period.end - period.start.max(since);
+                seen += period.sample.events * overlap / period.seconds();
+                expected += rate * overlap;
+            }
+            all.seen += seen;
+            all.expected += expected;
+            if expected >= SUSPICIOUS {
+                all.busy += 1;
+                all.stopped += usize::from(seen < expected / NODE_DROP);
+            }
+        }
+        all
+    }
+
+    fn are_silent(&self) -> bool {
+        // A large node that continues must not hide that many small ones have stopped.
+        let is_widespread = self.busy > 0 && 2 * self.stopped >= self.busy;
+        is_widespread || (self.expected >= IMPLAUSIBLE && self.seen < self.expected / FLEET_DROP)
+    }
 }
 
 /// The usual volume of a node.

@@ -7,6 +7,18 @@ use std::ops::Add;
 pub(super) const SIGNIFICANT: f64 = 3.0;
 /// Enough to wait for more data, but not to fail.
 pub(super) const SUGGESTIVE: f64 = 2.0;
+/// Below this, two shares are taken to agree.
+pub(super) const NOTICEABLE: f64 = 1.0;
+/// Keeps the logarithm finite for a share of zero.
+const MIN_SHARE: f64 = 1e-12;
+/// Narrows a share down to less than one in ten million.
+const BISECTIONS: usize = 24;
+/// The limit on each term of [`cluster_size`]: four standard deviations, squared.
+const MAX_PEARSON_TERM: f64 = 16.0;
+/// The pairs without clusters that [`cluster_size`] assumes in addition, so that a few real ones do not decide alone.
+const PRIOR_PAIRS: f64 = 2.0;
+/// Up to this dispersion, a count is taken as Poisson. The general formula divides by zero at 1.
+const POISSON_DISPERSION: f64 = 1.001;
 
 /// A number of messages, and how many of them a metric counts. Fractions arise where an interval is divided.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -44,7 +56,7 @@ impl Sample {
     fn deviance(self, share: f64) -> f64 {
         let term = |count: f64, share: f64| {
             if count > 0.0 {
-                count * (count / (self.messages * share.max(1e-12))).ln()
+                count * (count / (self.messages * share.max(MIN_SHARE))).ln()
             } else {
                 0.0
             }
@@ -77,7 +89,7 @@ impl Sample {
             };
             let mut low = other.share();
             let mut high = self.share() - margin;
-            for _ in 0..24 {
+            for _ in 0..BISECTIONS {
                 let middle = f64::midpoint(low, high);
                 if slope(self, middle + margin) + slope(other, middle) > 0.0 {
                     low = middle;
@@ -129,21 +141,27 @@ pub(super) fn effective(parts: impl Iterator<Item = Sample> + Clone) -> Sample {
 pub(super) fn cluster_size(samples: &[Sample]) -> f64 {
     let mut sum = 0.0;
     let mut count = 0.0;
-    for pair in samples.windows(2).filter(|pair| pair[0].messages > 0.0 && pair[1].messages > 0.0) {
-        let both = pair[0] + pair[1];
-        let variance = (1.0 - both.share()) * both.events / (pair[0].messages * pair[1].messages);
+    let neighbors = samples.iter().zip(samples.iter().skip(1));
+    for (&first, &second) in
+        neighbors.filter(|(first, second)| first.messages > 0.0 && second.messages > 0.0)
+    {
+        let both = first + second;
+        let variance = (1.0 - both.share()) * both.events / (first.messages * second.messages);
         if variance > 0.0 {
-            sum += ((pair[0].share() - pair[1].share()).powi(2) / variance).min(16.0);
+            sum += ((first.share() - second.share()).powi(2) / variance).min(MAX_PEARSON_TERM);
             count += 1.0;
         }
     }
-    // The added terms keep a few pairs from deciding alone.
-    ((sum + 2.0) / (count + 2.0)).max(1.0)
+    ((sum + PRIOR_PAIRS) / (count + PRIOR_PAIRS)).max(1.0)
 }
 
 /// The negative logarithm of the probability that no message arrives where `expected` are due.
 ///
 /// The count is negative binomial, with a variance of `dispersion` times its mean.
 pub(super) fn surprise_of_none(expected: f64, dispersion: f64) -> f64 {
-    if dispersion > 1.001 { expected * dispersion.ln() / (dispersion - 1.0) } else { expected }
+    if dispersion > POISSON_DISPERSION {
+        expected * dispersion.ln() / (dispersion - 1.0)
+    } else {
+        expected
+    }
 }

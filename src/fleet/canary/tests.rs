@@ -7,13 +7,33 @@ use proptest::prelude::*;
 use super::statistics::{Sample, cluster_size, effective, surprise_of_none};
 use super::*;
 
-/// Received, rejected, delivered, deferred and failed messages in five seconds.
-type Mail = [u64; 5];
+/// The messages in five seconds.
+#[derive(Clone, Copy, Debug)]
+struct Mail {
+    received: u64,
+    rejected: u64,
+    delivered: u64,
+    deferred: u64,
+    failed: u64,
+}
 
-const NORMAL: Mail = [50, 0, 49, 1, 0];
-const DEFERRING: Mail = [50, 0, 38, 12, 0];
-const OUTAGE: Mail = [50, 0, 0, 50, 0];
-const NOTHING: Mail = [0; 5];
+impl Mail {
+    fn times(self, factor: u64) -> Self {
+        Self {
+            received: self.received * factor,
+            rejected: self.rejected * factor,
+            delivered: self.delivered * factor,
+            deferred: self.deferred * factor,
+            failed: self.failed * factor,
+        }
+    }
+}
+
+const NORMAL: Mail = Mail { received: 50, delivered: 49, deferred: 1, ..NOTHING };
+const REJECTING: Mail = Mail { received: 25, rejected: 25, delivered: 25, ..NOTHING };
+const DEFERRING: Mail = Mail { received: 50, delivered: 38, deferred: 12, ..NOTHING };
+const OUTAGE: Mail = Mail { received: 50, deferred: 50, ..NOTHING };
+const NOTHING: Mail = Mail { received: 0, rejected: 0, delivered: 0, deferred: 0, failed: 0 };
 
 /// A node with these phases, each with its length in seconds. It reloaded after the first `before` of them.
 fn node(before: usize, phases: &[(u32, Mail)]) -> TrafficReport {
@@ -21,8 +41,13 @@ fn node(before: usize, phases: &[(u32, Mail)]) -> TrafficReport {
     let mut intervals = Vec::new();
     let mut from = length(phases);
     for (seconds, mail) in phases {
-        let [received, rejected, delivered, deferred, failed] = mail.map(Some);
-        let counts = TrafficCounts { received, rejected, delivered, deferred, failed };
+        let counts = TrafficCounts {
+            received: Some(mail.received),
+            rejected: Some(mail.rejected),
+            delivered: Some(mail.delivered),
+            deferred: Some(mail.deferred),
+            failed: Some(mail.failed),
+        };
         for _ in 0..seconds / 5 {
             intervals.push(TrafficInterval { from, to: from - 5, counts, queue: None });
             from -= 5;
@@ -61,6 +86,10 @@ fn results(updated: &[TrafficReport], others: &[TrafficReport]) -> Vec<GateResul
     analyze(&series(updated), &series(others), &GateThresholds::DEFAULT, 60)
 }
 
+fn gate(results: &[GateResult], metric: GateMetric) -> &GateResult {
+    results.iter().find(|result| result.metric == metric).unwrap()
+}
+
 fn verdict(updated: &[TrafficReport], others: &[TrafficReport]) -> GateVerdict {
     overall_verdict(&results(updated, others))
 }
@@ -89,14 +118,30 @@ fn statistics_match_known_values() {
 }
 
 #[test]
+fn gates_come_in_a_fixed_order() {
+    use GateMetric::*;
+    let metrics = Vec::from_iter(results(&[], &[]).iter().map(|result| result.metric));
+    assert_eq!(metrics, [Rejected, Deferred, Failed, Received, Delivered, Backlog, Unaccounted]);
+}
+
+#[test]
 fn each_gate_fails_for_its_own_problem() {
     let fails = |mail| failures(&[becomes(mail)], &[steady()]);
-    assert_eq!(fails([25, 25, 25, 0, 0]), [GateMetric::Rejected]);
+    assert_eq!(fails(REJECTING), [GateMetric::Rejected]);
     assert_eq!(fails(DEFERRING), [GateMetric::Deferred]);
-    assert_eq!(fails([50, 0, 39, 1, 10]), [GateMetric::Failed]);
-    assert_eq!(fails([0, 0, 49, 1, 0]), [GateMetric::Received]);
-    assert_eq!(fails([50, 0, 0, 0, 0]), [GateMetric::Delivered, GateMetric::Unaccounted]);
-    assert_eq!(fails([50, 0, 24, 1, 0]), [GateMetric::Unaccounted]);
+    assert_eq!(
+        fails(Mail { received: 50, delivered: 39, deferred: 1, failed: 10, ..NOTHING }),
+        [GateMetric::Failed]
+    );
+    assert_eq!(fails(Mail { delivered: 49, deferred: 1, ..NOTHING }), [GateMetric::Received]);
+    assert_eq!(
+        fails(Mail { received: 50, ..NOTHING }),
+        [GateMetric::Delivered, GateMetric::Unaccounted]
+    );
+    assert_eq!(
+        fails(Mail { received: 50, delivered: 24, deferred: 1, ..NOTHING }),
+        [GateMetric::Unaccounted]
+    );
     assert_eq!(verdict(&[becomes(NORMAL)], &[steady()]), Passed);
 }
 
@@ -112,7 +157,7 @@ fn with_queue(mut report: TrafficReport) -> TrafficReport {
     report
 }
 
-const HOLDING: Mail = [50, 0, 24, 1, 0];
+const HOLDING: Mail = Mail { received: 50, delivered: 24, deferred: 1, ..NOTHING };
 
 #[test]
 fn queue_that_grows_on_the_updated_nodes_alone_is_a_backlog() {
@@ -124,7 +169,7 @@ fn queue_that_grows_on_the_updated_nodes_alone_is_a_backlog() {
 
 #[test]
 fn mail_that_is_not_in_the_queue_is_unaccounted() {
-    let mut discarding = becomes([50, 0, 25, 0, 0]);
+    let mut discarding = becomes(Mail { received: 50, delivered: 25, ..NOTHING });
     discarding.intervals.iter_mut().for_each(|interval| interval.queue = Some(7));
     assert_eq!(failures(&[discarding], &[with_queue(steady())]), [GateMetric::Unaccounted]);
 }
@@ -132,7 +177,13 @@ fn mail_that_is_not_in_the_queue_is_unaccounted() {
 #[test]
 fn mail_in_transit_is_no_backlog() {
     let mut phases = vec![(60, NORMAL)];
-    phases.extend([(5, [50, 0, 70, 0, 0]), (5, [50, 0, 30, 0, 0])].repeat(6));
+    phases.extend(
+        [
+            (5, Mail { received: 50, delivered: 70, ..NOTHING }),
+            (5, Mail { received: 50, delivered: 30, ..NOTHING }),
+        ]
+        .repeat(6),
+    );
     let uneven = node(1, &phases);
     assert_eq!(verdict(&[with_queue(uneven.clone())], &[with_queue(steady())]), Passed);
     assert_eq!(verdict(&[uneven], &[steady()]), Passed);
@@ -140,8 +191,17 @@ fn mail_in_transit_is_no_backlog() {
 
 #[test]
 fn mailing_may_fill_the_queue_unless_deliveries_slow_down() {
-    let delivers =
-        |count| verdict(&[with_queue(becomes([500, 0, count, 1, 0]))], &[with_queue(steady())]);
+    let delivers = |count| {
+        verdict(
+            &[with_queue(becomes(Mail {
+                received: 500,
+                delivered: count,
+                deferred: 1,
+                ..NOTHING
+            }))],
+            &[with_queue(steady())],
+        )
+    };
     assert_eq!([delivers(200), delivers(20)], [Passed, Failed]);
 }
 
@@ -153,8 +213,8 @@ fn only_a_failed_gate_quotes_the_most_frequent_reply() {
         TrafficReport { replies, ..becomes(DEFERRING) }
     };
     let results = results(&["451 later", "451 later", "421 busy"].map(quoting), &[steady()]);
-    assert_eq!(results[0].reply, None);
-    assert_eq!(results[1].reply.as_deref(), Some("451 later"));
+    assert_eq!(gate(&results, GateMetric::Rejected).reply, None);
+    assert_eq!(gate(&results, GateMetric::Deferred).reply.as_deref(), Some("451 later"));
 }
 
 #[test]
@@ -162,17 +222,20 @@ fn figures_cover_the_same_window() {
     let estimate = TrafficReport { estimates_deferrals: true, ..steady() };
     let results = results(&[becomes(DEFERRING)], &[steady(), estimate]);
     let figures = |nodes, events, messages| GateFigures { nodes, events, messages, seconds: 60 };
-    assert_eq!(results[1].updated, figures(1, 144, 600));
-    assert_eq!(results[1].others, figures(2, 24, 1200));
-    assert_eq!(results[1].baseline, figures(1, 12, 600));
-    assert!(results[1].is_estimate && !results[0].is_estimate);
+    assert_eq!(gate(&results, GateMetric::Deferred).updated, figures(1, 144, 600));
+    assert_eq!(gate(&results, GateMetric::Deferred).others, figures(2, 24, 1200));
+    assert_eq!(gate(&results, GateMetric::Deferred).baseline, figures(1, 12, 600));
+    assert!(
+        gate(&results, GateMetric::Deferred).is_estimate
+            && !gate(&results, GateMetric::Rejected).is_estimate
+    );
 }
 
 #[test]
 fn one_of_several_nodes_cannot_feign_an_outage() {
-    let bad = [50, 0, 20, 30, 0];
+    let bad = Mail { received: 50, delivered: 20, deferred: 30, ..NOTHING };
     for volume in [1, 1000] {
-        let scaled = |mail: Mail| mail.map(|count| count * volume);
+        let scaled = |mail: Mail| mail.times(volume);
         for damage in [bad, DEFERRING, OUTAGE, NOTHING] {
             let forged = node(0, &[(60, scaled(NORMAL)), (60, scaled(damage))]);
             let others = [steady(), steady(), forged];
@@ -185,8 +248,8 @@ fn one_of_several_nodes_cannot_feign_an_outage() {
 
 #[test]
 fn one_updated_node_cannot_drown_the_rest_in_good_mail() {
-    let forged = node(1, &[(60, NORMAL), (60, NORMAL.map(|count| count * 1000))]);
-    let bad = becomes([50, 0, 20, 30, 0]);
+    let forged = node(1, &[(60, NORMAL), (60, NORMAL.times(1000))]);
+    let bad = becomes(Mail { received: 50, delivered: 20, deferred: 30, ..NOTHING });
     let wave = [bad.clone(), bad, forged];
     assert_eq!(verdict(&wave, &[steady()]), Failed);
 }
@@ -194,7 +257,12 @@ fn one_updated_node_cannot_drown_the_rest_in_good_mail() {
 #[test]
 fn small_rise_passes_however_significant() {
     let rises = |from, to| {
-        let mail = |deferred: u64| [100_000, 0, 100_000 - deferred, deferred, 0];
+        let mail = |deferred: u64| Mail {
+            received: 100_000,
+            delivered: 100_000 - deferred,
+            deferred,
+            ..NOTHING
+        };
         verdict(&[node(1, &[(60, mail(from)), (120, mail(to))])], &[steady()])
     };
     assert_eq!(rises(2000, 6000), Passed);
@@ -217,8 +285,8 @@ fn earlier_outage_does_not_hide_a_failure() {
 
 #[test]
 fn seconds_of_a_clean_baseline_are_enough() {
-    let clean = [10, 0, 10, 0, 0];
-    let bad = [10, 0, 8, 3, 0];
+    let clean = Mail { received: 10, delivered: 10, ..NOTHING };
+    let bad = Mail { received: 10, delivered: 8, deferred: 3, ..NOTHING };
     let others = vec![node(0, &[(45, clean)]); 4];
     assert_eq!(verdict(&[node(1, &[(5, clean), (40, bad)])], &others), Failed);
 }
@@ -238,8 +306,8 @@ fn outage_passes_if_the_others_have_no_baseline() {
 
 #[test]
 fn outage_that_began_in_an_earlier_wave_does_not_hold_this_one() {
-    let clean = [10, 0, 10, 0, 0];
-    let outage = [10, 0, 0, 10, 0];
+    let clean = Mail { received: 10, delivered: 10, ..NOTHING };
+    let outage = Mail { received: 10, deferred: 10, ..NOTHING };
     for (normal, earlier, since) in
         [(40, 40, 40), (35, 45, 170), (20, 45, 40), (20, 90, 60), (10, 40, 170), (90, 40, 40)]
     {
@@ -251,7 +319,10 @@ fn outage_that_began_in_an_earlier_wave_does_not_hold_this_one() {
 #[test]
 fn outage_does_not_excuse_another_gate() {
     assert_eq!(
-        failures(&[becomes([25, 25, 0, 25, 0])], &[becomes(OUTAGE)]),
+        failures(
+            &[becomes(Mail { received: 25, rejected: 25, deferred: 25, ..NOTHING })],
+            &[becomes(OUTAGE)]
+        ),
         [GateMetric::Rejected]
     );
 }
@@ -275,7 +346,10 @@ fn traffic_that_the_others_have_not_reported_yet_is_left_out() {
     let others = steady();
     let others = [NodeSeries { report: &others, age: 70 }];
     let results = analyze(&series(&[updated]), &others, &GateThresholds::DEFAULT, 60);
-    assert_eq!((overall_verdict(&results), results[1].updated.seconds), (Passed, 20));
+    assert_eq!(
+        (overall_verdict(&results), gate(&results, GateMetric::Deferred).updated.seconds),
+        (Passed, 20)
+    );
 }
 
 #[test]
@@ -283,12 +357,25 @@ fn nodes_that_have_stopped_reporting_are_left_out() {
     let report = steady();
     let others = [900, 900, 0].map(|age| NodeSeries { report: &report, age });
     let results = analyze(&series(&[becomes(DEFERRING)]), &others, &GateThresholds::DEFAULT, 60);
-    assert_eq!((results[1].verdict, results[1].others.nodes), (Failed, 1));
+    assert_eq!(
+        (
+            gate(&results, GateMetric::Deferred).verdict,
+            gate(&results, GateMetric::Deferred).others.nodes
+        ),
+        (Failed, 1)
+    );
 }
 
 #[test]
 fn bursts_do_not_fail() {
-    let queue_run = node(1, &[(60, NORMAL), (55, NORMAL), (5, [50, 0, 49, 5000, 0])]);
+    let queue_run = node(
+        1,
+        &[
+            (60, NORMAL),
+            (55, NORMAL),
+            (5, Mail { received: 50, delivered: 49, deferred: 5000, ..NOTHING }),
+        ],
+    );
     assert_eq!(verdict(&[queue_run], &[steady()]), Passed);
     let over = node(1, &[(60, NORMAL), (40, DEFERRING), (30, NORMAL)]);
     assert_eq!(verdict(&[over], &[steady()]), Passed);
@@ -296,7 +383,7 @@ fn bursts_do_not_fail() {
 
 #[test]
 fn queue_runs_do_not_hide_a_failure() {
-    let run = (5, [50, 0, 49, 5000, 0]);
+    let run = (5, Mail { received: 50, delivered: 49, deferred: 5000, ..NOTHING });
     let updated = node(3, &[(60, NORMAL), run, (10, NORMAL), (60, DEFERRING)]);
     let others = [10, 25, 40].map(|ago| node(0, &[(120, NORMAL), run, (ago, NORMAL)]));
     assert_eq!(verdict(&[updated], &others), Failed);
@@ -313,7 +400,8 @@ fn late_rise_holds_the_wave_until_it_has_lasted() {
 #[test]
 fn rise_on_one_of_several_nodes_must_last_longer() {
     let wave = |seconds, second| {
-        [[50, 0, 25, 25, 0], second].map(|mail| node(1, &[(60, NORMAL), (seconds, mail)]))
+        [Mail { received: 50, delivered: 25, deferred: 25, ..NOTHING }, second]
+            .map(|mail| node(1, &[(60, NORMAL), (seconds, mail)]))
     };
     assert_eq!(verdict(&wave(40, DEFERRING), &[steady()]), Failed);
     assert_eq!(verdict(&wave(40, NORMAL), &[steady()]), Inconclusive);
@@ -330,8 +418,20 @@ fn longer_bake_time_takes_longer_to_fail() {
 
 #[test]
 fn shift_of_traffic_between_unequal_nodes_passes() {
-    let poor = node(1, &[(60, [20, 0, 14, 6, 0]), (120, [500, 0, 350, 150, 0])]);
-    let good = node(1, &[(60, [500, 0, 500, 0, 0]), (120, [20, 0, 20, 0, 0])]);
+    let poor = node(
+        1,
+        &[
+            (60, Mail { received: 20, delivered: 14, deferred: 6, ..NOTHING }),
+            (120, Mail { received: 500, delivered: 350, deferred: 150, ..NOTHING }),
+        ],
+    );
+    let good = node(
+        1,
+        &[
+            (60, Mail { received: 500, delivered: 500, ..NOTHING }),
+            (120, Mail { received: 20, delivered: 20, ..NOTHING }),
+        ],
+    );
     assert_eq!(verdict(&[poor, good], &[steady()]), Passed);
 }
 
@@ -356,14 +456,23 @@ fn plausible_silence_does_not_fail() {
     assert_eq!(verdict(&[becomes(NOTHING)], &[becomes(NOTHING)]), Passed);
     let pauses = node(3, &[(60, NORMAL), (30, NOTHING), (60, NORMAL), (60, NOTHING)]);
     assert_eq!(verdict(&[pauses], &[steady()]), Inconclusive);
-    let quiet = node(1, &[(5, [1, 0, 1, 0, 0]), (60, NOTHING)]);
+    let quiet = node(1, &[(5, Mail { received: 1, delivered: 1, ..NOTHING }), (60, NOTHING)]);
     assert_eq!(verdict(&[quiet], &[steady()]), Inconclusive);
 }
 
 #[test]
 fn too_few_messages_are_inconclusive() {
     assert_eq!(
-        verdict(&[node(1, &[(60, [4, 0, 4, 0, 0]), (60, [4, 0, 4, 0, 0])])], &[steady()]),
+        verdict(
+            &[node(
+                1,
+                &[
+                    (60, Mail { received: 4, delivered: 4, ..NOTHING }),
+                    (60, Mail { received: 4, delivered: 4, ..NOTHING })
+                ]
+            )],
+            &[steady()]
+        ),
         Inconclusive
     );
     assert_eq!(verdict(&[], &[steady()]), Inconclusive);
@@ -377,7 +486,13 @@ fn missing_counters_are_never_zero() {
         results(&[report], &[steady()])
     };
     let never = without(0, |counts| counts.received = None);
-    assert_eq!((never[3].verdict, never[3].updated.nodes), (Inconclusive, 0));
+    assert_eq!(
+        (
+            gate(&never, GateMetric::Received).verdict,
+            gate(&never, GateMetric::Received).updated.nodes
+        ),
+        (Inconclusive, 0)
+    );
     assert_eq!(overall_verdict(&never), Passed);
     assert_eq!(overall_verdict(&without(12, |counts| counts.received = None)), Inconclusive);
     assert_eq!(
@@ -396,7 +511,13 @@ fn counters_that_have_stopped_working_do_not_pass() {
 #[test]
 fn large_groups_are_limited() {
     let results = results(&vec![becomes(NORMAL); 101], &vec![steady(); 101]);
-    assert_eq!((results[0].updated.nodes, results[0].others.nodes), (MAX_NODES, MAX_NODES));
+    assert_eq!(
+        (
+            gate(&results, GateMetric::Rejected).updated.nodes,
+            gate(&results, GateMetric::Rejected).others.nodes
+        ),
+        (MAX_NODES, MAX_NODES)
+    );
 }
 
 fn any_report() -> impl Strategy<Value = TrafficReport> {
@@ -417,6 +538,9 @@ fn any_report() -> impl Strategy<Value = TrafficReport> {
 fn forged_report() -> impl Strategy<Value = TrafficReport> {
     let count = prop_oneof![Just(0), 0..100_u64, 0..1_000_000_u64];
     let phase = proptest::array::uniform5(count).prop_map(|mail| (20, mail));
+    let phase = phase.prop_map(|(seconds, [received, rejected, delivered, deferred, failed])| {
+        (seconds, Mail { received, rejected, delivered, deferred, failed })
+    });
     proptest::collection::vec(phase, 0..9).prop_map(|phases| node(0, &phases))
 }
 
@@ -424,7 +548,7 @@ proptest! {
     #[test]
     fn one_of_three_other_nodes_cannot_pass_a_bad_release(
         forged in forged_report(),
-        damage in proptest::sample::select(vec![DEFERRING, OUTAGE, NOTHING, [25, 25, 25, 0, 0]]),
+        damage in proptest::sample::select(vec![DEFERRING, OUTAGE, NOTHING, REJECTING]),
     ) {
         prop_assert_eq!(verdict(&[becomes(damage)], &[steady(), forged, steady()]), Failed);
     }

@@ -7,7 +7,10 @@ use ecconfigd_api::{GateFigures, GateMetric, TrafficInterval, TrafficReport};
 use super::statistics::Sample;
 use super::{MAX_NODES, NodeSeries, backlog};
 
+/// Limits the cost of an analysis, which tests a stretch from each slice to the present.
 const MAX_SLICES: usize = 24;
+/// A shorter overlap, in seconds, is a rounding error. It would make an empty slice count as a reading.
+const MIN_OVERLAP: f64 = 1e-6;
 
 /// One interval of one node. Times are in seconds, and negative because they are relative to the present.
 #[derive(Clone, Copy)]
@@ -46,15 +49,6 @@ pub(super) struct Tracks {
 }
 
 impl Tracks {
-    /// The figures of the updated nodes, of the others, and of the baseline.
-    pub fn figures(&self) -> [GateFigures; 3] {
-        [
-            figures(self.updated.iter().map(|track| &track.current[..])),
-            figures(self.others.iter().map(|track| &track.current[..])),
-            figures(self.updated.iter().map(|track| &track.baseline[..])),
-        ]
-    }
-
     /// Scales the busiest node down to the second busiest, so that no node can outvote its group by the volume that it
     /// claims. A node that is alone in its group outvotes nobody.
     pub fn cap_weight(&mut self) {
@@ -74,7 +68,7 @@ impl Tracks {
     }
 }
 
-fn figures<'a>(nodes: impl Iterator<Item = &'a [Period]>) -> GateFigures {
+pub(super) fn figures<'a>(nodes: impl Iterator<Item = &'a [Period]>) -> GateFigures {
     let mut figures = GateFigures::default();
     let mut sum = Sample::default();
     for periods in nodes.filter(|periods| !periods.is_empty()) {
@@ -107,22 +101,42 @@ pub(super) struct Window<'a> {
     start: f64,
     end: f64,
     pub slices: usize,
-    /// With the time of their reload.
-    updated: Vec<(NodeSeries<'a>, f64)>,
+    updated: Vec<UpdatedNode<'a>>,
     others: Vec<NodeSeries<'a>>,
+}
+
+struct UpdatedNode<'a> {
+    series: NodeSeries<'a>,
+    /// When it loaded the release, on the axis of a [`Period`].
+    reload: f64,
+}
+
+impl<'a> UpdatedNode<'a> {
+    /// `None` if the node has reported no interval or no reload.
+    fn new(series: &NodeSeries<'a>) -> Option<Self> {
+        series.end()?;
+        Some(Self { series: *series, reload: series.time(series.report.loaded?) })
+    }
+
+    /// How many of its intervals after the reload lie mostly between these times.
+    fn readings(&self, start: f64, end: f64) -> usize {
+        let Self { series, reload } = self;
+        let is_inside = |interval: &&TrafficInterval| {
+            let middle = f64::midpoint(series.time(interval.from), series.time(interval.to));
+            middle > reload.max(start) && middle < end
+        };
+        series.intervals().filter(is_inside).count()
+    }
 }
 
 impl<'a> Window<'a> {
     /// The window begins with the first reload, but at most `horizon` seconds before the last one.
     pub fn new(updated: &[NodeSeries<'a>], others: &[NodeSeries<'a>], horizon: f64) -> Self {
-        let updated: Vec<_> = (updated.iter().filter(|node| node.end().is_some()))
-            .filter_map(|node| Some((*node, node.time(node.report.loaded?))))
-            .take(MAX_NODES)
-            .collect();
-        let reloads = updated.iter().map(|(_, reload)| *reload);
+        let updated: Vec<_> = updated.iter().filter_map(UpdatedNode::new).take(MAX_NODES).collect();
+        let reloads = updated.iter().map(|node| node.reload);
         let last_reload = reloads.clone().reduce(f64::max).unwrap_or(0.0);
         let start = reloads.fold(0.0, f64::min).max(last_reload - horizon);
-        let latest = updated.iter().filter_map(|(node, _)| node.end()).fold(start, f64::max);
+        let latest = updated.iter().filter_map(|node| node.series.end()).fold(start, f64::max);
 
         // A node that has stopped reporting must not keep the window from growing.
         let oldest = start.max(latest - horizon);
@@ -133,14 +147,8 @@ impl<'a> Window<'a> {
         let end = ends.get(ends.len() / 2).map_or(latest, |median| median.min(latest));
 
         // Slices that are shorter than the intervals would make one reading look like several.
-        let readings = updated.iter().map(|(node, reload)| {
-            let is_inside = |interval: &&TrafficInterval| {
-                let middle = f64::midpoint(node.time(interval.from), node.time(interval.to));
-                middle > reload.max(start) && middle < end
-            };
-            node.intervals().filter(is_inside).count()
-        });
-        let latest_readings = updated.iter().filter_map(|(node, _)| node.intervals().next_back());
+        let readings = updated.iter().map(|node| node.readings(start, end));
+        let latest_readings = updated.iter().filter_map(|node| node.series.intervals().next_back());
         let slowest =
             latest_readings.map(|interval| interval.from - interval.to).max().unwrap_or(1);
         let most = ((end - start) / f64::from(slowest)).round() as usize;
@@ -168,7 +176,7 @@ impl<'a> Window<'a> {
                     break;
                 }
                 let overlap = period.end.min(start + length) - period.start.max(start);
-                if overlap > 1e-6 {
+                if overlap > MIN_OVERLAP {
                     slices[index] =
                         slices[index] + period.sample.scaled(overlap / period.seconds());
                 }
@@ -178,7 +186,8 @@ impl<'a> Window<'a> {
     }
 
     pub fn tracks(&self, metric: GateMetric) -> Tracks {
-        let updated = self.updated.iter().map(|(node, at)| self.track(node, Some(*at), metric));
+        let updated =
+            self.updated.iter().map(|node| self.track(&node.series, Some(node.reload), metric));
         let others = self.others.iter().map(|node| self.track(node, None, metric));
         Tracks { updated: updated.collect(), others: others.collect() }
     }
@@ -194,9 +203,10 @@ impl<'a> Window<'a> {
             let start = period.start.max(self.start);
             let end = period.end.min(self.end);
             // Ages are rounded, so an interval can appear to overlap the reload.
-            let is_baseline = reload.map_or(period.end <= self.start, |reload| {
-                f64::midpoint(period.start, period.end) <= reload
-            });
+            let is_baseline = match reload {
+                Some(reload) => f64::midpoint(period.start, period.end) <= reload,
+                None => period.end <= self.start,
+            };
             if is_baseline {
                 baseline.push(period);
             } else if start < end {

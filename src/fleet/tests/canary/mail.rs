@@ -93,21 +93,38 @@ pub(crate) enum Damage {
     StopsDelivering,
 }
 
+/// One value for each way in which mail can go wrong.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Shares<T = f64> {
+    pub rejected: T,
+    pub deferred: T,
+    pub bounced: T,
+}
+
+#[derive(Default)]
+struct Totals {
+    received: u64,
+    rejected: u64,
+    delivered: u64,
+    deferred: u64,
+    failed: u64,
+}
+
 /// One mail server.
 pub(crate) struct MailModel {
     random: Random,
     /// Messages per second, on average.
     pub volume: f64,
     /// The usual shares that are rejected, deferred and bounced.
-    pub shares: [f64; 3],
+    pub shares: Shares,
     /// The part of its mail that goes to the provider.
     pub exposure: f64,
     /// It notices changes at the provider this many seconds late.
     delay: f64,
     /// Messages come in groups of this size, which share their fate.
     group: u64,
-    /// The volume, and the three shares.
-    drifts: [Drift; 4],
+    volume_drift: Drift,
+    share_drifts: Shares<Drift>,
     mailings: Vec<Burst>,
     spam: Vec<Burst>,
     throttling: Vec<Burst>,
@@ -125,8 +142,7 @@ pub(crate) struct MailModel {
     active: u64,
     /// Groups that the release keeps in the queue.
     held: u64,
-    /// Received, rejected, delivered, deferred, failed.
-    totals: [u64; 5],
+    totals: Totals,
 }
 
 impl MailModel {
@@ -134,12 +150,20 @@ impl MailModel {
     pub fn new(mut random: Random, least_volume: f64, burst_gap: f64, is_momentum: bool) -> Self {
         Self {
             volume: least_volume * random.log_uniform(1.0, 20.0),
-            shares: [0.02, 0.005, 0.002].map(|least| least * random.log_uniform(1.0, 20.0)),
+            shares: Shares {
+                rejected: 0.02 * random.log_uniform(1.0, 20.0),
+                deferred: 0.005 * random.log_uniform(1.0, 20.0),
+                bounced: 0.002 * random.log_uniform(1.0, 20.0),
+            },
             exposure: random.log_uniform(0.25, 1.0),
             delay: random.uniform(0.0, 5.0),
             group: random.pick(&[1, 1, 2, 4]),
-            drifts: [(0.6, 60.0), (0.3, 600.0), (0.3, 600.0), (0.3, 600.0)]
-                .map(|(spread, memory)| Drift::new(&mut random, spread, memory)),
+            volume_drift: Drift::new(&mut random, 0.6, 60.0),
+            share_drifts: Shares {
+                rejected: Drift::new(&mut random, 0.3, 600.0),
+                deferred: Drift::new(&mut random, 0.3, 600.0),
+                bounced: Drift::new(&mut random, 0.3, 600.0),
+            },
             mailings: bursts(&mut random, 900.0, (2.0, 9.0)),
             spam: bursts(&mut random, burst_gap, (0.05, 0.5)),
             throttling: bursts(&mut random, burst_gap, (0.05, 0.5)),
@@ -151,7 +175,7 @@ impl MailModel {
             backlog: None,
             active: 0,
             held: 0,
-            totals: [0; 5],
+            totals: Totals::default(),
             random,
         }
     }
@@ -161,11 +185,15 @@ impl MailModel {
         while self.time < now {
             self.advance(now.min(self.time + 10.0), weather);
         }
-        let [received, rejected, delivered, deferred, failed] = self.totals.map(Some);
-        let deferred = deferred.filter(|_| !self.is_momentum);
         let delayed = self.backlog.map(|groups| groups * self.group);
         CounterReading {
-            totals: TrafficCounts { received, rejected, delivered, deferred, failed },
+            totals: TrafficCounts {
+                received: Some(self.totals.received),
+                rejected: Some(self.totals.rejected),
+                delivered: Some(self.totals.delivered),
+                deferred: (!self.is_momentum).then_some(self.totals.deferred),
+                failed: Some(self.totals.failed),
+            },
             queue: delayed.map(|delayed| delayed + (self.active + self.held) * self.group),
             delayed: delayed.filter(|_| self.is_momentum),
             ..CounterReading::default()
@@ -184,37 +212,42 @@ impl MailModel {
         } else {
             let common = weather.factors[from as usize / 10];
             volume *= common.0
-                * self.drifts[0].step(random, seconds)
+                * self.volume_drift.step(random, seconds)
                 * (1.0 + mean(&self.mailings, from, to));
-            for (share, drift) in shares.iter_mut().zip(&mut self.drifts[1..]) {
+            for (share, drift) in [
+                (&mut shares.rejected, &mut self.share_drifts.rejected),
+                (&mut shares.deferred, &mut self.share_drifts.deferred),
+                (&mut shares.bounced, &mut self.share_drifts.bounced),
+            ] {
                 let odds = *share / (1.0 - *share) * common.1 * drift.step(random, seconds);
                 *share = odds / (1.0 + odds);
             }
-            add(&mut shares[0], mean(&self.spam, from, to));
-            add(&mut shares[1], mean(&self.throttling, from, to));
+            add(&mut shares.rejected, mean(&self.spam, from, to));
+            add(&mut shares.deferred, mean(&self.throttling, from, to));
         }
         add(
-            &mut shares[1],
+            &mut shares.deferred,
             self.exposure * mean(&weather.deferrals, from - self.delay, to - self.delay),
         );
-        let effect = self.effect.0;
-        let active = ((to - self.effect.1) / seconds).clamp(0.0, 1.0);
+        let (effect, effect_start) = self.effect;
+        let active = ((to - effect_start) / seconds).clamp(0.0, 1.0);
         match effect {
-            Damage::Rejects(share) => add(&mut shares[0], share * active),
-            Damage::Defers(share) => add(&mut shares[1], share * active),
-            Damage::Bounces(share) => add(&mut shares[2], share * active),
+            Damage::Rejects(share) => add(&mut shares.rejected, share * active),
+            Damage::Defers(share) => add(&mut shares.deferred, share * active),
+            Damage::Bounces(share) => add(&mut shares.bounced, share * active),
             Damage::StopsReceiving => volume *= 1.0 - active,
             Damage::None | Damage::StopsDelivering | Damage::Holds(_) | Damage::Discards(_) => {}
         }
 
         let offered = random.poisson(volume * seconds / self.group as f64);
-        let rejected = random.binomial(offered, shares[0]);
+        let rejected = random.binomial(offered, shares.rejected);
         let received = offered - rejected;
 
         // Momentum retries each message after about 20 minutes, and Postfix its whole queue every 5. Half of the
         // retries are deferred again. The queue starts at its equilibrium.
         let wait = if self.is_momentum { 2400.0 } else { 450.0 };
-        let inflow = self.volume * (1.0 - self.shares[0]) * self.shares[1] / self.group as f64;
+        let inflow =
+            self.volume * (1.0 - self.shares.rejected) * self.shares.deferred / self.group as f64;
         let backlog = self.backlog.get_or_insert((inflow * wait) as u64);
         let mut retried = 0;
         if self.is_momentum {
@@ -236,16 +269,19 @@ impl MailModel {
         let mut fresh = (self.active + arrived - in_transit).min(capacity);
         self.active = self.active + arrived - fresh;
         if effect == Damage::StopsDelivering {
-            (fresh, retried) =
-                (random.binomial(fresh, 1.0 - active), random.binomial(retried, 1.0 - active));
+            fresh = random.binomial(fresh, 1.0 - active);
+            retried = random.binomial(retried, 1.0 - active);
         }
-        let deferred =
-            random.binomial(fresh, shares[1]) + random.binomial(retried, shares[1].max(0.5));
+        let deferred = random.binomial(fresh, shares.deferred)
+            + random.binomial(retried, shares.deferred.max(0.5));
         *backlog = *backlog + deferred - retried;
         let finished = fresh + retried - deferred;
-        let failed = random.binomial(finished, shares[2]);
+        let failed = random.binomial(finished, shares.bounced);
 
-        let counts = [received, rejected, finished - failed, deferred, failed];
-        self.totals.iter_mut().zip(counts).for_each(|(total, count)| *total += count * self.group);
+        self.totals.received += received * self.group;
+        self.totals.rejected += rejected * self.group;
+        self.totals.delivered += (finished - failed) * self.group;
+        self.totals.deferred += deferred * self.group;
+        self.totals.failed += failed * self.group;
     }
 }

@@ -4,7 +4,7 @@ use ecconfigd_api::{GateVerdict, TrafficReport};
 use ecconfigd_fleet::canary::{GateThresholds, NodeSeries, analyze, overall_verdict};
 use ecconfigd_fleet::traffic::TrafficHistory;
 
-use crate::mail::{Burst, Damage, MailModel, Weather};
+use crate::mail::{Burst, Damage, MailModel, Shares, Weather};
 use crate::random::Random;
 
 /// The default of `gate_wait`.
@@ -116,10 +116,12 @@ fn draw_nodes(scenario: &Experiment, bake: f64, random: &mut Random) -> Vec<Node
             server.exposure = random.log_uniform(1.0 / factor, 1.0);
         }
         if scenario.is_trial {
-            (server.volume, server.shares, server.is_steady) = (2.0, [0.0; 3], true);
+            server.volume = 2.0;
+            server.shares = Shares::default();
+            server.is_steady = true;
         } else if let Some(messages) = scenario.canary_messages.filter(|_| index == 0) {
-            server.volume = messages / bake / (1.0 - server.shares[0]);
-            server.shares[1] = scenario.usual_deferrals;
+            server.volume = messages / bake / (1.0 - server.shares.rejected);
+            server.shares.deferred = scenario.usual_deferrals;
         }
         Node {
             server,
