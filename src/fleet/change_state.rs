@@ -90,34 +90,30 @@ fn in_rollout(
     let changes_global = status.queued.is_some_and(|queued| queued.global != stable.global);
     let is_closed = status.window.as_ref().is_some_and(|window| !window.is_open);
     let details = status.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-    Some(match status.state {
-        RolloutPhase::Paused => {
-            wait(ChangeState::Paused, format!("waits for the rollout of {name} to resume{details}"))
-        }
-        phase
-            if phase == RolloutPhase::Frozen
-                || is_behind && is_frozen(settings, name, changes_global) =>
-        {
-            wait(ChangeState::Frozen, format!("waits for the freeze of {name} to end"))
-        }
-        RolloutPhase::Blocked => wait(ChangeState::Blocked, format!("blocked in {name}{details}")),
-        _ if awaited == Some(WaitReason::Window) || is_behind && is_closed => {
-            let opens = status.window.as_ref().and_then(|window| window.opens);
-            let reason = format!("waits for the maintenance window of {name} to open");
-            ChangeWait {
-                time: opens.and_then(|time| time.try_into().ok()),
-                ..wait(ChangeState::Window, reason)
-            }
-        }
-        _ => {
-            let wave = status.wave.zip(status.waves).filter(|_| !is_behind);
-            let wave = wave.map(|(wave, waves)| format!(" (wave {wave} of {waves})"));
-            wait(
-                ChangeState::Running,
-                format!("is rolling out in {name}{}", wave.unwrap_or_default()),
-            )
-        }
-    })
+
+    if status.state == RolloutPhase::Paused {
+        let reason = format!("waits for the rollout of {name} to resume{details}");
+        return Some(wait(ChangeState::Paused, reason));
+    }
+    if status.state == RolloutPhase::Frozen
+        || (is_behind && is_frozen(settings, name, changes_global))
+    {
+        return Some(wait(ChangeState::Frozen, format!("waits for the freeze of {name} to end")));
+    }
+    if status.state == RolloutPhase::Blocked {
+        return Some(wait(ChangeState::Blocked, format!("blocked in {name}{details}")));
+    }
+    if awaited == Some(WaitReason::Window) || (is_behind && is_closed) {
+        let opens = status.window.as_ref().and_then(|window| window.opens);
+        let time = opens.and_then(|time| time.try_into().ok());
+        let reason = format!("waits for the maintenance window of {name} to open");
+        return Some(ChangeWait { time, ..wait(ChangeState::Window, reason) });
+    }
+    let wave = match (status.wave, status.waves) {
+        (Some(wave), Some(waves)) if !is_behind => format!(" (wave {wave} of {waves})"),
+        _ => String::new(),
+    };
+    Some(wait(ChangeState::Running, format!("is rolling out in {name}{wave}")))
 }
 
 /// Whether a release of `subcluster` has all revisions of a change that its nodes get.

@@ -122,7 +122,7 @@ pub(crate) fn is_about_other_release(agent: &AgentReport, failure: Option<&NodeF
 
 /// Whether the node has to change either half of its checked-out release.
 fn is_behind(report: &NodeReport, assignment: &NodeAssignment<'_>) -> bool {
-    let Some((target, newest)) = assignment.target.zip(assignment.newest) else { return true };
+    let (Some(target), Some(newest)) = (assignment.target, assignment.newest) else { return true };
     let obstacle = report.agent.handled.and_then(|handled| handled.obstacle);
     [&*report.subcluster, GLOBAL].into_iter().any(|subcluster| {
         let current = report.agent.current.half(subcluster);
@@ -191,14 +191,17 @@ impl WaitState {
     pub fn of(node: &NodeStatus, subcluster: &str, revision: u64) -> Self {
         let half = node.half(subcluster);
         let is_offline = node.state == NodeState::Offline || node.age > OFFLINE_AFTER.as_secs();
-        let has_it = half.revision >= Some(revision);
-        match () {
-            () if is_offline || node.held => Self::Skipped,
-            () if has_it && node.running => Self::Runs,
-            () if !has_it && half.rejected >= Some(revision) && half.rejected == half.newest => {
-                Self::Rejected
-            }
-            () => Self::Waiting,
+        let has_revision = half.revision >= Some(revision);
+        // As long as there is a newer revision than the rejected one, the node may still take that.
+        let has_rejected = half.rejected >= Some(revision) && half.rejected == half.newest;
+        if is_offline || node.held {
+            Self::Skipped
+        } else if has_revision && node.running {
+            Self::Runs
+        } else if !has_revision && has_rejected {
+            Self::Rejected
+        } else {
+            Self::Waiting
         }
     }
 }

@@ -4,6 +4,11 @@ use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
 
+/// The first delay between health checks. It is short, because the update lasts until one passes.
+const FIRST_DELAY: Duration = Duration::from_millis(100);
+/// The longest delay, and so the longest that a recovery can go unnoticed.
+const MAX_DELAY: Duration = Duration::from_secs(2);
+
 /// Tracks the grace period for the mail server to become healthy on a new revision. `F` describes a failure.
 pub struct Probation<F> {
     time_limit: Duration,
@@ -39,7 +44,7 @@ pub enum ProbationVerdict<F> {
 impl<F> Probation<F> {
     /// Starts a probation that ends after `time_limit`.
     pub fn new(time_limit: Duration) -> Self {
-        let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
+        let backoff = Backoff::new(FIRST_DELAY, MAX_DELAY);
         Self { time_limit, backoff, last_failure: None }
     }
 

@@ -19,8 +19,14 @@ pub enum ProbeVerdict {
 /// Counts each check's failures in a row.
 #[derive(Debug, Default)]
 pub struct ProbeStrikes {
-    failing: Vec<(CheckResult, u32)>,
+    failing: Vec<FailingCheck>,
     rounds: u32,
+}
+
+#[derive(Debug)]
+struct FailingCheck {
+    last: CheckResult,
+    strikes: u32,
 }
 
 impl ProbeStrikes {
@@ -31,15 +37,18 @@ impl ProbeStrikes {
     pub fn observe(&mut self, round: &ProbeRound) -> ProbeVerdict {
         self.rounds += 1;
         for result in &round.results {
-            let is_same = |(other, _): &mut (CheckResult, u32)| {
-                other.endpoint == result.endpoint && other.check == result.check
+            let index = self.failing.iter().position(|FailingCheck { last, .. }| {
+                last.endpoint == result.endpoint && last.check == result.check
+            });
+            let earlier = match index {
+                Some(index) => self.failing.remove(index).strikes,
+                None => 0,
             };
-            let earlier: u32 = self.failing.extract_if(.., is_same).map(|(_, count)| count).sum();
             if result.has_failed() {
-                self.failing.push((result.clone(), earlier + 1));
+                self.failing.push(FailingCheck { last: result.clone(), strikes: earlier + 1 });
             }
         }
-        if self.failing.iter().any(|(_, count)| *count >= STRIKES) {
+        if self.failing.iter().any(|check| check.strikes >= STRIKES) {
             let failures = round.results.iter().filter(|result| result.has_failed());
             ProbeVerdict::Failed(failures.map(ToString::to_string).collect())
         } else if self.failing.is_empty() || self.rounds >= Self::MAX_ROUNDS {

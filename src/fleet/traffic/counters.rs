@@ -71,9 +71,6 @@ pub enum CounterError {
 
 impl CounterReading {
     /// Parses any [`CounterFormat`]. Unknown names are ignored.
-    ///
-    /// # Errors
-    /// If the output is too long, has no counter, or has a malformed or repeated one.
     pub fn parse(output: &[u8]) -> Result<Self, CounterError> {
         if output.len() > MAX_OUTPUT {
             return Err(CounterError::TooLong);
@@ -175,8 +172,11 @@ impl CounterReading {
         name: &str,
         value: Option<u64>,
     ) -> Result<(), CounterError> {
-        if names.ages.contains(&name) {
-            self.age = self.age.into_iter().chain(value).min();
+        if names.ages.contains(&name)
+            && let Some(age) = value
+            && self.age.is_none_or(|youngest| age < youngest)
+        {
+            self.age = Some(age);
         }
         let fields = [
             (names.received, &mut self.totals.received),
@@ -198,27 +198,39 @@ impl CounterReading {
 
     /// The messages since an earlier reading. `None` if the counters have started over.
     pub(super) fn since(&self, earlier: &Self) -> Option<TrafficCounts> {
-        let growth = |now: Option<u64>, before: Option<u64>| match now.zip(before) {
-            Some((now, before)) => now.checked_sub(before).map(Some),
-            None => Some(None),
-        };
-        growth(self.age, earlier.age).filter(|_| self.epoch == earlier.epoch)?;
         let now = self.totals;
         let before = earlier.totals;
-        let estimate = self.delayed.zip(earlier.delayed).filter(|_| self.estimates_deferrals());
-        let estimate = estimate.map(|(now, before)| now.saturating_sub(before));
-        Some(TrafficCounts {
-            received: growth(now.received, before.received)?,
-            rejected: growth(now.rejected, before.rejected)?,
-            delivered: growth(now.delivered, before.delivered)?,
-            deferred: growth(now.deferred, before.deferred)?.or(estimate),
-            failed: growth(now.failed, before.failed)?,
-        })
+        let mut has_started_over =
+            self.epoch != earlier.epoch || (self.age.is_some() && self.age < earlier.age);
+        let mut growth = |now: Option<u64>, before: Option<u64>| {
+            let growth = now?.checked_sub(before?);
+            has_started_over |= growth.is_none();
+            growth
+        };
+        let mut counts = TrafficCounts {
+            received: growth(now.received, before.received),
+            rejected: growth(now.rejected, before.rejected),
+            delivered: growth(now.delivered, before.delivered),
+            deferred: growth(now.deferred, before.deferred),
+            failed: growth(now.failed, before.failed),
+        };
+        if has_started_over {
+            return None;
+        }
+
+        // Unlike a counter, the queue can shrink without a reset.
+        if self.estimates_deferrals()
+            && let (Some(delayed), Some(delayed_before)) = (self.delayed, earlier.delayed)
+        {
+            counts.deferred = Some(delayed.saturating_sub(delayed_before));
+        }
+        Some(counts)
     }
 }
 
 fn set_once<T>(field: &mut Option<T>, name: &str, value: Option<T>) -> Result<(), CounterError> {
-    match field.replace(value.ok_or_else(|| CounterError::Invalid(name.to_owned()))?) {
+    let value = value.ok_or_else(|| CounterError::Invalid(name.to_owned()))?;
+    match field.replace(value) {
         Some(_) => Err(CounterError::Repeated(name.to_owned())),
         None => Ok(()),
     }

@@ -7,6 +7,7 @@ mod counters;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use ecconfigd_api::{
@@ -117,6 +118,7 @@ struct LoadedRelease {
 impl TrafficHistory {
     /// Adds a reading that began at `now`, or the reason why it failed.
     pub fn record(&mut self, now: u64, reading: Result<CounterReading, String>) {
+        // A slow reading that began before a reload or another reading cannot be placed on either side of it.
         if self.attempted.max(self.reloaded).max(self.loaded()).is_some_and(|time| time > now) {
             return;
         }
@@ -129,7 +131,10 @@ impl TrafficHistory {
         if let Some((start, earlier)) = &self.last {
             let length = now.saturating_sub(*start);
             match reading.since(earlier) {
-                None => (self.reset, self.probe.pending) = (Some(now), 0),
+                None => {
+                    self.reset = Some(now);
+                    self.probe.pending = 0;
+                }
                 Some(_) if !self.is_open || length > MAX_GAP => self.probe.pending = 0,
                 // Reports have whole seconds. The next interval includes these messages.
                 Some(_) if length < SECOND => return,
@@ -143,7 +148,8 @@ impl TrafficHistory {
                 }
             }
         }
-        (self.last, self.is_open) = (Some((now, reading)), true);
+        self.last = Some((now, reading));
+        self.is_open = true;
     }
 
     /// Records the rejections of one round of the SMTP probe. It runs mostly on updated nodes, so they would count
@@ -160,14 +166,17 @@ impl TrafficHistory {
         self.is_open = false;
         self.replies.clear();
         // A second reload within one update is a revert. See `follow_release`.
-        if let Some(trial) = self.reloaded.take().filter(|_| self.release.is_some()) {
+        if let Some(trial) = self.reloaded.take()
+            && self.release.is_some()
+        {
             self.spans.retain(|span| span.start < trial);
         }
     }
 
     /// Records a successful reload. The next reading begins a new interval.
     pub fn end_reload(&mut self, now: u64) {
-        (self.is_open, self.reloaded) = (false, Some(now));
+        self.is_open = false;
+        self.reloaded = Some(now);
     }
 
     /// Records which release the mail server runs after an update. `stable` is `None` if there are no rollouts.
@@ -180,13 +189,17 @@ impl TrafficHistory {
         let mut is_proven = is_stable(id);
         match self.release {
             Some(same) if same.id == id => {
-                (since, is_proven) = (same.since.or(since), is_proven || same.is_proven);
+                since = same.since.or(since);
+                is_proven |= same.is_proven;
             }
             Some(left) => {
                 // A release that changes no file needs no reload.
                 self.is_open &= since.is_some();
                 let loaded = *since.get_or_insert(now);
-                if let Some(from) = left.since.filter(|_| !left.is_proven && !is_stable(left.id)) {
+                if let Some(from) = left.since
+                    && !left.is_proven
+                    && !is_stable(left.id)
+                {
                     self.spans.retain(|span| !(from..loaded).contains(&span.start));
                 }
             }
@@ -236,7 +249,10 @@ impl TrafficHistory {
             intervals: self.spans.iter().filter_map(interval).collect(),
             loaded: self.loaded().map(ago),
             reset: self.reset.map(ago),
-            estimates_deferrals: self.last.as_ref().is_some_and(|it| it.1.estimates_deferrals()),
+            estimates_deferrals: self
+                .last
+                .as_ref()
+                .is_some_and(|(_, reading)| reading.estimates_deferrals()),
             replies: self.replies.clone(),
             error: self.error.clone(),
         }
@@ -258,20 +274,31 @@ impl TrafficHistory {
             return;
         }
         let is_proven = self.release.is_some_and(|release| release.is_proven);
-        let loaded = self.loaded().filter(|_| !is_proven).unwrap_or(0);
-        let baseline = self.spans.partition_point(|span| span.end <= loaded);
-        let (range, reference) = match baseline > BASELINE_INTERVALS {
-            true if self.spans[0].end.saturating_add(BASELINE) < loaded => (0..1, loaded),
-            true => (0..baseline, loaded),
-            false => (baseline..self.spans.len(), now),
-        };
+        // The intervals before an unproven release have a quota of their own, or a long bake would displace them.
+        let baseline_end = if is_proven { 0 } else { self.loaded().unwrap_or(0) };
+        let baseline = self.spans.partition_point(|span| span.end <= baseline_end);
+        if baseline <= BASELINE_INTERVALS {
+            self.merge_within(baseline..self.spans.len(), now);
+        } else if self.spans[0].end.saturating_add(BASELINE) < baseline_end {
+            self.spans.remove(0);
+        } else {
+            self.merge_within(0..baseline, baseline_end);
+        }
+    }
+
+    /// Merges two of these spans, or drops the oldest if none adjoin. Their ages are measured at the time `reference`.
+    fn merge_within(&mut self, range: Range<usize>, reference: u64) {
+        /// The costs are ratios in fixed point, with this many binary digits after it.
+        const FRACTION_BITS: u32 = 20;
+
         // Merging the pair that is shortest for its age keeps the resolution proportional to the age.
         let cost = |&index: &usize| {
             let start = self.spans[index].start;
             let end = self.spans[index + 1].end;
             let age = reference.saturating_sub(end).saturating_add(MINUTE);
-            (u128::from(end.saturating_sub(start)) << 20) / u128::from(age)
+            (u128::from(end.saturating_sub(start)) << FRACTION_BITS) / u128::from(age)
         };
+        // A span across the reload would mix the baseline with the traffic of the release.
         let is_joined = |&index: &usize| {
             let end = self.spans[index].end;
             end == self.spans[index + 1].start && Some(end) != self.loaded()
@@ -280,9 +307,12 @@ impl TrafficHistory {
             Some(index) => {
                 let first = self.spans.remove(index);
                 let merged = &mut self.spans[index];
-                (merged.start, merged.counts) = (first.start, first.counts.plus(merged.counts));
+                merged.start = first.start;
+                merged.counts = first.counts.plus(merged.counts);
             }
-            None => _ = self.spans.remove(range.start),
+            None => {
+                self.spans.remove(range.start);
+            }
         }
     }
 }

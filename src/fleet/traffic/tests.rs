@@ -34,7 +34,10 @@ fn load(history: &mut TrafficHistory, seconds: u64, id: u8, stable: u8) {
 
 fn received(history: &TrafficHistory, seconds: u64) -> Vec<(u32, u32, Option<u64>)> {
     let intervals = history.series(seconds * SECOND).intervals;
-    intervals.iter().map(|it| (it.from, it.to, it.counts.received)).collect()
+    intervals
+        .iter()
+        .map(|interval| (interval.from, interval.to, interval.counts.received))
+        .collect()
 }
 
 #[test]
@@ -94,7 +97,8 @@ fn deferrals_are_estimated_from_the_delayed_queue() {
         record(&mut history, now, &format!("Delayed Queue Size: {size}"));
     }
     let report = history.series(20 * SECOND);
-    let deferred: Vec<_> = report.intervals.iter().map(|it| it.counts.deferred).collect();
+    let deferred: Vec<_> =
+        report.intervals.iter().map(|interval| interval.counts.deferred).collect();
     assert_eq!((deferred, report.reset), (vec![Some(5), Some(0)], None));
     assert!(report.estimates_deferrals);
 }
@@ -109,7 +113,7 @@ fn rejections_of_the_probe_are_subtracted() {
             record(&mut history, now, &format!("{name}: {total}"));
         }
         let intervals = history.series(100 * SECOND).intervals;
-        Vec::from_iter(intervals.iter().filter_map(|it| it.counts.rejected))
+        Vec::from_iter(intervals.iter().filter_map(|interval| interval.counts.rejected))
     };
     let summary = |steps| rejected("Rejected Messages", steps);
     assert_eq!(summary(&[(5, 10), (10, 33), (0, 37)]), [3, 4]);
@@ -227,7 +231,7 @@ fn long_bake_keeps_its_baseline_and_every_message() {
     assert_eq!(intervals.len(), TrafficReport::MAX_INTERVALS);
     let (baseline, bake) = intervals.split_at(BASELINE_INTERVALS);
     assert!((1500..2400).contains(&(baseline[0].0 - 14_400)), "{baseline:?}");
-    assert_eq!(bake.iter().filter_map(|it| it.2).sum::<u64>(), 14_400);
+    assert_eq!(bake.iter().filter_map(|(_, _, received)| *received).sum::<u64>(), 14_400);
     assert_eq!(bake.last(), Some(&(10, 0, Some(10))));
 }
 
@@ -243,7 +247,8 @@ proptest! {
 
     #[test]
     fn series_is_always_valid(steps in prop::collection::vec((0..4000_u64, 0..24_u8), 0..300)) {
-        let (mut history, mut now) = (TrafficHistory::default(), 0);
+        let mut history = TrafficHistory::default();
+        let mut now = 0;
         for (pause, kind) in steps {
             now += pause;
             match kind {
@@ -255,7 +260,9 @@ proptest! {
             let TrafficReport { intervals, loaded, .. } = history.series(now);
             prop_assert!(intervals.len() <= TrafficReport::MAX_INTERVALS);
             prop_assert!(intervals.windows(2).all(|pair| pair[0].to >= pair[1].from));
-            let spans = |it: &TrafficInterval| loaded.is_some_and(|at| it.from > at && at > it.to);
+            let spans = |interval: &TrafficInterval| {
+                loaded.is_some_and(|at| interval.from > at && at > interval.to)
+            };
             prop_assert!(!intervals.iter().any(spans));
         }
     }
