@@ -18,3 +18,8 @@ pub mod traffic;
 pub use node_state::{
     MachineClaim, NodeAssignment, NodeVerdict, OFFLINE_AFTER, WaitState, node_state, resolve_name,
 };
+
+/// Drops the first items of a list that has more than `limit`.
+fn keep_last<T>(items: &mut Vec<T>, limit: usize) {
+    items.drain(..items.len().saturating_sub(limit));
+}

@@ -300,8 +300,8 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
         status.waiting.as_ref().is_some_and(|it| it.reason == WaitReason::Subclusters);
     let settings = &app.settings().settings;
     let mut timed = status.clone();
-    let rules = (settings, &time_zones(settings));
-    add_window(&mut timed, Some(&rollout.state), rules, node_reports::now());
+    let zones = time_zones(settings);
+    add_window(&mut timed, Some(&rollout.state), settings, &zones, node_reports::now());
     let window = timed.window.filter(|window| !window.is_open || window.closes.is_some());
     let is_closed = window.as_ref().is_some_and(|window| !window.is_open);
     let changes_global = moves.iter().any(|moved| moved.subcluster == GLOBAL)

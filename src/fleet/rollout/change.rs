@@ -161,6 +161,7 @@ pub(super) fn between(
 /// of `changes` comes first.
 pub fn reverted(changes: &[CommittedChange]) -> Vec<Id> {
     let mut reverted = Vec::new();
+    // Newest first, because only a later change can cancel a revert.
     for change in changes.iter().rev() {
         if !change.is_among(&reverted) {
             reverted.extend(&change.options.reverts);
@@ -210,6 +211,8 @@ impl Requests {
         if !changes.iter().any(has_override) {
             return by_settings;
         }
+
+        // Newest first, because a change that includes earlier ones replaces their requests with its own.
         let mut requests = Self { is_urgent: true, plans: Vec::new() };
         while let Some(change) = changes.pop() {
             if change.is_settings_only(log) {
@@ -220,19 +223,25 @@ impl Requests {
             if !requests.plans.contains(&plan) {
                 requests.plans.push(plan);
             }
-            let included = change.options.includes.filter(|_| has_override(&change));
-            let newest = changes.iter().rfind(|other| other.is_among(included.as_slice()));
-            if let Some(newest) = newest.map(|newest| newest.number) {
-                // The author was shown what waits in the subcluster of the change, or else the changes to `global`.
-                let was_shown = |other: &CommittedChange| match &*change.parts[0].subcluster {
-                    GLOBAL => subcluster == GLOBAL || !other.has_part_in(subcluster),
-                    own => own == subcluster,
-                };
-                changes.retain(|other| other.number > newest || !was_shown(other));
+            if has_override(&change) {
+                remove_included(&mut changes, &change, subcluster);
             }
         }
         if requests.plans.is_empty() { by_settings } else { requests }
     }
+}
+
+/// Removes those of the `earlier` changes in `subcluster` that the author of `change` has seen and confirmed.
+fn remove_included(earlier: &mut Vec<CommittedChange>, change: &CommittedChange, subcluster: &str) {
+    let Some(included) = change.options.includes else { return };
+    let Some(newest) = earlier.iter().rfind(|other| other.is_among(&[included])) else { return };
+    let last_confirmed = newest.number;
+    // The author was shown what waits in the subcluster of the change, or else the changes to `global`.
+    let was_shown = |other: &CommittedChange| match &*change.parts[0].subcluster {
+        GLOBAL => subcluster == GLOBAL || !other.has_part_in(subcluster),
+        own => own == subcluster,
+    };
+    earlier.retain(|other| other.number > last_confirmed || !was_shown(other));
 }
 
 /// Every range of revisions is one change, whose files cannot be read.

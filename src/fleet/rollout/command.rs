@@ -1,6 +1,6 @@
 //! What administrators and pushes can request from the planner.
 
-use ecconfigd_api::{NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase};
+use ecconfigd_api::{NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase, RolloutStatus};
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use super::state::{Hold, Stage};
 use super::status::{participants, status_of};
 use super::stops::{self, StopCause, stop_to_retry};
 
-/// Maximum number of held nodes in a subcluster.
+/// Maximum number of held nodes in a subcluster. Each is part of the state that every step rewrites.
 const MAX_HELD: usize = 1000;
 
 /// A request to the planner.
@@ -94,31 +94,45 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
             let expires =
                 expires_in.map(|seconds| draft.input.now.seconds().saturating_add(seconds));
             let details = NodeHold { by: by.clone(), reason: reason.clone(), expires };
-            let newest = draft.input.newest(subcluster);
-            let newest = newest.ok_or_else(|| CommandError::NoRevision(subcluster.clone()))?;
-            let state = draft.state(subcluster);
-            let node = node.to_ascii_lowercase();
-            if state.held.len() >= MAX_HELD && !state.is_held(&node) {
-                return Err(CommandError::TooManyHeld(subcluster.clone()));
-            }
-            let assigned = state.assignment(&node, newest.release()).release;
-            if state.held.insert(node, Hold { release: assigned, details }).is_none() {
-                state.next_generation();
-            }
+            hold(draft, subcluster, node, details)?;
         }
-        PlannerCommand::Unhold { node } => {
-            let mut result = Err(CommandError::NotHeld(node.clone()));
-            for state in draft.states.values_mut() {
-                if state.held.remove(&node.to_ascii_lowercase()).is_some() {
-                    state.next_generation();
-                    result = Ok(());
-                }
-            }
-            result?;
-        }
+        PlannerCommand::Unhold { node } => unhold(draft, node)?,
         PlannerCommand::Plan => add_tracks(draft),
     }
     Ok(())
+}
+
+fn hold(
+    draft: &mut Draft<'_>,
+    subcluster: &str,
+    node: &str,
+    details: NodeHold,
+) -> Result<(), CommandError> {
+    let Some(newest) = draft.input.newest(subcluster) else {
+        return Err(CommandError::NoRevision(subcluster.to_owned()));
+    };
+    let state = draft.state(subcluster);
+    let node = node.to_ascii_lowercase();
+    if state.held.len() >= MAX_HELD && !state.is_held(&node) {
+        return Err(CommandError::TooManyHeld(subcluster.to_owned()));
+    }
+    // Not what the node reports, or a forged report could choose the release.
+    let assigned = state.assignment(&node, newest.release()).release;
+    if state.held.insert(node, Hold { release: assigned, details }).is_none() {
+        state.next_generation();
+    }
+    Ok(())
+}
+
+fn unhold(draft: &mut Draft<'_>, node: &str) -> Result<(), CommandError> {
+    let mut was_held = false;
+    for state in draft.states.values_mut() {
+        if state.held.remove(&node.to_ascii_lowercase()).is_some() {
+            state.next_generation();
+            was_held = true;
+        }
+    }
+    if was_held { Ok(()) } else { Err(CommandError::NotHeld(node.to_owned())) }
 }
 
 pub(super) fn end_expired_holds(draft: &mut Draft<'_>) {
@@ -148,66 +162,32 @@ fn control(
 ) -> Result<(), CommandError> {
     let input = draft.input;
     let status = |name: &str| {
-        status_of(
-            &draft.states,
-            input.newest(name).map(|heads| heads.release()),
-            input.settings,
-            name,
-        )
+        let newest = input.newest(name).map(|heads| heads.release());
+        status_of(&draft.states, newest, input.settings, name)
     };
     let shown = super::status::combined(&draft.states, subcluster, status);
-    let current = shown.queued.filter(|_| action == RolloutAction::Retry).or(shown.release);
-    let current = current.ok_or_else(|| CommandError::NoRevision(subcluster.to_owned()))?;
-    if current.id() != release {
-        return Err(CommandError::Changed(current));
-    }
-    if shown.stop.as_ref().zip(stop_time).is_some_and(|(stop, seen)| stop.time != seen) {
-        return Err(CommandError::StoppedAgain);
-    }
+    check_target(&shown, action, release, stop_time)?;
+
     let mut names = match subcluster {
         GLOBAL => participants(&draft.states),
         _ => vec![subcluster.to_owned()],
     };
     names.retain(|name| action.applies_to(status(name).state));
-    let applicable = names.first().cloned();
+    let Some(first) = names.first().cloned() else {
+        return Err(CommandError::WrongPhase(action, shown.state));
+    };
     if subcluster == GLOBAL {
-        // Only `global` was named, so the command must not release a subcluster's own stopped or unproven changes.
-        let track = |name: &str| draft.track(name);
-        // A frozen subcluster may also be rolling out an older revision than the one that was named.
-        let named = track(GLOBAL)
-            .map(|track| track.rollout.as_ref().map_or(track.newest, |rollout| rollout.candidate));
-        let named = named.map(|release| release.global.content);
-        names.retain(|name| {
-            name == GLOBAL
-                || track(name).is_some_and(|track| match action {
-                    RolloutAction::Promote => {
-                        let promoted = track
-                            .rollout
-                            .as_ref()
-                            .map_or(track.newest, |rollout| rollout.candidate);
-                        promoted.own.content == track.stable.own.content
-                            && Some(promoted.global.content) == named
-                    }
-                    RolloutAction::Resume => {
-                        let own = input.log.changes(
-                            name,
-                            track.stable.own.commit,
-                            track.newest.own.commit,
-                        );
-                        own.iter().all(|change| change.has_part_in(GLOBAL))
-                    }
-                    RolloutAction::Retry => track.stops.is_empty(),
-                    _ => true,
-                })
-        });
+        names.retain(|name| name == GLOBAL || releases_only_global(draft, name, action));
+        if names.is_empty() {
+            return Err(CommandError::OwnChanges(first));
+        }
     }
-    if names.is_empty() {
-        return Err(applicable
-            .map_or(CommandError::WrongPhase(action, shown.state), CommandError::OwnChanges));
-    }
+
     if action == RolloutAction::Abort {
         // The first stop of a shared rollout ends the others, which must all exist by then.
-        names.iter().for_each(|name| ensure_rollout(draft, name));
+        for name in &names {
+            ensure_rollout(draft, name);
+        }
     }
     for name in &names {
         match action {
@@ -219,16 +199,63 @@ fn control(
             RolloutAction::Promote => promote(draft, name, by),
             RolloutAction::Retry => {
                 // A stop that has arisen in this very step is not one that the administrator has seen.
-                let stop = stop_to_retry(input.states, name);
-                stops::retry(
-                    draft,
-                    &stop.ok_or(CommandError::WrongPhase(action, RolloutPhase::Running))?,
-                );
+                let Some(stop) = stop_to_retry(input.states, name) else {
+                    return Err(CommandError::WrongPhase(action, RolloutPhase::Running));
+                };
+                stops::retry(draft, &stop);
             }
             RolloutAction::Hold | RolloutAction::Unhold => {}
         }
     }
     Ok(())
+}
+
+/// Rejects a command if the status has changed since the administrator saw it. It could otherwise release a change that
+/// has arrived since, or retry a failure that nobody has looked at.
+fn check_target(
+    status: &RolloutStatus,
+    action: RolloutAction,
+    seen_release: ReleaseId,
+    seen_stop_time: Option<u64>,
+) -> Result<(), CommandError> {
+    let target = match action {
+        // A retry takes along the changes that wait behind the stop.
+        RolloutAction::Retry => status.queued.or(status.release),
+        _ => status.release,
+    };
+    let target = target.ok_or_else(|| CommandError::NoRevision(status.subcluster.clone()))?;
+    if target.id() != seen_release {
+        return Err(CommandError::Changed(target));
+    }
+    if let Some(stop) = &status.stop
+        && seen_stop_time.is_some_and(|time| time != stop.time)
+    {
+        return Err(CommandError::StoppedAgain);
+    }
+    Ok(())
+}
+
+/// Whether a command for `global` can apply to a subcluster without releasing that one's own stopped or unproven
+/// changes, which the administrator has not named.
+fn releases_only_global(draft: &Draft<'_>, name: &str, action: RolloutAction) -> bool {
+    let Some(track) = draft.track(name) else { return false };
+    match action {
+        RolloutAction::Promote => {
+            let promoted = track.candidate_or_newest();
+            // A frozen subcluster may also be rolling out an older revision than the one that was named.
+            let named =
+                draft.track(GLOBAL).map(|global| global.candidate_or_newest().global.content);
+            promoted.own.content == track.stable.own.content
+                && Some(promoted.global.content) == named
+        }
+        RolloutAction::Resume => {
+            let own =
+                draft.input.log.changes(name, track.stable.own.commit, track.newest.own.commit);
+            own.iter().all(|change| change.has_part_in(GLOBAL))
+        }
+        RolloutAction::Retry => track.stops.is_empty(),
+        _ => true,
+    }
 }
 
 fn set_paused(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {

@@ -8,8 +8,7 @@ use std::time::Duration;
 use ecconfigd_api::{GateVerdict, NodeSample, Timestamp, WaveVerdict};
 use ecconfigd_settings::InconclusivePolicy;
 
-use super::plan::GatePlan;
-use super::plan::NEXT_POLL;
+use super::plan::{GatePlan, NEXT_POLL};
 use super::progress::{NodeProgress, Progress};
 use super::state::{Rollout, Stage};
 use crate::canary::{self, MAX_NODES, NodeSeries};
@@ -38,8 +37,8 @@ pub(super) enum GateAction {
 impl GateWatch {
     /// The verdict on the current wave; `None` if gates do not apply to it.
     pub(super) fn verdict(&self, rollout: &Rollout) -> Option<&WaveVerdict> {
-        let is_current = |verdict: &&WaveVerdict| verdict.wave == rollout.waves.len();
-        self.verdict.as_ref().filter(is_current).filter(|_| !rollout.is_finished())
+        let verdict = self.verdict.as_ref()?;
+        (verdict.wave == rollout.waves.len() && !rollout.is_finished()).then_some(verdict)
     }
 
     /// Makes the next [`Self::update`] use the latest reports.
@@ -54,7 +53,10 @@ impl GateWatch {
         nodes: &[NodeProgress<'_>],
         now: Timestamp,
     ) -> Option<&WaveVerdict> {
-        let gates = rollout.plan.gates.as_ref().filter(|_| !rollout.is_finished())?;
+        if rollout.is_finished() {
+            return None;
+        }
+        let gates = rollout.plan.gates.as_ref()?;
         let position = Some((rollout.waves.len(), discriminant(&rollout.stage)));
         // The nodes that a verdict is about may have been removed or held since.
         let is_wave_empty = wave_members(rollout, nodes).next().is_none();
@@ -75,14 +77,18 @@ pub(super) fn has_failed(verdict: &WaveVerdict) -> bool {
 
 /// `can_wait` is whether the bake time may still be extended.
 pub(super) fn action(gates: &GatePlan, verdict: &WaveVerdict, can_wait: bool) -> GateAction {
-    match (verdict.verdict, gates.on_inconclusive) {
-        _ if !gates.is_enforced => GateAction::Continue,
-        (GateVerdict::Passed, _) => GateAction::Continue,
-        (GateVerdict::Failed, _) => GateAction::Stop,
-        _ if can_wait => GateAction::Wait,
-        (_, InconclusivePolicy::Continue) => GateAction::Continue,
-        (_, InconclusivePolicy::Pause) => GateAction::Pause,
-        (_, InconclusivePolicy::Stop) => GateAction::Stop,
+    if !gates.is_enforced {
+        return GateAction::Continue;
+    }
+    match verdict.verdict {
+        GateVerdict::Passed => GateAction::Continue,
+        GateVerdict::Failed => GateAction::Stop,
+        GateVerdict::Inconclusive if can_wait => GateAction::Wait,
+        GateVerdict::Inconclusive => match gates.on_inconclusive {
+            InconclusivePolicy::Continue => GateAction::Continue,
+            InconclusivePolicy::Pause => GateAction::Pause,
+            InconclusivePolicy::Stop => GateAction::Stop,
+        },
     }
 }
 

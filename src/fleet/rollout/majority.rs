@@ -11,7 +11,7 @@ use ecconfigd_momentum::GLOBAL;
 
 use super::nodes::NodeObservation;
 use super::planner::{Draft, PlannerInput, RolloutEvent};
-use super::progress::{failure_of, timeout_of};
+use super::progress::failure_of;
 use super::state::{ReleaseHeads, Rollout, RolloutState, Stage};
 use super::stops::StopCause;
 use super::waves::{MAX_NAMED, UnheardNodes, WaveTimers, is_evidence};
@@ -55,17 +55,22 @@ impl<'a> Tally<'a> {
     ) -> Self {
         let mut votes = Vec::new();
         for (_, node) in input.nodes.of(name) {
-            if state.is_held(&node.node) || input.requires_keys && !node.has_key {
+            if state.is_held(&node.node) || !input.trusts(node) {
                 continue;
             }
-            let answer = answer(input, state, rollout, node, since);
-            votes.extend(answer.map(|answer| Vote { node, answer }));
+            if let Some(answer) = answer(input, state, rollout, node, since) {
+                votes.push(Vote { node, answer });
+            }
         }
+
+        // Other nodes never load the files, so they must not outvote the mail servers, or decide before those report.
         let unheard = UnheardNodes::of(input, name, &rollout.plan);
         let knows_mail_server = votes.iter().any(|vote| vote.node.agent.has_mail_server);
         if unheard.awaited() > 0 || knows_mail_server {
             votes.retain(|vote| vote.node.agent.has_mail_server);
         }
+
+        // Nodes that went down with the release under an earlier leader have left no report with this one.
         let is_inherited = rollout.started < input.leading_since;
         let lost =
             if is_inherited && !knows_mail_server { unheard.count - unheard.awaited() } else { 0 };
@@ -106,16 +111,20 @@ impl<'a> Tally<'a> {
     /// come faster than the nodes poll would keep the stable release ever further behind.
     fn confirmed_predecessor(&self, rollout: &Rollout) -> Option<ReleaseHeads> {
         let position = |vote: &Vote<'_>| {
-            let agent = vote.node.is_healthy().then_some(vote.node.agent)?;
+            if !vote.node.is_healthy() {
+                return None;
+            }
+            let agent = &vote.node.agent;
             // After a revert, an early release has the candidate's files, but says nothing about those in between.
             let own = rollout.superseded.iter().position(|release| release.id() == agent.current);
             let last = rollout.superseded.len().checked_sub(1);
             own.or(last.filter(|_| vote.answer == Answer::Confirmed))
         };
+        // `None` sorts first, so at least half of all nodes are at the median or beyond.
         let mut positions: Vec<Option<usize>> = self.counted().map(position).collect();
         positions.resize(self.total(), None);
         positions.sort_unstable();
-        let median = (*positions.get(positions.len() / 2)?)?;
+        let median = positions.get(positions.len() / 2).copied().flatten()?;
         Some(rollout.superseded[median])
     }
 }
@@ -129,11 +138,12 @@ fn answer(
     since: Timestamp,
 ) -> Option<Answer> {
     let agent = &node.agent;
-    if agent.updates == UpdateMethod::Manual
-        || rollout.started.min(input.now).after(node.seen) > OFFLINE_AFTER
-    {
+    let was_offline = rollout.started.min(input.now).after(node.seen) > OFFLINE_AFTER;
+    if agent.updates == UpdateMethod::Manual || was_offline {
         return None;
     }
+
+    // A change to the settings gives the same files another ID, and the node may report either.
     let newest = state.track.as_ref().map(|track| track.newest);
     let equivalent = newest.filter(|newest| newest.has_same_files(&rollout.candidate));
     let releases = || rollout.superseded.iter().chain([&rollout.candidate]).chain(&equivalent);
@@ -141,7 +151,7 @@ fn answer(
         releases().any(|release| release.id() == id && release.has_same_files(&rollout.candidate))
     };
     let handled = agent.handled.filter(|handled| handled.epoch == input.epoch);
-    let deadline = node.seen.max(since).plus(timeout_of(node, rollout));
+    let deadline = node.seen.max(since).plus(rollout.plan.timeout(agent.updates));
     let is_silent = input.now > deadline;
     let is_unhealthy = agent.health == NodeHealth::Unhealthy;
 
@@ -157,10 +167,12 @@ fn answer(
     if is_candidate(agent.current) && node.is_healthy() {
         return Some(Answer::Confirmed);
     }
+
+    // Only the node's health after its revert shows whether the release was the cause.
     let failed = agent.failed.filter(|failed| {
         failed.attempt >= state.attempt && releases().any(|release| release.id() == failed.release)
     });
-    if let Some((failed, handled)) = failed.zip(handled) {
+    if let (Some(failed), Some(handled)) = (failed, handled) {
         let has_reverted = handled.generation >= failed.generation;
         return Some(if has_reverted && is_unhealthy {
             Answer::StillUnhealthy
@@ -170,6 +182,7 @@ fn answer(
             Answer::Awaited(deadline)
         });
     }
+
     // A node that has acted without confirming has a local conflict, or is ahead with a commit of its own.
     let has_acted = handled.is_some_and(|handled| {
         handled.generation >= rollout.generation && is_candidate(handled.release)
@@ -180,6 +193,7 @@ fn answer(
     if !is_silent {
         return Some(Answer::Awaited(deadline));
     }
+    // Silence counts against the release only if the node has fetched it.
     let has_commit = |release: &ReleaseHeads| {
         [Some(release.own.commit), Some(release.global.commit)].contains(&node.fetched)
     };
@@ -202,6 +216,7 @@ pub(super) fn count(
     if !input.has_asked_all_members {
         return None;
     }
+
     let tally = Tally::of(input, name, state, rollout, since);
     if tally.lost > 0 {
         return Some(StopCause::Failed { count: tally.lost, nodes: Vec::new() });
@@ -212,25 +227,24 @@ pub(super) fn count(
     let confirmed = tally.with(Answer::Confirmed).count();
     let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.total();
     let is_evidence = is_evidence(input, &rollout.plan, tally.votes.iter().map(|vote| vote.node));
+
     // Other subclusters may still be testing the revision of `global`, and a subcluster with waves waits for them.
     let may_advance = !is_confirmed
         && (is_evidence || !rollout.is_shared)
         && !state.is_paused()
-        && rollout.plan.waves.is_empty();
-    let stable_global = state.track.as_ref()?.stable.global.content;
-    let predecessor = tally.confirmed_predecessor(rollout).filter(|release| {
-        let is_global_undone = rollout.candidate.global.content == stable_global
-            && release.global.content != stable_global;
-        may_advance
-            && name != GLOBAL
-            && !is_global_undone
-            && !release.has_same_files(&rollout.candidate)
-    });
+        && rollout.plan.waves.is_empty()
+        && name != GLOBAL;
+    let stable = &state.track.as_ref()?.stable;
+    let predecessor = tally
+        .confirmed_predecessor(rollout)
+        .filter(|release| may_advance && is_step_toward(&rollout.candidate, stable, release));
+
     casualties.sort_by_key(|vote| &vote.node.node);
     let named = casualties.iter().take(MAX_NAMED);
     let nodes = named.map(|vote| failure_of(vote.node, rollout, vote.answer == Answer::Vanished));
     let cause = StopCause::Failed { count: casualties.len(), nodes: nodes.collect() };
 
+    // Also before a stop, so that the nodes return to the newest release that has worked.
     if let Some(release) = predecessor {
         advance_stable(draft, name, release);
     }
@@ -244,12 +258,22 @@ pub(super) fn count(
     (!casualties.is_empty()).then_some(cause)
 }
 
+/// Whether a superseded `release` may become stable before the candidate. It must neither bring back a revision of
+/// `global` that the candidate has undone, nor make the candidate's own files stable without its majority.
+fn is_step_toward(candidate: &ReleaseHeads, stable: &ReleaseHeads, release: &ReleaseHeads) -> bool {
+    let is_global_undone = candidate.global.content == stable.global.content
+        && release.global.content != stable.global.content;
+    !is_global_undone && !release.has_same_files(candidate)
+}
+
+/// Makes a superseded candidate stable while the rollout of its successor continues.
 fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     let log = draft.input.log;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
     track.set_stable(log, name, release);
     if let Some(rollout) = &mut track.rollout {
+        // If these stayed in the list, a later count could move the stable release backward.
         let earlier = rollout.superseded.iter().take_while(|other| **other != release).count();
         rollout.superseded.drain(..=earlier);
         rollout.is_shared &= rollout.candidate.global.content != release.global.content;
@@ -274,7 +298,10 @@ pub(super) fn waiting_for(
     for vote in votes {
         if let Answer::Awaited(deadline) = vote.answer {
             wait.nodes.add(&vote.node.node);
-            wait.until = wait.until.into_iter().chain([deadline.seconds()]).min();
+            let deadline = deadline.seconds();
+            if wait.until.is_none_or(|earliest| deadline < earliest) {
+                wait.until = Some(deadline);
+            }
         }
     }
     if wait.nodes.count == 0 && unheard.awaited() > 0 { unheard.wait() } else { wait }

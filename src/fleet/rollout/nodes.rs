@@ -94,10 +94,13 @@ impl NodeObservation {
             failure,
             traffic: _,
         } = self;
-        (node, subcluster, has_key, agent)
-            == (&other.node, &other.subcluster, &other.has_key, &other.agent)
+        *node == other.node
+            && *subcluster == other.subcluster
+            && *has_key == other.has_key
+            && *agent == other.agent
             && *needs_restart == other.needs_restart
-            && (error, failure) == (&other.error, &other.failure)
+            && *error == other.error
+            && *failure == other.failure
     }
 }
 
@@ -129,6 +132,7 @@ impl NodeTable {
                 return false;
             }
         }
+        // The node may have moved from another subcluster, and must not count in both.
         self.remove_bucket(bucket);
         self.nodes.entry(observation.subcluster.clone()).or_default().insert(bucket, observation);
         true
@@ -207,7 +211,9 @@ impl NodeTable {
     }
 
     fn remove_bucket(&mut self, bucket: u64) {
-        self.nodes.values_mut().for_each(|nodes| _ = nodes.remove(&bucket));
+        for nodes in self.nodes.values_mut() {
+            nodes.remove(&bucket);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ecconfigd_api::UpdateMethod;
 use ecconfigd_base::glob;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{
@@ -19,6 +20,12 @@ const NODE_TIMEOUT: u32 = 60;
 pub(super) const NEXT_POLL: Duration = Duration::from_secs(120);
 /// How many traffic reports per second a rollout may request from the nodes of one subcluster.
 const MAX_TRAFFIC_RATE: usize = 200;
+/// How many traffic reports a node sends during the bake time. A gate needs several to tell a rise from a spike.
+const REPORTS_PER_BAKE: u32 = 15;
+/// The fewest seconds between those reports. Their times are whole seconds.
+const MIN_TRAFFIC_INTERVAL: u32 = 2;
+/// The most seconds between them, so that a long bake time does not delay a failure.
+const MAX_TRAFFIC_INTERVAL: u32 = 30;
 
 /// The waves of a rollout and the conditions that stop it. While it is in progress, they only become stricter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,6 +113,7 @@ impl Plan {
         let bake = request.bake.unwrap_or(rollout.bake);
         let words = if request.waves.is_empty() { &rollout.waves[..] } else { &request.waves[..] };
         let mut waves: Vec<Wave> = words.iter().map(|word| Wave::new(settings, word)).collect();
+        // Otherwise the remaining nodes would get the release all at once, when no failure can stop it any longer.
         if waves.last().is_some_and(|last| *last != Wave::Percent(100)) {
             waves.push(Wave::Percent(100));
         }
@@ -134,14 +142,19 @@ impl Plan {
             let plan = if self.waves.is_empty() { other } else { self };
             return Self { reverts_on_failure, ..plan };
         }
+
+        // Merge the waves by size, smaller first, so that the result has the steps of both plans.
         let size = |wave: &Wave| wave.size(nodes, subcluster);
         let mut waves = self.waves[..started].to_vec();
         let mut own = self.waves[started..].iter().peekable();
         let mut others = other.waves.iter().peekable();
         while let Some(next) = own.peek() {
             let smaller = others.next_if(|other| size(other) < size(next));
-            let wave = smaller.or_else(|| own.next()).filter(|wave| !waves.contains(wave));
-            waves.extend(wave.cloned());
+            if let Some(wave) = smaller.or_else(|| own.next())
+                && !waves.contains(wave)
+            {
+                waves.push(wave.clone());
+            }
         }
         Self {
             waves,
@@ -155,14 +168,18 @@ impl Plan {
         }
     }
 
-    /// How long a node that holds a long poll may take to respond to an assignment.
-    pub(crate) fn watching_timeout(&self) -> Duration {
-        Duration::from_secs(self.node_timeout.into())
+    /// How long a node may take to respond to an assignment, and how long it may be silent.
+    pub(crate) fn timeout(&self, updates: UpdateMethod) -> Duration {
+        if updates == UpdateMethod::Watch {
+            Duration::from_secs(self.node_timeout.into())
+        } else {
+            self.polling_timeout()
+        }
     }
 
-    /// Like [`Self::watching_timeout`], for a node that polls by timer.
+    /// The timeout for a node without a long poll, which learns of an assignment only when it next polls.
     pub(crate) fn polling_timeout(&self) -> Duration {
-        self.watching_timeout() + NEXT_POLL
+        Duration::from_secs(self.node_timeout.into()) + NEXT_POLL
     }
 
     /// Requests traffic reports less often if this many nodes would overload the servers.
@@ -185,14 +202,18 @@ impl GatePlan {
             min_messages: rollout.gate_min_messages,
             wait: rollout.gate_wait,
             on_inconclusive: rollout.on_inconclusive,
-            traffic_interval: (bake / 15).clamp(2, 30),
+            traffic_interval: (bake / REPORTS_PER_BAKE)
+                .clamp(MIN_TRAFFIC_INTERVAL, MAX_TRAFFIC_INTERVAL),
         })
     }
 
     fn strictest(self, other: Self) -> Self {
-        let policies = [self.on_inconclusive, other.on_inconclusive];
-        let by_strictness = [InconclusivePolicy::Stop, InconclusivePolicy::Pause];
-        let on_inconclusive = by_strictness.into_iter().find(|policy| policies.contains(policy));
+        use InconclusivePolicy::{Continue, Pause, Stop};
+        let on_inconclusive = match (self.on_inconclusive, other.on_inconclusive) {
+            (Stop, _) | (_, Stop) => Stop,
+            (Pause, _) | (_, Pause) => Pause,
+            (Continue, Continue) => Continue,
+        };
         Self {
             is_enforced: self.is_enforced || other.is_enforced,
             rejected: self.rejected.min(other.rejected),
@@ -200,7 +221,7 @@ impl GatePlan {
             failed: self.failed.min(other.failed),
             min_messages: self.min_messages.max(other.min_messages),
             wait: self.wait.max(other.wait),
-            on_inconclusive: on_inconclusive.unwrap_or(InconclusivePolicy::Continue),
+            on_inconclusive,
             traffic_interval: self.traffic_interval,
         }
     }

@@ -8,7 +8,7 @@ use ecconfigd_settings::Settings;
 
 use super::change::ChangeLog;
 use super::command::{self, CommandError, PlannerCommand};
-use super::nodes::NodeTable;
+use super::nodes::{NodeObservation, NodeTable};
 use super::progress::NodeProgress;
 use super::state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates, Track};
 use super::waves::{self, WaveTimers};
@@ -50,6 +50,12 @@ pub struct PlannerInput<'a> {
 }
 
 impl PlannerInput<'_> {
+    /// Whether a report may affect a rollout. Anybody with a password can forge one that has no key.
+    pub(super) fn trusts(&self, node: &NodeObservation) -> bool {
+        node.has_key || !self.requires_keys
+    }
+
+    /// `None` if the subcluster or `global` has no revision.
     pub(super) fn newest(&self, subcluster: &str) -> Option<ReleaseHeads> {
         Some(ReleaseHeads { own: *self.heads.get(subcluster)?, global: *self.heads.get(GLOBAL)? })
     }
@@ -127,6 +133,7 @@ impl Planner {
     ) -> Result<PlannerStep, CommandError> {
         let mut draft = self.catch_up(input);
         command::execute(&mut draft, command)?;
+        // A retry has only ended the stop, and leaves its release waiting.
         releases::start_waiting(&mut draft);
         self.advance(&mut draft);
         Ok(draft.finish())
@@ -163,6 +170,7 @@ impl Planner {
     }
 
     fn advance(&mut self, draft: &mut Draft<'_>) {
+        // With only some of the reports, a wave could pass without the nodes that have failed.
         if draft.input.has_asked_all_members {
             for name in draft.names() {
                 let timers = self.timers.entry(name.clone()).or_default();
@@ -180,8 +188,10 @@ impl Planner {
 impl Draft<'_> {
     /// The subclusters that have a release.
     pub(super) fn names(&self) -> Vec<String> {
-        let has_global = self.input.heads.contains_key(GLOBAL);
-        self.input.heads.keys().filter(|_| has_global).cloned().collect()
+        if !self.input.heads.contains_key(GLOBAL) {
+            return Vec::new();
+        }
+        self.input.heads.keys().cloned().collect()
     }
 
     pub(super) fn state(&mut self, subcluster: &str) -> &mut RolloutState {
@@ -196,6 +206,7 @@ impl Draft<'_> {
         self.states.get_mut(subcluster)?.track.as_mut()
     }
 
+    /// Keeps only the states that have changed, so that an idle step writes nothing to the log.
     fn finish(mut self) -> PlannerStep {
         let empty = RolloutState::default();
         self.states.retain(|name, state| state != self.input.states.get(name).unwrap_or(&empty));

@@ -24,7 +24,8 @@ pub(super) struct NodeProgress<'a> {
     pub(super) seen: Timestamp,
     /// When the leader began to wait for the node's response. The timers fill it in.
     pub(super) awaited_since: Option<Timestamp>,
-    is_watching: bool,
+    /// Copied like `seen`.
+    updates: UpdateMethod,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,71 +60,76 @@ pub(super) fn of_nodes<'a>(
     // A node that commits a change to the settings is ahead of the candidate, but has the same files.
     let newest = state.track.as_ref().map(|track| track.newest);
     let equivalent = newest.filter(|newest| newest.has_same_files(&rollout.candidate));
-    let candidates = [rollout.candidate.id(), equivalent.unwrap_or(rollout.candidate).id()];
-    let progress = |bucket: u64, node: &'a NodeObservation, wave: Option<usize>| {
+    let candidate_ids = [rollout.candidate.id(), equivalent.unwrap_or(rollout.candidate).id()];
+    let observe = |bucket: u64, node: &'a NodeObservation, wave: Option<usize>| {
         // An earlier leader's clock may have been ahead, which must not make the nodes look offline.
         let started = wave.map(|wave| rollout.waves[wave].started.min(input.now));
-        let progress = if state.is_held(&node.node) || input.requires_keys && !node.has_key {
-            Progress::Skipped
-        } else {
-            progress(input, (state, rollout), &candidates, node, started)
-        };
-        let is_watching = node.agent.updates == UpdateMethod::Watch;
         NodeProgress {
             bucket,
             node,
             wave,
-            progress,
+            progress: progress(input, state, rollout, &candidate_ids, node, started),
             seen: node.seen,
             awaited_since: None,
-            is_watching,
+            updates: node.agent.updates,
         }
     };
-    let Some(current) = rollout.waves.len().checked_sub(1).filter(|_| !earlier.is_empty()) else {
+
+    if earlier.is_empty() || rollout.waves.is_empty() {
         let nodes = input.nodes.of(subcluster);
         return nodes
-            .map(|(bucket, node)| progress(bucket, node, rollout.wave_of(&node.node, bucket)))
+            .map(|(bucket, node)| observe(bucket, node, rollout.wave_of(&node.node, bucket)))
             .collect();
-    };
+    }
+    let current = rollout.waves.len() - 1;
     for entry in &mut earlier {
         let NodeProgress { bucket, node, wave, .. } = *entry;
         if wave.is_some() || rollout.has_reached(current, &node.node, bucket) {
-            *entry = progress(bucket, node, wave.or(Some(current)));
+            *entry = observe(bucket, node, wave.or(Some(current)));
         }
     }
     earlier
 }
 
-/// `wave_started` is `None` if no wave has reached the node.
+/// `candidate_ids` are the releases that count as the candidate. `wave_started` is `None` if no wave has reached
+/// the node.
 fn progress(
     input: &PlannerInput<'_>,
-    (state, rollout): (&RolloutState, &Rollout),
-    candidates: &[ReleaseId; 2],
+    state: &RolloutState,
+    rollout: &Rollout,
+    candidate_ids: &[ReleaseId],
     node: &NodeObservation,
     wave_started: Option<Timestamp>,
 ) -> Progress {
     let agent = &node.agent;
-    if agent.updates == UpdateMethod::Manual {
+    if state.is_held(&node.node) || !input.trusts(node) || agent.updates == UpdateMethod::Manual {
         return Progress::Skipped;
     }
+
+    // Generations and attempts from before a restore cannot be compared with the current ones.
     let handled = agent.handled.filter(|handled| handled.epoch == input.epoch);
     // A failure counts before the node's wave too, and on an earlier candidate, whose change this one contains.
     let has_failed = agent.failed.is_some_and(|failed| {
-        candidates.contains(&failed.release) && failed.attempt >= state.attempt
+        candidate_ids.contains(&failed.release) && failed.attempt >= state.attempt
             || failed.generation >= rollout.generation && rollout.has_superseded(failed.release)
     });
     if has_failed && handled.is_some() {
         return Progress::Failed;
     }
+
+    // Measured at the start of the wave, so that a node that the candidate kills times out instead of dropping out.
     if wave_started.unwrap_or(input.now).after(node.seen) > OFFLINE_AFTER {
         return Progress::Skipped;
     }
+
+    // A response to an earlier assignment proves nothing about this rollout.
     let handled = handled.filter(|handled| {
-        handled.generation > rollout.generation && handled.release == candidates[0]
+        handled.generation > rollout.generation && handled.release == rollout.candidate.id()
     });
-    let has_candidate = candidates.contains(&agent.current);
+    let has_candidate = candidate_ids.contains(&agent.current);
     let Some(handled) = handled.filter(|_| wave_started.is_some()) else {
         return match (agent.health, wave_started) {
+            // The rollout has not changed this node yet, so it is not to blame.
             (NodeHealth::Unhealthy, _) => Progress::Skipped,
             (_, Some(_)) => Progress::Updating,
             (_, None) => Progress::Pending,
@@ -131,6 +137,7 @@ fn progress(
     };
     match (handled.obstacle, &rollout.stage) {
         (Some(Obstacle::Blocked), _) => Progress::Failed,
+        // The node keeps a newer release, so it will never confirm this one.
         (Some(Obstacle::Ahead), _) if !has_candidate => Progress::Skipped,
         _ if has_candidate && agent.was_unhealthy => Progress::Skipped,
         _ if has_candidate && node.has_error() => Progress::Failed,
@@ -161,11 +168,7 @@ impl NodeProgress<'_> {
     }
 
     pub(super) fn timeout(&self, rollout: &Rollout) -> Duration {
-        if self.is_watching {
-            rollout.plan.watching_timeout()
-        } else {
-            rollout.plan.polling_timeout()
-        }
+        rollout.plan.timeout(self.updates)
     }
 
     pub(super) fn failure(&self, rollout: &Rollout) -> FailedNode {
@@ -173,17 +176,11 @@ impl NodeProgress<'_> {
     }
 }
 
-/// How long a node may take to respond to an assignment, and how long it may be silent.
-pub(super) fn timeout_of(node: &NodeObservation, rollout: &Rollout) -> Duration {
-    let is_watching = node.agent.updates == UpdateMethod::Watch;
-    if is_watching { rollout.plan.watching_timeout() } else { rollout.plan.polling_timeout() }
-}
-
 /// Describes a node that has reported a failure, or has missed its deadline.
 pub(super) fn failure_of(node: &NodeObservation, rollout: &Rollout, is_silent: bool) -> FailedNode {
     let failure = node.failure.clone().filter(|_| !is_silent);
     let reason = if is_silent {
-        format!("no healthy report within {} s", timeout_of(node, rollout).as_secs())
+        format!("no healthy report within {} s", rollout.plan.timeout(node.agent.updates).as_secs())
     } else {
         let reported = failure.as_ref().map(|failure| failure.reason()).or(node.error.clone());
         reported.unwrap_or_else(|| "update failed".to_owned())

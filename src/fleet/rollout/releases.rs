@@ -26,6 +26,8 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
         add_tracks(draft);
     }
     pause_after_restore(draft);
+
+    // An undo of `global` needs no evidence. This comes first, because stops and rollouts depend on what is proven.
     if let Some(head) = draft.input.heads.get(GLOBAL).copied()
         && let Some(track) = draft.track_mut(GLOBAL)
         && track.proven.is_restored_by(head)
@@ -38,6 +40,8 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
             arrivals.insert(name, arrived);
         }
     }
+
+    // Undos come before retries, which leave a stopped release on the nodes that have kept it.
     for name in arrivals.keys() {
         stops::end_if_undone(draft, name);
     }
@@ -45,6 +49,8 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
     for stop in arrivals.values().flatten().filter_map(|change| change.options.retries.as_ref()) {
         stops::retry(draft, stop);
     }
+
+    // Only now is it known which stops remain, and so which releases are free.
     stops::spread_global_stop(draft);
     for name in draft.names() {
         start_if_free(draft, &name, arrivals.get(&name).map_or(&[], Vec::as_slice));
@@ -77,6 +83,7 @@ pub(super) fn add_tracks(draft: &mut Draft<'_>) {
         let Some(newest) = draft.input.newest(&name) else { continue };
         let state = draft.state(&name);
         if state.track.is_none() {
+            // A new subcluster must not take an unproven or stopped revision of `global` for stable.
             let global = proven.unwrap_or(newest.global);
             let mut track = Track::new(ReleaseHeads { global, ..newest });
             track.follows_newest = !is_delayed && global == newest.global;
@@ -102,15 +109,18 @@ fn take_newest(draft: &mut Draft<'_>, name: &str) -> Option<Vec<CommittedChange>
         // After a change to the settings, nodes may report either release.
         rollout.add_superseded(before);
     }
+
     if is_rewound(before.own, newest.own) || is_rewound(before.global, newest.global) {
         state.revert_nodes();
     } else if track.follows_newest {
         state.next_generation();
     }
+
     let arrived = change::between(input.log, name, before.id(), newest.id());
     if !newest.has_same_files(&before) {
         undo(draft, name, &arrived);
     }
+    // The settings are a file in `global`.
     if before.global != newest.global {
         apply_stricter_settings(draft, name);
     }
@@ -134,6 +144,7 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     let is_undo =
         newest.has_same_files(&track.stable) || is_visible && track.is_restored_by(&newest);
     let has_revert = arrived.iter().any(|change| !change.options.reverts.is_empty());
+    // With `on_failure = stop`, nodes keep a stopped release only until somebody reverts a change.
     let is_kept_release_undone = state.is_revert_deferred && has_revert;
     if !is_undo && !is_kept_release_undone && !is_candidate_undone(input, name, track, arrived) {
         // The nodes still have to know, because an undo restarts a mail server that has died.
@@ -144,12 +155,15 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
         }
         return;
     }
+
     let rollout = track.rollout.take();
     if is_undo {
         track.set_stable(input.log, name, newest);
     }
     state.revert_nodes();
-    if let Some(rollout) = rollout.filter(|_| is_visible) {
+    if let Some(rollout) = rollout
+        && is_visible
+    {
         state.record(&rollout, input.now, RolloutOutcome::Superseded, None);
     }
     if is_undo {
@@ -186,6 +200,7 @@ fn is_candidate_undone(
         || !reverted.is_empty() && has_reverted()
 }
 
+/// Tightens the plan of the rollout in progress. Settings take effect without waves, so looser ones must not weaken it.
 fn apply_stricter_settings(draft: &mut Draft<'_>, name: &str) {
     let input = draft.input;
     let state = draft.state(name);
@@ -199,6 +214,7 @@ fn apply_stricter_settings(draft: &mut Draft<'_>, name: &str) {
     let plan = rollout.plan.clone().strictest(current, rollout.waves.len(), input.nodes, name);
     let has_new_gates = plan.gates.is_some() && rollout.plan.gates.is_none();
     rollout.plan = plan;
+    // Nodes send their traffic series only once an assignment requests it.
     if has_new_gates {
         state.next_generation();
     }
@@ -213,7 +229,7 @@ fn plan_for(
 ) -> Plan {
     let plan = |request| Plan::new(input.settings, name, changes_global, request);
     let plans = requests.plans.iter().map(plan);
-    let strictest = plans.reduce(|one, other| one.strictest(other, 0, input.nodes, name));
+    let strictest = plans.reduce(|merged, plan| merged.strictest(plan, 0, input.nodes, name));
     // A new leader may not have the reports yet.
     let nodes = input.nodes.of(name).len().max(input.keys.get(name).copied().unwrap_or(0));
     strictest.expect("there is always a request").scaled_to(nodes)
@@ -226,12 +242,15 @@ pub(super) fn start_waiting(draft: &mut Draft<'_>) {
     }
 }
 
+/// Starts the rollout of a waiting release, unless a stop, a freeze or a closed window holds it back. `--now` on the
+/// changes that have just `arrived` can override the last two.
 fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     let input = draft.input;
     let Some(track) = draft.track(name).filter(|track| track.has_waiting_release()) else { return };
     if track.stop_in_effect(draft.track(GLOBAL)).is_some() {
         return;
     }
+
     // A pause carries over even to a commit with `--now`, which would otherwise release the paused change.
     let arrived = if track.paused_by.is_some() { &[] } else { arrived };
     let may_start = !is_frozen(input.settings, name, track.changes_global())
@@ -239,6 +258,7 @@ fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange])
     if !may_start && !arrived.iter().any(|change| change.options.now) {
         return;
     }
+
     let (plan, is_urgent) = plan_newest(input, name, track, arrived);
     let is_released = is_urgent || plan.waves.is_empty() && track.paused_by.is_none();
     // Waves would take a release that was meant for all nodes away from those that have not polled yet.
@@ -249,7 +269,12 @@ fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange])
     };
     let must_wait = !is_released && track.rollout.as_ref().is_some_and(is_unsettled);
     if is_urgent || may_start && !must_wait {
-        start(draft, name, plan, is_released);
+        let stage = if is_released {
+            Stage::Released { promoted_by: None, is_confirmed: false }
+        } else {
+            Stage::Updating
+        };
+        start(draft, name, plan, stage);
     }
 }
 
@@ -269,19 +294,18 @@ fn plan_newest(
 pub(super) fn ensure_rollout(draft: &mut Draft<'_>, name: &str) {
     if let Some(track) = draft.track(name).filter(|track| track.rollout.is_none()) {
         let (plan, _) = plan_newest(draft.input, name, track, &[]);
-        start(draft, name, plan, false);
+        start(draft, name, plan, Stage::Updating);
     }
 }
 
 /// Makes the newest release the candidate.
-fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
+fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, stage: Stage) {
     let input = draft.input;
     let proven = draft.track(GLOBAL).map(|track| track.proven.head.content);
     let state = draft.state(name);
     let generation = state.next_generation();
     let Some(track) = &mut state.track else { return };
     let candidate = track.newest;
-    let released = Stage::Released { promoted_by: None, is_confirmed: false };
     let mut rollout = Rollout {
         candidate,
         plan,
@@ -289,15 +313,20 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
         generation,
         is_shared: track.changes_global() && Some(candidate.global.content) != proven,
         waves: Vec::new(),
-        stage: if is_released { released } else { Stage::Updating },
+        stage,
         census: Census::default(),
         lost: 0,
         superseded: Vec::new(),
         restarts: 0,
         verdicts: Vec::new(),
     };
+
     let before = track.rollout.take();
-    if let Some(before) = before.as_ref().filter(|before| !is_released || before.is_released()) {
+    // Nodes may still run the earlier candidates, and their reports count. But a majority can make such a candidate
+    // stable, so a rollout without waves does not inherit one that had waves to pass.
+    if let Some(before) = &before
+        && (!rollout.is_released() || before.is_released())
+    {
         rollout.superseded.clone_from(&before.superseded);
         rollout.add_superseded(before.candidate);
         if !before.is_released() {
@@ -305,17 +334,25 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, is_released: bool) {
         }
     }
     track.rollout = Some(rollout);
-    if let Some(before) = before.filter(|_| !track.follows_newest) {
+    if let Some(before) = before
+        && !track.follows_newest
+    {
         state.record(&before, input.now, RolloutOutcome::Superseded, None);
     }
 }
 
 /// Makes finished candidates stable.
 pub(super) fn complete(draft: &mut Draft<'_>) {
+    // First, because a shared rollout waits for its revision of `global` to be proven.
     prove_global(draft);
     for name in draft.names() {
         complete_rollout(draft, &name);
     }
+    update_follows_newest(draft);
+}
+
+/// Sets [`Track::follows_newest`]. It changes every assignment, so it takes a new generation.
+fn update_follows_newest(draft: &mut Draft<'_>) {
     let may_follow = !delays_releases(draft.input.settings);
     for name in draft.names() {
         let Some(track) = draft.track(&name) else { continue };
@@ -325,13 +362,15 @@ pub(super) fn complete(draft: &mut Draft<'_>) {
             && track.rollout.as_ref().is_none_or(Rollout::is_released);
         let state = draft.state(&name);
         if let Some(track) = &mut state.track
-            && std::mem::replace(&mut track.follows_newest, follows_newest) != follows_newest
+            && track.follows_newest != follows_newest
         {
+            track.follows_newest = follows_newest;
             state.next_generation();
         }
     }
 }
 
+/// Makes the candidate stable once it is finished, unless it is paused or has to wait for other subclusters.
 fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     let input = draft.input;
     let state = draft.state(name);
@@ -347,6 +386,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     if let Some(rollout) = &finished {
         track.set_stable(input.log, name, rollout.candidate);
     }
+
     if track.rollout.is_none() {
         // A revision with the same files needs no rollout. That includes changes to the settings.
         if track.stable.own.content == track.newest.own.content {
@@ -355,6 +395,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         if !track.changes_global() {
             track.stable.global = track.newest.global;
         }
+        // A pause with nothing left to hold back would otherwise catch some later, unrelated change.
         if !track.has_waiting_release() {
             track.paused_by = None;
         }
@@ -363,6 +404,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     if is_visible && track.stable != before {
         state.next_generation();
     }
+
     let Some(rollout) = finished else { return };
     let (outcome, reason) = match &rollout.stage {
         Stage::Released { promoted_by: Some(by), .. } => {
@@ -384,25 +426,22 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
 /// subcluster has tested the revision on a node and they have waves: it would then become stable without the evidence
 /// that the settings ask for. Without waves, they are waited for only until some nodes have confirmed the revision, so
 /// that its first failure stops it everywhere.
-pub(super) fn awaited_subclusters<'a>(
-    states: &'a RolloutStates,
-    settings: &Settings,
-) -> Vec<String> {
+pub(super) fn awaited_subclusters(states: &RolloutStates, settings: &Settings) -> Vec<String> {
     let tracks = states.iter().filter_map(|(name, state)| Some((name, state.track.as_ref()?)));
-    let shared = |track: &'a Track| track.rollout.as_ref().filter(|rollout| rollout.is_shared);
-    let newest = tracks.clone().filter_map(|(_, track)| shared(track));
-    let Some(newest) =
-        newest.map(|rollout| rollout.candidate.global).max_by_key(|head| head.revision)
-    else {
-        return Vec::new();
-    };
+    let shared = tracks.clone().filter_map(|(_, track)| shared_rollout(track));
+    let revisions = shared.map(|rollout| rollout.candidate.global);
+    let Some(newest) = revisions.max_by_key(|head| head.revision) else { return Vec::new() };
+    let has_newest = |rollout: &Rollout| rollout.candidate.global.content == newest.content;
+
     let mut running = Vec::new();
     let mut skipped = Vec::new();
     let mut skipped_without_waves = Vec::new();
+    // Whether the revision has passed its waves somewhere, or a person has chosen to skip them.
     let mut is_tested = false;
+    // The weaker evidence that is enough without waves: some subcluster has accepted the revision.
     let mut is_confirmed = false;
     for (name, track) in tracks.clone() {
-        match shared(track).filter(|rollout| rollout.candidate.global.content == newest.content) {
+        match shared_rollout(track).filter(|rollout| has_newest(rollout)) {
             Some(rollout) if track.paused_by.is_none() => match &rollout.stage {
                 Stage::Passed => is_tested |= rollout.census.is_evidence,
                 Stage::Released { promoted_by, is_confirmed: true } => {
@@ -429,20 +468,23 @@ pub(super) fn awaited_subclusters<'a>(
     if !running.is_empty() || is_tested || skipped.is_empty() {
         return running;
     }
+
+    // The evidence is lacking, so wait for the skipped subclusters that can still supply it.
     let mut awaited = skipped;
     awaited.retain(|(_, track)| {
-        let is_testing = |rollout: &Rollout| rollout.candidate.global.content == newest.content;
         track.has_waiting_release()
             || track.paused_by.is_some()
-            || track.rollout.as_ref().is_some_and(is_testing)
+            || track.rollout.as_ref().is_some_and(has_newest)
     });
     if awaited.is_empty() {
         // No subcluster will test a revision that has been undone, so those that have it must replace their candidate.
-        awaited.extend(tracks.filter(|(_, track)| {
-            shared(track).is_some_and(|rollout| rollout.candidate.global.content == newest.content)
-        }));
+        awaited.extend(tracks.filter(|(_, track)| shared_rollout(track).is_some_and(has_newest)));
     }
     awaited.into_iter().map(|(name, _)| name.clone()).collect()
+}
+
+fn shared_rollout(track: &Track) -> Option<&Rollout> {
+    track.rollout.as_ref().filter(|rollout| rollout.is_shared)
 }
 
 /// Lets shared rollouts complete once no subcluster is awaited.
@@ -451,12 +493,16 @@ fn prove_global(draft: &mut Draft<'_>) {
     if !awaited_subclusters(&draft.states, draft.input.settings).is_empty() {
         return;
     }
-    let rollouts =
-        draft.states.values_mut().filter_map(|state| state.track.as_mut()?.rollout.as_mut());
-    let heads = rollouts.filter_map(|rollout| {
-        std::mem::take(&mut rollout.is_shared).then_some(rollout.candidate.global)
-    });
-    if let Some(head) = heads.max_by_key(|head| head.revision)
+
+    let tracks = draft.states.values().filter_map(|state| state.track.as_ref());
+    let revisions = tracks.filter_map(shared_rollout).map(|rollout| rollout.candidate.global);
+    let newest = revisions.max_by_key(|head| head.revision);
+    for track in draft.states.values_mut().filter_map(|state| state.track.as_mut()) {
+        if let Some(rollout) = &mut track.rollout {
+            rollout.is_shared = false;
+        }
+    }
+    if let Some(head) = newest
         && let Some(track) = &mut draft.state(GLOBAL).track
         // A subcluster that was unreadable may finish a revision after a newer one was proven.
         && head.revision > track.proven.head.revision
@@ -484,7 +530,7 @@ mod tests {
         others: &[&str],
         command: Option<PlannerCommand>,
     ) {
-        step_with_nodes(states, global, others, command, (&NodeTable::default(), &[]));
+        step_with_nodes(states, global, others, command, &NodeTable::default(), &[]);
     }
 
     /// `with_keys` are the subclusters that have a node key. Without any, no wave advances.
@@ -493,7 +539,8 @@ mod tests {
         global: u8,
         others: &[&str],
         command: Option<PlannerCommand>,
-        (nodes, with_keys): (&NodeTable, &[&str]),
+        nodes: &NodeTable,
+        with_keys: &[&str],
     ) {
         let head = |revision: u8| {
             let commit = Id::from_bytes([revision; 20]);
@@ -559,7 +606,7 @@ mod tests {
             };
             nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
             for global in 1..=2 {
-                step_with_nodes(&mut states, global, &["east"], None, (&nodes, &["east"]));
+                step_with_nodes(&mut states, global, &["east"], None, &nodes, &["east"]);
             }
             let candidate = states["east"].last_planned().unwrap();
             let release = candidate.id();
@@ -571,14 +618,14 @@ mod tests {
                 stop_time: None,
                 by: "admin".into(),
             });
-            step_with_nodes(&mut states, 2, &["east"], promote, (&nodes, &["east"]));
+            step_with_nodes(&mut states, 2, &["east"], promote, &nodes, &["east"]);
 
             let generation = states["east"].assignment("mta1", candidate).generation;
             let handled = Some(HandledAssignment { epoch: 0, generation, release, obstacle: None });
             report.agent = AgentReport { handled, ..AgentReport::running(release) };
             report.error = error.map(str::to_owned);
             nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
-            step_with_nodes(&mut states, 2, &["east"], None, (&nodes, &["east"]));
+            step_with_nodes(&mut states, 2, &["east"], None, &nodes, &["east"]);
             let reason = states["east"].stop(&states[GLOBAL]).map(|stop| &*stop.nodes[0].reason);
             assert_eq!(reason, error, "promoted: {is_promoted}");
         }
@@ -605,7 +652,7 @@ mod tests {
             traffic: None,
         });
         for global in 1..=2 {
-            step_with_nodes(&mut states, global, &["east"], None, (&nodes, &["east"]));
+            step_with_nodes(&mut states, global, &["east"], None, &nodes, &["east"]);
         }
         assert_eq!(states["east"].stable().unwrap().global.revision, 1);
     }
@@ -629,7 +676,7 @@ mod tests {
         west.rollout.as_mut().unwrap().stage =
             Stage::Released { promoted_by: None, is_confirmed: true };
         for others in [&[][..], &["west"]] {
-            step_with_nodes(&mut states, 3, others, None, (&NodeTable::default(), &["west"]));
+            step_with_nodes(&mut states, 3, others, None, &NodeTable::default(), &["west"]);
             assert_eq!(states[GLOBAL].proven_global().unwrap().revision, 3);
         }
     }
@@ -662,7 +709,7 @@ mod tests {
                 };
                 nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
             }
-            step_with_nodes(&mut states, 2, &["east"], None, (&nodes, &["east"]));
+            step_with_nodes(&mut states, 2, &["east"], None, &nodes, &["east"]);
         }
         states["east"].rollout().unwrap().clone()
     }
@@ -718,7 +765,7 @@ mod tests {
             nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
         }
         for global in 1..=5 {
-            step_with_nodes(&mut states, global, &["east"], None, (&nodes, &["east"]));
+            step_with_nodes(&mut states, global, &["east"], None, &nodes, &["east"]);
         }
         // The last of them ends under a new leader, which has no reports yet.
         step(&mut states, 6, &["east"], None);

@@ -24,8 +24,10 @@ const LEAD_IN: u64 = 60;
 const REVISABLE: u64 = 120;
 /// How many seconds at the end of a stored series a new leader computes again, because they may lack reports.
 const INCOMPLETE: u64 = 30;
-/// The minimum and maximum seconds between two stored versions of a series, within one wave.
-const STORE_INTERVAL: (u64, u64) = (10, 60);
+/// The fewest seconds between two stored versions of a series, within one wave. Each is a log entry.
+const MIN_STORE_INTERVAL: u64 = 10;
+/// The most seconds between them. Charts show only what is stored.
+const MAX_STORE_INTERVAL: u64 = 60;
 
 /// The traffic during one rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,35 +58,41 @@ impl TrafficRecorder {
         changes: &RolloutStates,
         stored: StoredSeries<'_>,
     ) -> Vec<TrafficSeries> {
+        // Only the recordings of rollouts that are still in progress are put back.
         let mut known = std::mem::take(&mut self.0);
+        if !input.has_asked_all_members {
+            return Vec::new();
+        }
+
         let mut due = Vec::new();
         let now = input.now.seconds();
-        let position = |it: &Rollout| (it.started, it.waves.len());
-        for (name, state) in input.states.iter().filter(|_| input.has_asked_all_members) {
+        let position = |rollout: &Rollout| (rollout.started, rollout.waves.len());
+        for (name, state) in input.states {
             let Some(rollout) = state.rollout().filter(|_| state.traffic_interval().is_some())
             else {
                 continue;
             };
             let started = rollout.started;
-            let recording = known.remove(name).filter(|it| it.started == started);
+            let recording = known.remove(name).filter(|recording| recording.started == started);
             let mut recording =
                 recording.unwrap_or_else(|| Recording::new(started, stored(name, started)));
             let has_moved = changes
                 .get(name)
                 .is_some_and(|next| next.rollout().map(position) != Some(position(rollout)));
             let is_due = has_moved || now >= recording.due;
-            let nodes = || {
-                let nodes = input.nodes.of(name);
-                nodes.filter(|(_, node)| node.has_key || !input.requires_keys)
-            };
+
+            let nodes = || input.nodes.of(name).filter(|(_, node)| input.trusts(node));
+            // Steps can follow each other much faster than once a second, and this reads every node.
             if is_due || now > recording.tracked {
                 recording.tracked = now;
                 nodes().for_each(|(bucket, node)| recording.track(state, rollout, bucket, node));
             }
-            if is_due && let points @ [_, ..] = &*recording.points(now, &Vec::from_iter(nodes())) {
-                let subcluster = name.clone();
-                let release = rollout.candidate.release();
-                due.push(TrafficSeries { subcluster, release, started, points: points.to_vec() });
+            if is_due {
+                let points = recording.points(now, &Vec::from_iter(nodes()));
+                if !points.is_empty() {
+                    let release = rollout.candidate.release();
+                    due.push(TrafficSeries { subcluster: name.clone(), release, started, points });
+                }
             }
             self.0.insert(name.clone(), recording);
         }
@@ -128,14 +136,15 @@ impl Recording {
         for point in points {
             let period = point.time.saturating_sub(point.seconds.into())..point.time;
             if period.start < incomplete {
-                settled.add(&period, &period, &point.updated, true);
-                settled.add(&period, &period, &point.others, false);
+                settled.add(&period, &period, &point.updated, Cohort::Updated);
+                settled.add(&period, &period, &point.others, Cohort::Others);
                 settled_until = point.time;
             }
         }
         Self { started, settled, settled_until, exposures: BTreeMap::new(), tracked: 0, due: 0 }
     }
 
+    /// Starts, extends or ends a node's [`Exposure`], according to its latest report.
     fn track(
         &mut self,
         state: &RolloutState,
@@ -148,12 +157,13 @@ impl Recording {
         // A node that commits a change to the settings is ahead of the candidate, but has the same files.
         let newest = state.track.as_ref().map(|track| &track.newest);
         let has_candidate = agent.current == rollout.candidate.id()
-            || newest.is_some_and(|it| {
-                agent.current == it.id() && it.has_same_files(&rollout.candidate)
+            || newest.is_some_and(|newest| {
+                agent.current == newest.id() && newest.has_same_files(&rollout.candidate)
             });
         let seen = node.seen.seconds();
         let loaded = traffic.loaded.map(|age| seen.saturating_sub(age.into()));
-        let open = self.exposures.get_mut(&bucket).filter(|it| it.period.end == u64::MAX);
+        let open =
+            self.exposures.get_mut(&bucket).filter(|exposure| exposure.period.end == u64::MAX);
         let since = match (open, loaded) {
             (Some(open), _) if !has_candidate => {
                 open.period.end = loaded.unwrap_or(seen);
@@ -173,27 +183,29 @@ impl Recording {
         self.exposures.insert(bucket, Exposure { period, seen: node.seen, intervals });
     }
 
+    /// The series up to `now`. Also settles what is too old to be revised, and schedules the next version.
     fn points(&mut self, now: u64, nodes: &[(u64, &NodeObservation)]) -> Vec<TrafficPoint> {
         let mut grid = self.settled.clone();
         // Reports have whole seconds, so each boundary blurs the counts a little. Hence it moves rarely.
-        if now >= self.settled_until + REVISABLE + STORE_INTERVAL.1 {
+        if now >= self.settled_until + REVISABLE + MAX_STORE_INTERVAL {
             self.add_reports(&mut grid, nodes, &(self.settled_until..now - REVISABLE));
-            (self.settled, self.settled_until) = (grid.clone(), now - REVISABLE);
+            self.settled = grid.clone();
+            self.settled_until = now - REVISABLE;
         }
         self.add_reports(&mut grid, nodes, &(self.settled_until..now));
-        self.due = now + grid.step.clamp(STORE_INTERVAL.0, STORE_INTERVAL.1);
+        self.due = now + grid.step.clamp(MIN_STORE_INTERVAL, MAX_STORE_INTERVAL);
         grid.points()
     }
 
     fn add_reports(&self, grid: &mut Grid, nodes: &[(u64, &NodeObservation)], window: &Range<u64>) {
         for (period, counts) in self.exposures.values().flat_map(|exposure| &exposure.intervals) {
-            grid.add(period, window, counts, true);
+            grid.add(period, window, counts, Cohort::Updated);
         }
         for (bucket, node) in nodes {
             let exposure = self.exposures.get(bucket);
             for (period, counts) in intervals(node) {
                 if !exposure.is_some_and(|exposure| is_within(&period, &exposure.period)) {
-                    grid.add(&period, window, &counts, false);
+                    grid.add(&period, window, &counts, Cohort::Others);
                 }
             }
         }
@@ -219,8 +231,21 @@ struct Grid {
     step: u64,
     /// The end of the last period with counts.
     end: u64,
-    /// The other nodes, and the updated ones.
-    cells: Vec<[TrafficCounts; 2]>,
+    cells: Vec<Cell>,
+}
+
+/// The traffic within one period of a [`Grid`].
+#[derive(Clone, Debug, Default)]
+struct Cell {
+    updated: TrafficCounts,
+    others: TrafficCounts,
+}
+
+/// Whether traffic was handled with the candidate.
+#[derive(Clone, Copy)]
+enum Cohort {
+    Updated,
+    Others,
 }
 
 impl Grid {
@@ -234,7 +259,7 @@ impl Grid {
         period: &Range<u64>,
         window: &Range<u64>,
         counts: &TrafficCounts,
-        is_updated: bool,
+        cohort: Cohort,
     ) {
         let mut from = period.start.max(window.start).max(self.origin);
         let end = period.end.min(window.end);
@@ -251,34 +276,41 @@ impl Grid {
         while from < end {
             let index = (from - self.origin) / self.step;
             let to = end.min(self.origin + (index + 1) * self.step);
-            let cell = &mut self.cells[index as usize][usize::from(is_updated)];
-            add_counts(cell, counts, |count| until(count, to) - until(count, from));
+            let cell = &mut self.cells[index as usize];
+            let sum = match cohort {
+                Cohort::Updated => &mut cell.updated,
+                Cohort::Others => &mut cell.others,
+            };
+            add_counts(sum, counts, |count| until(count, to) - until(count, from));
             from = to;
         }
     }
 
+    /// Adds cells up to `end`, and merges neighbors if there would be too many.
     fn extend_to(&mut self, end: u64) {
         self.end = self.end.max(end);
         while (self.end - self.origin).div_ceil(self.step) > MAX_POINTS {
             let merged = self.cells.chunks(2).map(|pair| {
-                let mut sums = <[TrafficCounts; 2]>::default();
-                for (group, counts) in pair.iter().flat_map(|cell| cell.iter().enumerate()) {
-                    add_counts(&mut sums[group], counts, |count| count);
+                let mut sum = Cell::default();
+                for cell in pair {
+                    add_counts(&mut sum.updated, &cell.updated, |count| count);
+                    add_counts(&mut sum.others, &cell.others, |count| count);
                 }
-                sums
+                sum
             });
-            (self.cells, self.step) = (merged.collect(), 2 * self.step);
+            self.cells = merged.collect();
+            self.step *= 2;
         }
         self.cells
             .resize((self.end - self.origin).div_ceil(self.step) as usize, Default::default());
     }
 
     fn points(&self) -> Vec<TrafficPoint> {
-        let point = |(index, [others, updated]): (u64, &[TrafficCounts; 2])| {
+        let point = |(index, cell): (u64, &Cell)| {
             let start = self.origin + index * self.step;
             let time = self.end.min(start + self.step);
             let seconds = u32::try_from(time - start).unwrap_or(u32::MAX);
-            TrafficPoint { time, seconds, updated: *updated, others: *others }
+            TrafficPoint { time, seconds, updated: cell.updated, others: cell.others }
         };
         (0..).zip(&self.cells).map(point).collect()
     }
@@ -391,9 +423,11 @@ mod tests {
             };
             let changes =
                 if plans { Planner::default().step(&input).changes } else { RolloutStates::new() };
-            let stored = |_: &str, started| self.stored.clone().filter(|it| it.started == started);
+            let stored =
+                |_: &str, started| self.stored.clone().filter(|series| series.started == started);
             for series in self.recorder.observe(&input, &changes, &stored) {
-                (self.stored, self.writes) = (Some(series.into()), self.writes + 1);
+                self.stored = Some(series.into());
+                self.writes += 1;
             }
             self.states.extend(changes);
         }
@@ -448,7 +482,12 @@ mod tests {
         leader.run(0..21);
         leader.report("mta1", START + 25, 1, Some(START + 20));
         let mut reverted = leader.nodes.get("mta1").unwrap().clone();
-        reverted.traffic.as_mut().unwrap().intervals.retain(|it| !(5..25).contains(&it.to));
+        reverted
+            .traffic
+            .as_mut()
+            .unwrap()
+            .intervals
+            .retain(|interval| !(5..25).contains(&interval.to));
         leader.nodes.record(reverted);
         leader.heads.insert("west".into(), head(3));
         leader.step(START + 25, true);
@@ -469,7 +508,7 @@ mod tests {
         let mut grid = Grid::new(100);
         let counts = TrafficCounts { failed: Some(u64::MAX), ..TrafficCounts::default() };
         for (start, end) in [(100, 103), (100, 103), (102, 102), (103, 101), (0, u64::MAX)] {
-            grid.add(&(start..end), &(0..103), &counts, true);
+            grid.add(&(start..end), &(0..103), &counts, Cohort::Updated);
         }
         let point = TrafficPoint { time: 103, seconds: 3, updated: counts, ..Default::default() };
         assert_eq!(grid.points(), [point]);

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::change::{ChangeLog, reverts_part_of};
 use super::plan::{Plan, bucket_of};
+use crate::keep_last;
 
 /// Maximum number of finished rollouts that are remembered.
 const MAX_HISTORY: usize = 30;
@@ -45,6 +46,12 @@ pub struct RepositoryHead {
     pub content: Id,
 }
 
+impl RepositoryHead {
+    fn numbered(self) -> NumberedCommit {
+        NumberedCommit { commit: self.commit, revision: self.revision }
+    }
+}
+
 /// A [`Release`] with its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseHeads {
@@ -57,9 +64,7 @@ pub struct ReleaseHeads {
 impl ReleaseHeads {
     /// The release as clients see it.
     pub fn release(&self) -> Release {
-        let part =
-            |head: RepositoryHead| NumberedCommit { commit: head.commit, revision: head.revision };
-        Release { own: part(self.own), global: part(self.global) }
+        Release { own: self.own.numbered(), global: self.global.numbered() }
     }
 
     pub(crate) fn id(&self) -> ReleaseId {
@@ -67,7 +72,7 @@ impl ReleaseHeads {
     }
 
     pub(crate) fn has_same_files(&self, other: &Self) -> bool {
-        (self.own.content, self.global.content) == (other.own.content, other.global.content)
+        self.own.content == other.own.content && self.global.content == other.global.content
     }
 }
 
@@ -246,12 +251,10 @@ impl RolloutState {
             // Only the planner compares contents, and it never sees this state.
             content: part.commit,
         };
-        let stable = |global| ReleaseHeads { own: head(newest.own), global: head(global) };
-        let mut track = global.and_then(Self::proven_global).map(stable).map(Track::new);
-        if let Some(track) = &mut track {
-            track.follows_newest = global.is_some_and(Self::follows_newest);
-        }
-        Self { track, ..Self::default() }
+        let Some(proven) = global.and_then(Self::proven_global) else { return Self::default() };
+        let mut track = Track::new(ReleaseHeads { own: head(newest.own), global: head(proven) });
+        track.follows_newest = global.is_some_and(Self::follows_newest);
+        Self { track: Some(track), ..Self::default() }
     }
 
     /// The assignment of `node`, whose name is case-insensitive. `newest` applies if the planner has not seen the
@@ -259,8 +262,10 @@ impl RolloutState {
     pub fn assignment(&self, node: &str, newest: Release) -> Assignment {
         // Lists call this for every node, and reported names are already in lower case.
         let lowered =
-            node.bytes().any(|it| it.is_ascii_uppercase()).then(|| node.to_ascii_lowercase());
+            node.bytes().any(|byte| byte.is_ascii_uppercase()).then(|| node.to_ascii_lowercase());
         let node = lowered.as_deref().unwrap_or(node);
+
+        // Without waves, nodes are told that the newest release is stable. See `Track::follows_newest`.
         let followed = match &self.track {
             Some(track) => track.follows_newest.then(|| track.newest.release()),
             None => Some(newest),
@@ -269,7 +274,8 @@ impl RolloutState {
         let candidate = self.rollout().and_then(|rollout| {
             let kind = match rollout.stage {
                 Stage::Released { .. } => AssignmentKind::Released,
-                _ => rollout.wave_of(node, bucket_of(node)).map(|_| AssignmentKind::Wave)?,
+                _ if rollout.wave_of(node, bucket_of(node)).is_some() => AssignmentKind::Wave,
+                _ => return None,
             };
             Some((rollout.candidate.release(), kind))
         });
@@ -279,9 +285,15 @@ impl RolloutState {
             (None, Some(candidate)) => candidate,
             (None, None) => (stable, AssignmentKind::Stable),
         };
+        let bake = match self.rollout() {
+            Some(rollout) if followed.is_none() => rollout.plan.bake,
+            _ => 0,
+        };
+
         Assignment {
             epoch: 0,
-            // Being reached is the only change that does not increment `generation`.
+            // Being reached does not increment `generation`, so it takes the odd number in between. Otherwise the
+            // node could not tell this assignment from the earlier one of a server that lags behind.
             generation: 2 * self.generation + u64::from(kind == AssignmentKind::Wave),
             release,
             kind,
@@ -289,10 +301,7 @@ impl RolloutState {
             reverted_at: 2 * self.reverted_at,
             is_stopped: false,
             attempt: self.attempt,
-            bake: self
-                .rollout()
-                .filter(|_| followed.is_none())
-                .map_or(0, |rollout| rollout.plan.bake),
+            bake,
             traffic_interval: self.traffic_interval(),
             newest: None,
             settings: None,
@@ -311,8 +320,7 @@ impl RolloutState {
 
     /// See [`Assignment::traffic_interval`].
     pub fn traffic_interval(&self) -> Option<u32> {
-        let is_watched = |rollout: &&Rollout| !rollout.is_released();
-        Some(self.rollout().filter(is_watched)?.plan.gates.as_ref()?.traffic_interval)
+        Some(self.rollout_in_waves()?.plan.gates.as_ref()?.traffic_interval)
     }
 
     /// The candidate, and the final verdicts of the gates on its waves so far.
@@ -350,8 +358,7 @@ impl RolloutState {
 
     /// In the state of `global`: the revision for a new subcluster that has no state yet.
     pub fn proven_global(&self) -> Option<NumberedCommit> {
-        let head = self.track.as_ref()?.proven.head;
-        Some(NumberedCommit { commit: head.commit, revision: head.revision })
+        Some(self.track.as_ref()?.proven.head.numbered())
     }
 
     /// The stop that holds back this subcluster's newest release. `global` is the state of `global`.
@@ -435,7 +442,12 @@ impl RolloutState {
         self.track.as_ref()?.rollout.as_ref()
     }
 
-    /// Starts a generation, and returns it as nodes see it.
+    /// The rollout, unless all nodes are assigned its candidate at once.
+    pub(crate) fn rollout_in_waves(&self) -> Option<&Rollout> {
+        self.rollout().filter(|rollout| !rollout.is_released())
+    }
+
+    /// Starts a generation, and returns it as nodes see it. [`Self::assignment`] uses the odd numbers.
     pub(crate) fn next_generation(&mut self) -> u64 {
         self.generation += 1;
         2 * self.generation
@@ -476,20 +488,18 @@ impl RolloutState {
     }
 
     pub(crate) fn record_undo(&mut self, release: Release, now: Timestamp) {
-        let started = now.seconds();
-        let ended = now.seconds();
-        let outcome = RolloutOutcome::Undo;
         self.add_record(RolloutRecord {
             release,
-            started,
-            ended,
+            started: now.seconds(),
+            ended: now.seconds(),
             waves: Vec::new(),
-            outcome,
+            outcome: RolloutOutcome::Undo,
             reason: None,
             gates: None,
         });
     }
 
+    /// Older records lose their details, because every step rewrites the whole state.
     fn add_record(&mut self, record: RolloutRecord) {
         if let Some(verdict) = self.history.first_mut().and_then(|last| last.gates.as_mut()) {
             keep_failures(verdict);
@@ -497,7 +507,9 @@ impl RolloutState {
         self.history.insert(0, record);
         self.history.truncate(MAX_HISTORY);
         if let Some(older) = self.history.get_mut(MAX_FULLY_NAMED) {
-            older.waves.iter_mut().for_each(|wave| wave.nodes.names.truncate(MAX_OLDER_NAMES));
+            for wave in &mut older.waves {
+                wave.nodes.names.truncate(MAX_OLDER_NAMES);
+            }
         }
     }
 }
@@ -526,6 +538,11 @@ impl Track {
     pub(crate) fn released(&self) -> ReleaseHeads {
         let rollout = self.rollout.as_ref().filter(|rollout| rollout.is_released());
         rollout.map_or(self.stable, |rollout| rollout.candidate)
+    }
+
+    /// The release that a command acts on: the candidate, or else the one that would become the candidate.
+    pub(crate) fn candidate_or_newest(&self) -> ReleaseHeads {
+        self.rollout.as_ref().map_or(self.newest, |rollout| rollout.candidate)
     }
 
     /// Whether a release has the files that are stable, or were until the last rollout.
@@ -601,6 +618,12 @@ impl Rollout {
         self.waves.iter().map(|wave| wave.started.seconds()).collect()
     }
 
+    /// The number of the wave that is in progress, starting at 1.
+    pub(crate) fn current_wave(&self) -> Option<usize> {
+        let is_in_wave = !self.waves.is_empty() && !self.is_finished() && !self.is_released();
+        is_in_wave.then_some(self.waves.len())
+    }
+
     /// The index of the wave that has reached a node.
     pub(crate) fn wave_of(&self, node: &str, bucket: u64) -> Option<usize> {
         (0..self.waves.len()).find(|wave| self.has_reached(*wave, node, bucket))
@@ -608,10 +631,12 @@ impl Rollout {
 
     /// Whether the started wave with this index has reached a node.
     pub(crate) fn has_reached(&self, wave: usize, node: &str, bucket: u64) -> bool {
-        self.waves.get(wave).zip(self.plan.waves.get(wave)).is_some_and(|(started, wave)| {
-            started.reached.is_some_and(|last| bucket <= last) && wave.admits(node)
-                || started.added.iter().any(|added| added == node)
-        })
+        let (Some(started), Some(planned)) = (self.waves.get(wave), self.plan.waves.get(wave))
+        else {
+            return false;
+        };
+        let is_in_range = started.reached.is_some_and(|last| bucket <= last);
+        (is_in_range && planned.admits(node)) || started.added.iter().any(|added| added == node)
     }
 
     /// Stores the verdict on the current wave, unless that wave has already failed. Returns whether it did.
@@ -658,7 +683,7 @@ impl Rollout {
 
     pub(crate) fn add_superseded(&mut self, release: ReleaseHeads) {
         self.superseded.push(release);
-        self.superseded.drain(..self.superseded.len().saturating_sub(MAX_SUPERSEDED));
+        keep_last(&mut self.superseded, MAX_SUPERSEDED);
     }
 
     pub(crate) fn has_superseded(&self, release: ReleaseId) -> bool {

@@ -17,7 +17,7 @@ use super::plan::is_frozen;
 use super::planner::PlannerInput;
 use super::progress::{self, NodeProgress, Progress};
 use super::releases::awaited_subclusters;
-use super::state::{Rollout, RolloutState, RolloutStates, Stage};
+use super::state::{Rollout, RolloutState, RolloutStates, Stage, Stop, Track};
 use super::waves::{UnheardNodes, WaveTimers, lacks_mail_server, last_bucket, next_mail_server};
 use super::windows::{self, TimeZones};
 
@@ -56,9 +56,8 @@ pub fn replicated_status(
     subcluster: &str,
 ) -> RolloutStatus {
     combined(states, subcluster, |name| {
-        without_deleted_origin(status_of(states, newest(name), settings, name), states, |origin| {
-            newest(origin).is_some()
-        })
+        let status = status_of(states, newest(name), settings, name);
+        without_deleted_origin(status, states, |origin| newest(origin).is_some())
     })
 }
 
@@ -86,7 +85,7 @@ pub(super) fn leader_status(
         let newest = input.newest(name).map(|heads| heads.release());
         let mut status = status_of(input.states, newest, input.settings, name);
         add_nodes(&mut status, input, timers.get(name));
-        add_window(&mut status, input.states.get(name), (input.settings, input.zones), input.now);
+        add_window(&mut status, input.states.get(name), input.settings, input.zones, input.now);
         without_deleted_origin(status, input.states, |origin| input.heads.contains_key(origin))
     })
 }
@@ -95,11 +94,14 @@ pub(super) fn leader_status(
 pub fn add_window(
     status: &mut RolloutStatus,
     state: Option<&RolloutState>,
-    rules: (&Settings, &TimeZones),
+    settings: &Settings,
+    zones: &TimeZones,
     now: Timestamp,
 ) {
     let track = state.and_then(|state| state.track.as_ref());
-    let Some(window) = windows::status(rules, &status.subcluster, track, now) else { return };
+    let Some(window) = windows::status(settings, zones, &status.subcluster, track, now) else {
+        return;
+    };
     if let Some(wait) = status.waiting.as_mut().filter(|wait| wait.reason == WaitReason::Window) {
         wait.until = window.opens;
         status.reason = Some(format!("the maintenance window {}", window.summary()));
@@ -107,6 +109,8 @@ pub fn add_window(
             status.state = RolloutPhase::Blocked;
         }
     }
+
+    // The estimate assumes that no wave has to wait for a window.
     let has_later_waves = status.plan.iter().any(|wave| wave.state == WaveState::Pending);
     status.expected_end.take_if(|end| {
         has_later_waves && (!window.is_open || window.closes.is_some_and(|closes| closes < *end))
@@ -148,16 +152,10 @@ pub(super) fn combined(
         *name != GLOBAL && (participants.contains(name) || keeps_stopped(state))
     });
     let subclusters: Vec<RolloutStatus> = others.map(|(name, _)| status(name)).collect();
-    let severity = |status: &&RolloutStatus| {
-        use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
-        let is_idle =
-            status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Subclusters);
-        let rank = [Frozen, Paused, Running, Blocked, Stopped]
-            .iter()
-            .position(|phase| *phase == status.state);
-        (rank.is_some() && !is_idle, rank, status.expected_end)
-    };
-    let worst = [&own].into_iter().chain(&subclusters).max_by_key(severity).unwrap_or(&own).clone();
+
+    let all = [&own].into_iter().chain(&subclusters);
+    let worst = all.max_by_key(|status| severity(status)).unwrap_or(&own).clone();
+    // A revision of `global` is stable only once the slowest subcluster has it.
     let lagging = subclusters.iter().filter_map(|status| status.stable).map(|stable| stable.global);
     let stable =
         lagging.chain(own.stable.map(|stable| stable.global)).min_by_key(|part| part.revision);
@@ -178,6 +176,17 @@ pub(super) fn combined(
     }
 }
 
+/// Orders statuses by how much they hold up a revision of `global`. One that only waits for other subclusters ranks
+/// below those, whatever their phase, because it would hide the cause.
+fn severity(status: &RolloutStatus) -> impl Ord + use<> {
+    use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
+    let is_idle =
+        status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Subclusters);
+    let best_to_worst = [Frozen, Paused, Running, Blocked, Stopped];
+    let rank = best_to_worst.iter().position(|phase| *phase == status.state);
+    (rank.is_some() && !is_idle, rank, status.expected_end)
+}
+
 /// The status of one subcluster's own nodes, according to the replicated state.
 pub(super) fn status_of(
     states: &RolloutStates,
@@ -192,76 +201,8 @@ pub(super) fn status_of(
         freeze: is_frozen(settings, name, false),
         ..RolloutStatus::default()
     };
-    let track = |name: &str| states.get(name)?.track.as_ref();
-    if let Some(own) = track(name) {
-        let wait = |reason| Some(RolloutWait { reason, ..RolloutWait::default() });
-        let stop = own.stop_in_effect(track(GLOBAL));
-        let is_seen = Some(own.newest.release()) == newest;
-        let is_frozen = is_frozen(settings, name, own.changes_global());
-        // The planner has seen the release, so it would have started the rollout if a window were open.
-        let awaits_window = own.has_waiting_release()
-            && !is_frozen
-            && windows::apply_to(settings, name, own.changes_global());
-        status.stable = Some(own.stable.release());
-        if own.follows_newest {
-            status.state = RolloutPhase::None;
-            status.stable = Some(own.newest.release());
-        } else if let Some(rollout) = &own.rollout {
-            status.restarts = rollout.restarts;
-            status.state = RolloutPhase::Running;
-            status.release = Some(rollout.candidate.release());
-            status.queued = newest.filter(|_| own.has_waiting_release() || !is_seen);
-            status.started = Some(rollout.started.seconds());
-            status.wave = Some(rollout.waves.len())
-                .filter(|wave| *wave > 0 && !rollout.is_finished() && !rollout.is_released());
-            status.waves = status.wave.map(|_| rollout.plan.waves.len());
-            status.waiting = wait(WaitReason::Leader);
-            status.gates.clone_from(&rollout.verdicts);
-            if rollout.restarts >= MAX_RESTARTS && !rollout.is_finished() {
-                let times = rollout.restarts;
-                status.reason =
-                    Some(format!("newer changes have restarted the first wave {times} times"));
-            }
-            if rollout.is_finished() {
-                let reason = WaitReason::Subclusters;
-                let subclusters = awaited_subclusters(states, settings);
-                // A subcluster waits for itself if it has to test a newer `global` revision than its candidate's.
-                let is_awaited = subclusters.iter().any(|awaited| awaited == name);
-                (status.state, status.waiting) = match is_awaited {
-                    true if awaits_window => (status.state, wait(WaitReason::Window)),
-                    true => (RolloutPhase::Frozen, wait(WaitReason::Freeze)),
-                    false => (
-                        status.state,
-                        Some(RolloutWait { reason, subclusters, ..RolloutWait::default() }),
-                    ),
-                };
-            }
-        } else if let Some(stop) = stop {
-            let details = &stop.details;
-            let stopped = match &*details.subcluster {
-                origin if origin == name => details.release,
-                _ if name == GLOBAL => Release { own: details.release.global, ..details.release },
-                _ => Release { global: details.release.global, ..own.newest.release() },
-            };
-            status.state = RolloutPhase::Stopped;
-            status.release = Some(stopped);
-            status.queued = newest.filter(|newest| *newest != stopped);
-            (status.wave, status.waves) = (details.wave, details.wave.map(|_| stop.waves));
-            (status.reason, status.stop) = (Some(details.reason()), Some(details.clone()));
-        } else if own.has_waiting_release() && is_frozen {
-            (status.state, status.waiting) = (RolloutPhase::Frozen, wait(WaitReason::Freeze));
-        } else if awaits_window {
-            (status.state, status.waiting) = (RolloutPhase::Running, wait(WaitReason::Window));
-        } else if own.has_waiting_release() || !is_seen {
-            (status.state, status.waiting) = (RolloutPhase::Running, wait(WaitReason::Leader));
-        } else {
-            status.state = RolloutPhase::Complete;
-        }
-        if let Some(by) = own.paused_by.as_ref().filter(|_| status.waiting.is_some()) {
-            (status.state, status.waiting) = (RolloutPhase::Paused, wait(WaitReason::Resume));
-            status.reason = Some(format!("paused by {by}"));
-        }
-    }
+    add_phase(&mut status, states, newest, settings, name);
+    // The waves and gates of a rollout that has ended are only in the history.
     if matches!(status.state, RolloutPhase::Stopped | RolloutPhase::Complete) {
         let last = states.get(name).and_then(|state| state.history.first());
         let last = last.filter(|record| Some(record.release) == status.release);
@@ -274,6 +215,111 @@ pub(super) fn status_of(
     status
 }
 
+/// Adds the phase, and what it waits for, if the planner has seen the subcluster.
+fn add_phase(
+    status: &mut RolloutStatus,
+    states: &RolloutStates,
+    newest: Option<Release>,
+    settings: &Settings,
+    name: &str,
+) {
+    let track_of = |name: &str| states.get(name)?.track.as_ref();
+    let Some(track) = track_of(name) else { return };
+    let is_seen = Some(track.newest.release()) == newest;
+    let has_queued = track.has_waiting_release() || !is_seen;
+    let is_frozen = is_frozen(settings, name, track.changes_global());
+    // The planner has seen the release, so it would have started the rollout if a window were open.
+    let awaits_window = track.has_waiting_release()
+        && !is_frozen
+        && windows::apply_to(settings, name, track.changes_global());
+
+    status.stable = Some(track.stable.release());
+    if track.follows_newest {
+        status.state = RolloutPhase::None;
+        status.stable = Some(track.newest.release());
+    } else if let Some(rollout) = &track.rollout {
+        add_rollout(status, rollout);
+        if has_queued {
+            status.queued = newest;
+        }
+        if rollout.is_finished() {
+            let subclusters = awaited_subclusters(states, settings);
+            // A subcluster waits for itself if it has to test a newer `global` revision than its candidate's.
+            let awaits_itself = subclusters.iter().any(|awaited| awaited == name);
+            if !awaits_itself {
+                status.waiting =
+                    Some(RolloutWait { subclusters, ..wait_for(WaitReason::Subclusters) });
+            } else if awaits_window {
+                set_waiting(status, RolloutPhase::Running, WaitReason::Window);
+            } else {
+                set_waiting(status, RolloutPhase::Frozen, WaitReason::Freeze);
+            }
+        }
+    } else if let Some(stop) = track.stop_in_effect(track_of(GLOBAL)) {
+        add_stop(status, track, stop, newest);
+    } else if track.has_waiting_release() && is_frozen {
+        set_waiting(status, RolloutPhase::Frozen, WaitReason::Freeze);
+    } else if awaits_window {
+        set_waiting(status, RolloutPhase::Running, WaitReason::Window);
+    } else if has_queued {
+        set_waiting(status, RolloutPhase::Running, WaitReason::Leader);
+    } else {
+        status.state = RolloutPhase::Complete;
+    }
+
+    // A pause outlasts any other wait, but must not hide a stop.
+    if let Some(by) = &track.paused_by
+        && status.waiting.is_some()
+    {
+        set_waiting(status, RolloutPhase::Paused, WaitReason::Resume);
+        status.reason = Some(format!("paused by {by}"));
+    }
+}
+
+fn add_rollout(status: &mut RolloutStatus, rollout: &Rollout) {
+    // On the leader, `add_nodes` replaces this with the actual reason.
+    set_waiting(status, RolloutPhase::Running, WaitReason::Leader);
+    status.restarts = rollout.restarts;
+    status.release = Some(rollout.candidate.release());
+    status.started = Some(rollout.started.seconds());
+    status.wave = rollout.current_wave();
+    status.waves = status.wave.map(|_| rollout.plan.waves.len());
+    status.gates.clone_from(&rollout.verdicts);
+    if rollout.restarts >= MAX_RESTARTS && !rollout.is_finished() {
+        let times = rollout.restarts;
+        status.reason = Some(format!("newer changes have restarted the first wave {times} times"));
+    }
+}
+
+fn add_stop(status: &mut RolloutStatus, track: &Track, stop: &Stop, newest: Option<Release>) {
+    let details = &stop.details;
+    // Of a release that has stopped elsewhere, only the revision of `global` means something here.
+    let global = details.release.global;
+    let stopped = if status.subcluster == details.subcluster {
+        details.release
+    } else if status.subcluster == GLOBAL {
+        Release { own: global, global }
+    } else {
+        Release { global, ..track.newest.release() }
+    };
+    status.state = RolloutPhase::Stopped;
+    status.release = Some(stopped);
+    status.queued = newest.filter(|newest| *newest != stopped);
+    status.wave = details.wave;
+    status.waves = details.wave.map(|_| stop.waves);
+    status.reason = Some(details.reason());
+    status.stop = Some(details.clone());
+}
+
+fn set_waiting(status: &mut RolloutStatus, phase: RolloutPhase, reason: WaitReason) {
+    status.state = phase;
+    status.waiting = Some(wait_for(reason));
+}
+
+fn wait_for(reason: WaitReason) -> RolloutWait {
+    RolloutWait { reason, ..RolloutWait::default() }
+}
+
 /// Adds what only the leader knows.
 fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Option<&WaveTimers>) {
     let name = status.subcluster.clone();
@@ -281,7 +327,7 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
         status.needs_restart.add(&node.node);
     }
     let Some(state) = input.states.get(&name) else { return };
-    let Some((rollout, timers)) = state.rollout().zip(timers) else { return };
+    let (Some(rollout), Some(timers)) = (state.rollout(), timers) else { return };
     if let Some(since) = timers.majority_since
         && rollout.awaits_majority()
         && status.state == RolloutPhase::Running
@@ -292,6 +338,7 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
     if !timers.belong_to(rollout) || rollout.is_released() {
         return;
     }
+
     let mut nodes = progress::of_nodes(input, &name, state, rollout, Vec::new());
     timers.apply_deadlines(&mut nodes, rollout, input.now);
     status.plan = waves(rollout, &nodes);
@@ -303,6 +350,7 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
             status.gates.push(verdict.clone());
         }
     }
+
     if status.state != RolloutPhase::Running
         || rollout.is_finished()
         || !input.has_asked_all_members
@@ -310,35 +358,51 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
         return;
     }
     if timers.awaits_window {
-        status.waiting = Some(RolloutWait { reason: WaitReason::Window, ..RolloutWait::default() });
-        let started = status.plan.iter_mut().take(rollout.waves.len());
-        return started.for_each(|wave| wave.state = WaveState::Passed);
+        status.waiting = Some(wait_for(WaitReason::Window));
+        // The stage stays as it is until the next wave starts, although this one has passed.
+        for wave in status.plan.iter_mut().take(rollout.waves.len()) {
+            wave.state = WaveState::Passed;
+        }
+    } else {
+        add_wave_wait(status, input, rollout, &nodes, timers);
     }
+}
+
+/// Adds what the current wave waits for, and when the rollout is expected to end.
+fn add_wave_wait(
+    status: &mut RolloutStatus,
+    input: &PlannerInput<'_>,
+    rollout: &Rollout,
+    nodes: &[NodeProgress<'_>],
+    timers: &WaveTimers,
+) {
+    let name = &status.subcluster;
     let bake = Duration::from_secs(rollout.plan.bake.into());
     let mut remaining = match rollout.stage {
         Stage::Updating => bake,
         Stage::Baking { baked } => bake.saturating_sub(timers.baked(baked, input.now)),
         _ => Duration::ZERO,
     };
+
     let mut wait = RolloutWait::default();
-    let mail_servers = timers.eligible_mail_servers(input, rollout, &nodes);
+    let mail_servers = timers.eligible_mail_servers(input, rollout, nodes);
     let awaited = nodes.iter().filter(|node| node.is_awaited());
     let (missing, deadline) = timers.missing(rollout);
-    if let Some(unheard) = UnheardNodes::delaying_start(input, &name, rollout) {
+    if let Some(unheard) = UnheardNodes::delaying_start(input, name, rollout) {
         wait = unheard.wait();
     } else if missing > 0 {
-        (wait.reason, wait.nodes.count, wait.until) =
-            (WaitReason::MissingNodes, missing, Some(deadline.seconds()));
-    } else if matches!(rollout.stage, Stage::Baking { .. })
-        && remaining.is_zero()
-        && timers.gates.verdict(rollout).is_some()
-    {
-        remaining = timers.gate_wait(rollout, input.now);
-        let until = input.now.plus(remaining);
-        (wait.reason, wait.until) = (WaitReason::Traffic, Some(until.seconds()));
-        wave_members(rollout, &nodes).for_each(|node| wait.nodes.add(&node.node.node));
+        wait.reason = WaitReason::MissingNodes;
+        wait.nodes.count = missing;
+        wait.until = Some(deadline.seconds());
     } else if matches!(rollout.stage, Stage::Baking { .. }) {
-        (wait.reason, wait.until) = (WaitReason::Bake, Some(input.now.plus(remaining).seconds()));
+        wait.reason = WaitReason::Bake;
+        // Only inconclusive gates keep a wave baking beyond its time.
+        if remaining.is_zero() && timers.gates.verdict(rollout).is_some() {
+            wait.reason = WaitReason::Traffic;
+            remaining = timers.gate_wait(rollout, input.now);
+            wave_members(rollout, nodes).for_each(|node| wait.nodes.add(&node.node.node));
+        }
+        wait.until = Some(input.now.plus(remaining).seconds());
     } else if awaited.clone().next().is_some() {
         wait.reason =
             if rollout.stage == Stage::Updating { WaitReason::Updates } else { WaitReason::Health };
@@ -347,14 +411,16 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
             .filter_map(|node| timers.deadline(node, rollout))
             .min()
             .map(|time| time.seconds());
-    } else if lacks_mail_server(input, &name, &rollout.plan, mail_servers.clone())
+    } else if lacks_mail_server(input, name, &rollout.plan, mail_servers.clone())
         && next_mail_server(mail_servers.clone(), rollout).is_none()
     {
         wait.reason = WaitReason::MailServer;
         mail_servers.for_each(|node| wait.nodes.add(&node.node.node));
         status.state = RolloutPhase::Blocked;
-        status.reason = Some(blocked_reason(&wait.nodes, &nodes, rollout));
+        status.reason = Some(blocked_reason(&wait.nodes, nodes, rollout));
     }
+
+    // A wave without nodes does not bake.
     let later = status
         .plan
         .iter()
@@ -376,9 +442,9 @@ fn blocked_reason(
             format!("no mail server has confirmed the release; {}: {}", failed.node, failed.reason)
         }
         None if mail_servers.count == 0 => "no registered mail server has reported yet".to_owned(),
-        None => {
-            "every mail server that could confirm it is held, offline, unhealthy, outdated or without a key".to_owned()
-        }
+        None => "every mail server that could confirm it is held, offline, unhealthy, outdated \
+                 or without a key"
+            .to_owned(),
     }
 }
 
@@ -396,12 +462,10 @@ fn waves(rollout: &Rollout, nodes: &[NodeProgress<'_>]) -> Vec<WaveStatus> {
             Stage::Passed | Stage::Released { .. } => WaveState::Passed,
         };
         waves.push(WaveStatus { name: wave.name(), state, ..WaveStatus::default() });
-        limits.push(
-            rollout
-                .waves
-                .get(index)
-                .map_or_else(|| last_bucket(wave, nodes), |started| started.limit),
-        );
+        limits.push(match rollout.waves.get(index) {
+            Some(started) => started.limit,
+            None => last_bucket(wave, nodes),
+        });
     }
     for node in nodes {
         let name = &node.node.node;

@@ -38,8 +38,7 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
         release,
         base,
         time: input.now.seconds(),
-        wave: Some(rollout.waves.len())
-            .filter(|wave| *wave > 0 && !rollout.is_finished() && !rollout.is_released()),
+        wave: rollout.current_wave(),
         aborted_by: None,
         failed: 0,
         nodes: Vec::new(),
@@ -57,51 +56,77 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
             details.gates = Some(Box::new(verdict));
         }
     }
+
     let is_shared = rollout.is_shared;
     let waves = rollout.plan.waves.len();
+    // The stop now holds the changes back. A pause that outlived it would also hold back the retry.
     track.paused_by = None;
     let is_affected =
         |other: &str, rollout: &Rollout| other == name || is_shared && rollout.is_shared;
     let ended = end_rollouts(draft, &details, is_affected);
-    let mut holders = holders(draft, name, is_shared, &changes);
+    details.change = store_stop(draft, &details, is_shared, waves, &changes, &ended);
+    draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
+}
+
+/// Gives a copy of a stop to each repository whose later revisions must wait. `ended` has the candidates of the rollouts
+/// that the stop has ended. Returns the change by which users name the stop where it arose.
+fn store_stop(
+    draft: &mut Draft<'_>,
+    details: &RolloutStop,
+    was_rollout_shared: bool,
+    waves: usize,
+    changes: &[CommittedChange],
+    ended: &BTreeMap<String, ReleaseHeads>,
+) -> Id {
+    let origin = &details.subcluster;
+    let mut holders = holders(draft, origin, was_rollout_shared, changes);
     let is_shared = holders.contains(GLOBAL);
-    let newest_own_change = |draft: &Draft<'_>, holder: &str| {
-        let stable = draft.track(holder)?.stable.id();
-        let changes = change::between(input.log, holder, stable, ended.get(holder)?.id());
-        changes.iter().rfind(|change| !change.has_part_in(GLOBAL)).map(CommittedChange::id)
-    };
+    let mut common_id = details.change;
     if is_shared {
-        let others = ended.keys().filter(|other| newest_own_change(draft, other).is_some());
+        // Without a copy, a retry elsewhere would release these subclusters' own changes unseen.
+        let others = ended.keys().filter(|other| newest_own_change(draft, ended, other).is_some());
         holders.extend(others.cloned());
-        let is_in_global = |change: &&CommittedChange| change.has_part_in(GLOBAL);
-        details.change =
-            changes.iter().rfind(is_in_global).map_or(details.change, CommittedChange::id);
+        if let Some(change) = changes.iter().rfind(|change| change.has_part_in(GLOBAL)) {
+            common_id = change.id();
+        }
     }
-    let shared = details.clone();
+
+    let mut id_in_origin = common_id;
     for holder in &holders {
-        let own_change = newest_own_change(draft, holder);
+        let own_change = newest_own_change(draft, ended, holder);
         let attempt = draft.states.get(holder).map_or(0, |state| state.attempt);
         let Some(track) = draft.track_mut(holder) else { continue };
-        let mut stop = Stop {
-            details: shared.clone(),
+        // The ID says whether a retry is meant to release the subcluster's own changes too.
+        let change = match own_change {
+            Some(own) if is_shared => own,
+            _ => common_id,
+        };
+        if holder == origin {
+            id_in_origin = change;
+        }
+        track.stops.push(Stop {
+            details: RolloutStop { change, ..details.clone() },
             attempt,
             waves,
             own: ended.get(holder).unwrap_or(&track.stable).own.commit,
             is_shared,
             has_own_changes: own_change.is_some(),
-        };
-        // The ID says whether a retry is meant to release the subcluster's own changes too.
-        if let Some(change) = own_change.filter(|_| is_shared) {
-            stop.details.change = change;
-        }
-        if holder == name {
-            details.change = stop.details.change;
-        }
-        track.stops.push(stop);
+        });
         // During a freeze, the candidate may have been undone before it stopped.
         end_if_undone(draft, holder);
     }
-    draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
+    id_in_origin
+}
+
+/// The newest change of a subcluster's ended rollout that has no half in `global`.
+fn newest_own_change(
+    draft: &Draft<'_>,
+    ended: &BTreeMap<String, ReleaseHeads>,
+    name: &str,
+) -> Option<Id> {
+    let stable = draft.track(name)?.stable.id();
+    let changes = change::between(draft.input.log, name, stable, ended.get(name)?.id());
+    changes.iter().rfind(|change| !change.has_part_in(GLOBAL)).map(CommittedChange::id)
 }
 
 /// The repositories whose later revisions must wait because these changes have stopped in `origin`.
@@ -142,6 +167,7 @@ fn end_rollouts(
         let Some(rollout) = track.rollout.take_if(|rollout| is_affected(name, rollout)) else {
             continue;
         };
+        // The newest release has the stopped changes, so it must no longer be assigned.
         track.follows_newest = false;
         // Without waves, a return to the previous release can fail too. Its files must not pass for an undo after that.
         track.previous.take_if(|previous| previous.has_same_files(&rollout.candidate));
@@ -207,22 +233,17 @@ fn deferred_without_stop(draft: &Draft<'_>) -> Vec<String> {
     due.map(|(name, _)| name.clone()).collect()
 }
 
+/// Whether the newest release is free of the stopped changes that `holder` answers for: each has been reverted, or its
+/// files have their stable content again.
 fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> bool {
     let newest = track.newest.id();
     let base = ReleaseId { own: track.stable.own.commit, global: stop.details.base.global.commit };
     let stopped = ReleaseId { own: stop.own, global: stop.details.release.global.commit };
-    let has_same_plaintexts = |one: ReleaseId, other: ReleaseId| {
-        let is_unchanged = |subcluster: &str, one, other| {
-            let files = log.changed_files(subcluster, one, other).unwrap_or_default();
-            files.iter().all(|path| subcluster == GLOBAL && path == SETTINGS_NAME)
-        };
-        is_unchanged(GLOBAL, one.global, other.global)
-            && (holder == GLOBAL || is_unchanged(holder, one.own, other.own))
-    };
+
     // A revert counts for nothing if the same files were committed again before the planner saw it.
     let later = change::between(log, holder, base, newest);
-    let reverted =
-        change::reverted(if has_same_plaintexts(stopped, newest) { &[] } else { &later });
+    let is_committed_again = has_same_plaintexts(log, holder, stopped, newest);
+    let reverted = if is_committed_again { Vec::new() } else { change::reverted(&later) };
     let mut changes = change::between(log, holder, base, stopped);
     // While a subcluster is deleted, a revert cannot undo the half that a change has there.
     let keeps_own_half = |change: &CommittedChange| {
@@ -233,9 +254,11 @@ fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> b
     };
     changes.retain(|change| !change.is_among(&reverted) || keeps_own_half(change));
     // A new key changes no plaintext, so a stopped rotation would otherwise count as undone from the start.
-    if has_same_plaintexts(base, stopped) {
+    if has_same_plaintexts(log, holder, base, stopped) {
         return changes.iter().all(|change| change.is_settings_only(log));
     }
+
+    // The remaining changes may have been undone by hand. If a commit cannot be read, the stop stays.
     let is_origin = holder == stop.details.subcluster;
     let is_global_restored = || {
         let commits =
@@ -251,6 +274,7 @@ fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> b
     } else if !stop.is_shared {
         is_global_restored() && is_own_restored(&changes)
     } else if is_origin || !is_global_restored() {
+        // The copy in `global` holds back the halves there.
         is_own_restored(&changes)
     } else {
         // The other changes of this subcluster were only rolling out together with the ones that have stopped.
@@ -258,6 +282,17 @@ fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> b
         joint.retain(|change| change.has_part_in(GLOBAL));
         is_own_restored(&joint)
     }
+}
+
+/// Whether two releases of `holder` differ at most in the settings and in how their secrets are encrypted. Commits that
+/// cannot be read count as equal.
+fn has_same_plaintexts(log: &dyn ChangeLog, holder: &str, from: ReleaseId, to: ReleaseId) -> bool {
+    let is_unchanged = |subcluster: &str, from: Id, to: Id| {
+        let files = log.changed_files(subcluster, from, to).unwrap_or_default();
+        files.iter().all(|path| subcluster == GLOBAL && path == SETTINGS_NAME)
+    };
+    is_unchanged(GLOBAL, from.global, to.global)
+        && (holder == GLOBAL || is_unchanged(holder, from.own, to.own))
 }
 
 /// Three revisions of one repository.
@@ -336,7 +371,7 @@ pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
     let is_shared = holders.iter().any(|name| name == GLOBAL);
     for (name, state) in &mut draft.states {
         let is_holder = holders.contains(name);
-        if let Some(track) = state.track.as_mut().filter(|_| is_holder) {
+        if is_holder && let Some(track) = &mut state.track {
             track.stops.retain(|stop| !stop.is_copy_of(&retried));
         }
         // A rollout in progress is not what was retried, so its failures still count.
@@ -345,6 +380,7 @@ pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
             state.next_generation();
         }
     }
+    // Otherwise the next step would take the end of the stop for an undo, and revert the nodes.
     for name in deferred_without_stop(draft) {
         draft.state(&name).is_revert_deferred = false;
     }

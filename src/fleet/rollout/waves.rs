@@ -29,6 +29,8 @@ pub(super) const MAX_NAMED: usize = 3;
 const MAX_ADDED: usize = 64;
 /// Maximum length of each list in a [`Census`].
 const MAX_SAMPLED: usize = 32;
+/// In how many batches at most a wave reaches `at_once` nodes. Each is a log entry, so one per node would be too many.
+const MAX_BATCHES: u32 = 4;
 /// How much bake time a change of leader can lose.
 const BAKE_CHECKPOINT: Duration = Duration::from_secs(60);
 
@@ -45,7 +47,9 @@ pub(super) struct WaveTimers {
     bake_start: Option<Timestamp>,
     /// Whether this leader has stopped waiting for the nodes that its predecessor counted.
     knows_all_nodes: bool,
+    /// How many of those nodes it has not heard of.
     missing: usize,
+    /// Whether the last step found the rollout blocked, so that this is logged only once.
     is_blocked: bool,
     /// The nodes that read no changed file; `None` until the first wave has looked them up.
     unaffected: Option<BTreeSet<String>>,
@@ -60,11 +64,13 @@ pub(super) struct WaveTimers {
 impl WaveTimers {
     /// When a node that has been through [`Self::apply_deadlines`] times out; `None` if it cannot.
     pub(super) fn deadline(&self, node: &NodeProgress<'_>, rollout: &Rollout) -> Option<Timestamp> {
-        let silent = node.seen.max(self.since);
+        // Silence before this leader's time does not count, because the node may have had nobody to report to.
+        let silent_since = node.seen.max(self.since);
         let since = match node.progress {
             Progress::Updating => node.awaited_since?,
-            Progress::Unverified => node.awaited_since?.min(silent),
-            Progress::Healthy => silent,
+            Progress::Unverified => node.awaited_since?.min(silent_since),
+            // A node that dies after it has confirmed the candidate must still fail the wave.
+            Progress::Healthy => silent_since,
             _ => return None,
         };
         Some(since.plus(node.timeout(rollout)))
@@ -104,7 +110,8 @@ impl WaveTimers {
         };
         let limit = Duration::from_secs(u64::from(rollout.plan.bake) + u64::from(gates.wait));
         // Members that have restarted have no series until the nodes report again.
-        limit.saturating_sub(self.baked(*baked, now)).max(self.since.plus(gates.lag()).after(now))
+        let until_reports = self.since.plus(gates.lag()).after(now);
+        limit.saturating_sub(self.baked(*baked, now)).max(until_reports)
     }
 
     /// Whether the timers are those of this rollout.
@@ -125,7 +132,7 @@ impl WaveTimers {
             self.unaffected.as_ref().is_none_or(|names| !names.contains(&node.node.node))
         };
         // A forged report must not block the rollout by posing as the only reader.
-        let mut trusted = all.clone().filter(|node| node.node.has_key || !input.requires_keys);
+        let mut trusted = all.clone().filter(|node| input.trusts(node.node));
         let needs_reader = rollout.waves.len() == 1 && trusted.any(is_reader);
         all.filter(move |node| !needs_reader || is_reader(node))
     }
@@ -144,7 +151,8 @@ impl WaveTimers {
         &mut self,
         input: &PlannerInput<'a>,
         name: &str,
-        (state, rollout): (&RolloutState, &Rollout),
+        state: &RolloutState,
+        rollout: &Rollout,
         earlier: Vec<NodeProgress<'a>>,
     ) -> Vec<NodeProgress<'a>> {
         if !self.belong_to(rollout) {
@@ -154,7 +162,9 @@ impl WaveTimers {
         if state.is_paused() {
             self.bake_start = None;
         }
+
         let mut nodes = progress::of_nodes(input, name, state, rollout, earlier);
+        // A node that was awaited before keeps its time, or it would never reach its deadline.
         let mut since = self.awaited_since();
         let awaited = nodes.iter().filter(|node| node.is_awaited()).map(|node| node.bucket);
         self.awaited =
@@ -168,6 +178,7 @@ impl WaveTimers {
     }
 }
 
+/// Reports are not replicated, so this is how the next leader knows whose silence is a failure.
 fn take_census(input: &PlannerInput<'_>, plan: &Plan, nodes: &[NodeProgress<'_>]) -> Census {
     let counted = |is_reached| {
         nodes.iter().filter(move |node| node.is_counted() && node.wave.is_some() == is_reached)
@@ -195,7 +206,7 @@ fn record_members(
         let hold = state.held.get(&node.node);
         let is_assigned = hold.is_none_or(|hold| hold.release.id() == rollout.candidate.id());
         // Forged reports must not cause writes to the log.
-        if is_assigned && (node.has_key || !input.requires_keys) {
+        if is_assigned && input.trusts(node) {
             members[index].add(&node.node);
         }
     }
@@ -219,10 +230,15 @@ pub(super) fn is_evidence<'a>(
     nodes: impl Iterator<Item = &'a NodeObservation>,
 ) -> bool {
     let mut nodes = nodes.peekable();
+    if nodes.peek().is_none() {
+        return false;
+    }
+    if nodes.any(|node| node.agent.has_mail_server) {
+        return true;
+    }
+    // Any registered node that has yet to report may be a mail server.
     let is_known = |name: &String| UnheardNodes::of(input, name, plan).awaited() == 0;
-    let is_site_without_mail = || !input.nodes.has_mail_server() && input.keys.keys().all(is_known);
-    nodes.peek().is_some()
-        && (nodes.any(|node| node.agent.has_mail_server) || is_site_without_mail())
+    !input.nodes.has_mail_server() && input.keys.keys().all(is_known)
 }
 
 /// How many nodes of the previous leader's census this leader has not heard of. Counting is not enough, because a
@@ -234,37 +250,60 @@ fn count_missing(
     nodes: &[NodeProgress<'_>],
 ) -> usize {
     let held: HashSet<u64> = state.held.keys().map(|node| bucket_of(node)).collect();
-    let find = |bucket: u64| {
-        nodes.binary_search_by_key(&bucket, |node| node.bucket).ok().map(|index| &nodes[index])
-    };
-    let is_counted = |bucket: u64| find(bucket).is_some_and(NodeProgress::is_counted);
-    // A member that has not responded may have a later report than the one by which a node seems to be offline.
-    let is_known = |node: &NodeProgress<'_>| {
-        input.has_heard_all_members || input.now.after(node.node.seen) <= OFFLINE_AFTER
-    };
-    let is_excused = |bucket: u64| {
-        held.contains(&bucket)
-            || find(bucket).map_or_else(|| input.nodes.was_removed(bucket), is_known)
-    };
-    let sampled =
-        census.reached.iter().chain(census.pending.iter().filter(|_| !input.has_heard_all_members));
-    let named = sampled.filter(|bucket| !is_counted(**bucket) && !is_excused(**bucket)).count();
-    let excused = census
-        .reached
-        .iter()
-        .filter(|bucket| !is_counted(**bucket) && is_excused(**bucket))
-        .count();
+    let presence = |bucket: u64| Presence::of(input, nodes, &held, bucket);
+    let mut missing_from_sample = 0;
+    let mut excused = 0;
+    for &bucket in &census.reached {
+        match presence(bucket) {
+            Presence::Counted => {}
+            Presence::Excused => excused += 1,
+            Presence::Missing => missing_from_sample += 1,
+        }
+    }
+    // Later waves would pass without the nodes that report to a silent member.
+    if !input.has_heard_all_members {
+        missing_from_sample +=
+            census.pending.iter().filter(|bucket| presence(**bucket) == Presence::Missing).count();
+    }
+
+    // The census names only a sample, so the total has to add up as well.
     let reached = nodes.iter().filter(|node| node.wave.is_some());
     let present = if input.has_heard_all_members {
         reached.count()
     } else {
         reached.filter(|node| node.is_counted()).count()
     };
-    named.max(census.count.saturating_sub(present + excused))
+    missing_from_sample.max(census.count.saturating_sub(present + excused))
 }
 
-fn watched_rollout(state: &RolloutState) -> Option<&Rollout> {
-    state.rollout().filter(|rollout| !rollout.is_released())
+/// What a new leader knows of a node in its predecessor's census.
+#[derive(PartialEq, Eq)]
+enum Presence {
+    Counted,
+    /// The node is known not to count any longer, for example because it was held or removed.
+    Excused,
+    Missing,
+}
+
+impl Presence {
+    fn of(
+        input: &PlannerInput<'_>,
+        nodes: &[NodeProgress<'_>],
+        held: &HashSet<u64>,
+        bucket: u64,
+    ) -> Self {
+        let index = nodes.binary_search_by_key(&bucket, |node| node.bucket).ok();
+        let is_explained = match index.map(|index| &nodes[index]) {
+            Some(node) if node.is_counted() => return Self::Counted,
+            _ if held.contains(&bucket) => true,
+            // A silent member may have a later report than the one by which the node seems to be offline.
+            Some(node) => {
+                input.has_heard_all_members || input.now.after(node.node.seen) <= OFFLINE_AFTER
+            }
+            None => input.nodes.was_removed(bucket),
+        };
+        if is_explained { Self::Excused } else { Self::Missing }
+    }
 }
 
 /// The failures of a subcluster's nodes, if there are more than its plan allows, or else a failed gate. Pauses and
@@ -275,19 +314,24 @@ pub(super) fn failures(
     timers: &mut WaveTimers,
 ) -> Option<StopCause> {
     let state = draft.states.get(name)?;
-    let rollout = watched_rollout(state)?;
-    let nodes = timers.observe(draft.input, name, (state, rollout), Vec::new());
+    let rollout = state.rollout_in_waves()?;
+    let nodes = timers.observe(draft.input, name, state, rollout, Vec::new());
+    let mut failed: Vec<_> = nodes.iter().filter(|node| node.has_failed()).collect();
+
+    // Nodes without a report fail too, or a release that takes down a whole site would pass.
     let (missing, deadline) = timers.missing(rollout);
-    let mut failed: Vec<&NodeProgress<'_>> =
-        nodes.iter().filter(|node| node.has_failed()).collect();
+    let overdue = if draft.input.now > deadline { missing } else { 0 };
     let lost = if draft.input.has_heard_all_members { 0 } else { rollout.lost };
-    let count = failed.len() + lost + if draft.input.now > deadline { missing } else { 0 };
-    let cause = (count > rollout.plan.max_failed as usize).then(|| {
+    let count = failed.len() + lost + overdue;
+
+    let cause = if count > rollout.plan.max_failed as usize {
+        // Only a few are named, and a reported error says more than a timeout.
         failed.sort_by_key(|node| (node.progress == Progress::TimedOut, &node.node.node));
-        let nodes = failed.iter().take(MAX_NAMED).map(|node| node.failure(rollout)).collect();
-        StopCause::Failed { count, nodes }
-    });
-    let cause = cause.or_else(|| failed_gates(draft.input, name, (state, rollout), &nodes, timers));
+        let named = failed.iter().take(MAX_NAMED).map(|node| node.failure(rollout));
+        Some(StopCause::Failed { count, nodes: named.collect() })
+    } else {
+        failed_gates(draft.input, name, state, rollout, &nodes, timers)
+    };
     draft.observed.insert(name.to_owned(), nodes);
     cause
 }
@@ -295,7 +339,8 @@ pub(super) fn failures(
 fn failed_gates(
     input: &PlannerInput<'_>,
     name: &str,
-    (state, rollout): (&RolloutState, &Rollout),
+    state: &RolloutState,
+    rollout: &Rollout,
     nodes: &[NodeProgress<'_>],
     timers: &mut WaveTimers,
 ) -> Option<StopCause> {
@@ -328,6 +373,7 @@ impl UnheardNodes {
     pub(super) fn of(input: &PlannerInput<'_>, name: &str, plan: &Plan) -> Self {
         let deadline = input.leading_since.plus(plan.polling_timeout());
         let is_overdue = input.now > deadline;
+        // By then every live node has polled and its report has arrived, so the others are simply offline.
         let is_informed = is_overdue && input.has_heard_all_members;
         let Some(keys) = input.keys.get(name).filter(|_| !is_informed) else {
             return Self { count: 0, deadline, is_overdue };
@@ -352,9 +398,11 @@ impl UnheardNodes {
         rollout: &Rollout,
     ) -> Option<Self> {
         let is_first = rollout.waves.is_empty() && !rollout.plan.waves.is_empty();
-        let unheard = (is_first && !input.has_heard_all_members)
-            .then(|| Self::of(input, name, &rollout.plan));
-        unheard.filter(|unheard| unheard.awaited() > 0)
+        if !is_first || input.has_heard_all_members {
+            return None;
+        }
+        let unheard = Self::of(input, name, &rollout.plan);
+        (unheard.awaited() > 0).then_some(unheard)
     }
 
     pub(super) fn wait(self) -> RolloutWait {
@@ -390,9 +438,12 @@ pub(super) fn next_mail_server<'a>(
     mut mail_servers: impl Iterator<Item = &'a NodeProgress<'a>>,
     rollout: &Rollout,
 ) -> Option<&'a str> {
-    let has_space = rollout.waves.last().is_none_or(|wave| wave.added.len() < MAX_ADDED);
-    let next = mail_servers.find(|node| node.progress == Progress::Pending);
-    next.filter(|_| has_space).map(|node| node.node.node.as_str())
+    // The names are part of the replicated state, which must stay small.
+    if rollout.waves.last().is_some_and(|wave| wave.added.len() >= MAX_ADDED) {
+        return None;
+    }
+    let next = mail_servers.find(|node| node.progress == Progress::Pending)?;
+    Some(&next.node.node)
 }
 
 /// The last bucket of a wave that starts now. A percentage is rounded up to whole nodes.
@@ -411,87 +462,65 @@ pub(super) fn advance(
 ) -> Option<StopCause> {
     let input = draft.input;
     let state = draft.states.get_mut(name)?;
+    // What `failures` has observed is valid only if no commit or command has changed the state since.
     let mut observed =
         draft.observed.remove(name).filter(|_| input.states.get(name) == Some(state));
     let mut earlier = Vec::new();
-    while let Some(before) = watched_rollout(state) {
-        let observe = || timers.observe(input, name, (state, before), std::mem::take(&mut earlier));
-        let nodes = observed.take().unwrap_or_else(observe);
-        let mut rollout = before.clone();
-        if timers.unaffected.is_none() && rollout.waves.len() == 1 && nodes.len() > 1 {
-            let stable = state.stable()?.id();
-            let unaffected = input.log.unaffected_nodes(name, stable, rollout.candidate.id());
-            timers.unaffected = Some(unaffected.unwrap_or_default());
-        }
-        let (missing, deadline) = timers.missing(&rollout);
-        if timers.knows_all_nodes || input.now > deadline {
-            rollout.census = take_census(input, &rollout.plan, &nodes);
-            timers.knows_all_nodes = true;
-            rollout.lost = if input.has_heard_all_members { 0 } else { rollout.lost + missing };
-        }
-        record_members(input, state, &mut rollout, &nodes);
-        // Stricter settings may have arrived after this step counted the failures. The next step then stops the rollout.
-        let failed = nodes.iter().filter(|node| node.has_failed()).count();
-        let is_halted = state.is_paused()
-            || failed > rollout.plan.max_failed as usize
-            || missing > 0
-            || UnheardNodes::delaying_start(input, name, &rollout).is_some();
-        let is_baked = bake(&mut rollout, timers, is_halted, input.now);
-        let mut next = if is_halted {
-            Next::Wait
-        } else {
-            decide(input, name, &mut rollout, &nodes, timers, is_baked)
+    let mut emit = |event| draft.events.push((name.to_owned(), event));
+
+    while let Some(before) = state.rollout_in_waves() {
+        let nodes = match observed.take() {
+            Some(nodes) => nodes,
+            None => timers.observe(input, name, state, before, std::mem::take(&mut earlier)),
         };
-        if next == Next::EndWave {
-            let changes_global = state.track.as_ref().is_some_and(Track::next_changes_global);
-            next = if rollout.has_waves_to_go() && !windows::is_open(input, name, changes_global) {
-                Next::AwaitWindow
-            } else {
-                start_next_wave(&mut rollout, &nodes, input.now)
-            };
-        }
+        // A copy, so that the gates can still veto the step.
+        let mut rollout = before.clone();
         let release = rollout.candidate.release();
-        let waves = rollout.plan.waves.len();
-        let can_wait = !timers.gate_wait(before, input.now).is_zero();
-        let mut pauses = false;
-        if let Some((plan, verdict)) =
-            before.plan.gates.as_ref().zip(timers.gates.update(before, &nodes, input.now))
-            && (next == Next::Verify || gates::has_failed(verdict))
-        {
-            match gates::action(plan, verdict, can_wait) {
-                GateAction::Stop => return Some(StopCause::Gates(verdict.clone())),
-                GateAction::Wait => next = Next::Wait,
-                action => {
-                    pauses = action == GateAction::Pause;
-                    if rollout.set_verdict(verdict) {
-                        draft
-                            .events
-                            .push((name.to_owned(), RolloutEvent::Gates(release, verdict.clone())));
+        let mut next = take_step(input, name, state, &mut rollout, &nodes, timers);
+
+        let mut must_pause = false;
+        if let Some(plan) = &before.plan.gates {
+            let can_wait = !timers.gate_wait(before, input.now).is_zero();
+            // A failure is final at once. Any other verdict can change until the bake time ends.
+            if let Some(verdict) = timers.gates.update(before, &nodes, input.now)
+                && (next == Next::Verify || gates::has_failed(verdict))
+            {
+                match gates::action(plan, verdict, can_wait) {
+                    GateAction::Stop => return Some(StopCause::Gates(verdict.clone())),
+                    GateAction::Wait => next = Next::Wait,
+                    action @ (GateAction::Continue | GateAction::Pause) => {
+                        must_pause = action == GateAction::Pause;
+                        if rollout.set_verdict(verdict) {
+                            emit(RolloutEvent::Gates(release, verdict.clone()));
+                        }
                     }
                 }
             }
         }
+
         if next == Next::Blocked && !timers.is_blocked {
-            draft.events.push((name.to_owned(), RolloutEvent::Blocked(release)));
+            emit(RolloutEvent::Blocked(release));
         }
         timers.is_blocked = next == Next::Blocked;
         timers.awaits_window = next == Next::AwaitWindow;
-        if rollout.waves.len() > before.waves.len() && !nodes.is_empty() {
-            let wave = rollout.waves.len();
-            draft.events.push((name.to_owned(), RolloutEvent::Wave { release, wave, waves }));
+        let wave = rollout.waves.len();
+        if wave > before.waves.len() && !nodes.is_empty() {
+            emit(RolloutEvent::Wave { release, wave, waves: rollout.plan.waves.len() });
         }
+
         if next == Next::Verify {
+            // No report from during the bake can name a generation that starts only now.
             rollout.stage = Stage::Verifying { generation: state.next_generation() };
         } else if rollout.is_released() {
             state.next_generation();
         }
-        if let Some(track) = &mut state.track {
-            track.rollout = Some(rollout);
-            if pauses {
-                track.paused_by = Some(PAUSED_BY_GATES.to_owned());
-                draft.events.push((name.to_owned(), RolloutEvent::Paused(release)));
-            }
+        let track = state.track.as_mut()?;
+        track.rollout = Some(rollout);
+        if must_pause {
+            track.paused_by = Some(PAUSED_BY_GATES.to_owned());
+            emit(RolloutEvent::Paused(release));
         }
+
         match next {
             Next::Wait | Next::Blocked | Next::AwaitWindow => break,
             Next::Continue | Next::EndWave => observed = Some(nodes),
@@ -499,6 +528,58 @@ pub(super) fn advance(
         }
     }
     None
+}
+
+/// Updates what `rollout` records about its nodes, and takes at most one step. The gates are left to the caller.
+fn take_step(
+    input: &PlannerInput<'_>,
+    name: &str,
+    state: &RolloutState,
+    rollout: &mut Rollout,
+    nodes: &[NodeProgress<'_>],
+    timers: &mut WaveTimers,
+) -> Next {
+    // This evaluates both releases, so it is done once, and only if the first wave has a choice of nodes.
+    if timers.unaffected.is_none()
+        && rollout.waves.len() == 1
+        && nodes.len() > 1
+        && let Some(stable) = state.stable()
+    {
+        let unaffected = input.log.unaffected_nodes(name, stable.id(), rollout.candidate.id());
+        timers.unaffected = Some(unaffected.unwrap_or_default());
+    }
+
+    // Replacing the previous leader's census any earlier would lose track of its nodes that have not reported.
+    let (missing, deadline) = timers.missing(rollout);
+    if timers.knows_all_nodes || input.now > deadline {
+        rollout.census = take_census(input, &rollout.plan, nodes);
+        timers.knows_all_nodes = true;
+        rollout.lost = if input.has_heard_all_members { 0 } else { rollout.lost + missing };
+    }
+    record_members(input, state, rollout, nodes);
+
+    // Stricter settings may have arrived after this step counted the failures. The next step then stops the rollout.
+    let failed = nodes.iter().filter(|node| node.has_failed()).count();
+    let is_halted = state.is_paused()
+        || failed > rollout.plan.max_failed as usize
+        || missing > 0
+        || UnheardNodes::delaying_start(input, name, rollout).is_some();
+    let is_baked = bake(rollout, timers, is_halted, input.now);
+    if is_halted {
+        return Next::Wait;
+    }
+
+    let next = decide(input, name, rollout, nodes, timers, is_baked);
+    if next != Next::EndWave {
+        return next;
+    }
+    // The end of the last wave changes no node, so it needs no window.
+    let changes_global = state.track.as_ref().is_some_and(Track::next_changes_global);
+    if rollout.has_waves_to_go() && !windows::is_open(input, name, changes_global) {
+        return Next::AwaitWindow;
+    }
+    start_next_wave(rollout, nodes, input.now);
+    Next::Continue
 }
 
 /// Runs or halts the bake timer. Returns whether the bake time is over.
@@ -509,6 +590,7 @@ fn bake(rollout: &mut Rollout, timers: &mut WaveTimers, is_halted: bool, now: Ti
     };
     let baked = timers.baked(*stored, now);
     timers.bake_start = (!is_halted).then(|| now.minus(baked));
+    // Storing the time takes a log entry, so it is done rarely. A halted timer resumes from the stored time.
     if is_halted || baked >= Duration::from_secs((*stored).into()) + BAKE_CHECKPOINT {
         *stored = u32::try_from(baked.as_secs()).unwrap_or(u32::MAX);
     }
@@ -525,8 +607,11 @@ enum Next {
     Verify,
     /// The current wave has passed, or none has started.
     EndWave,
+    /// The next wave has to wait for a maintenance window.
     AwaitWindow,
+    /// Nothing can happen until there are new reports or commands, or time has passed.
     Wait,
+    /// No mail server is left that could confirm the candidate.
     Blocked,
 }
 
@@ -545,42 +630,31 @@ fn decide(
     let Some(index) = rollout.waves.len().checked_sub(1) else {
         return Next::EndWave;
     };
+    let awaited = nodes.iter().filter(|node| node.is_awaited()).count();
+    let wave = &rollout.waves[index];
+    if wave.reached != Some(wave.limit) {
+        return reach_more_nodes(rollout, index, nodes, awaited);
+    }
+
+    // Without a mail server the wave would prove nothing, so it takes in one after another.
     let mail_servers = timers.eligible_mail_servers(input, rollout, nodes);
     let next_mail_server = next_mail_server(mail_servers.clone(), rollout);
-    let awaited = nodes.iter().filter(|node| node.is_awaited()).count();
-    let free = (rollout.plan.at_once as usize).saturating_sub(awaited);
     let wave = &mut rollout.waves[index];
-    if wave.reached != Some(wave.limit) {
-        let is_next = |node: &&NodeProgress<'_>| {
-            node.progress == Progress::Pending
-                && node.bucket <= wave.limit
-                && rollout.plan.waves[index].admits(&node.node.node)
-        };
-        let next: Vec<u64> =
-            nodes.iter().filter(is_next).take(free + 1).map(|node| node.bucket).collect();
-        // Each step is a log entry, so it is not taken for every single node that has finished.
-        if next.len() > free && free < rollout.plan.at_once.div_ceil(4) as usize {
+    if lacks_mail_server(input, name, &rollout.plan, mail_servers) {
+        if rollout.stage != Stage::Updating {
+            // Its mail server has dropped out, and the next one needs the whole bake time.
+            rollout.stage = Stage::Updating;
+            return Next::Observe;
+        }
+        if awaited > 0 {
             return Next::Wait;
         }
-        // The last step covers the whole wave, including nodes that appear later.
-        wave.reached = Some(if next.len() > free { next[free - 1] } else { wave.limit });
-        wave.has_nodes |= !next.is_empty();
+        let Some(node) = next_mail_server else { return Next::Blocked };
+        wave.added.push(node.to_owned());
+        wave.has_nodes = true;
         return Next::Observe;
     }
-    if lacks_mail_server(input, name, &rollout.plan, mail_servers) {
-        let was_updating =
-            std::mem::replace(&mut rollout.stage, Stage::Updating) == Stage::Updating;
-        return match next_mail_server {
-            _ if !was_updating => Next::Observe,
-            _ if awaited > 0 => Next::Wait,
-            None => Next::Blocked,
-            Some(node) => {
-                wave.added.push(node.to_owned());
-                wave.has_nodes = true;
-                Next::Observe
-            }
-        };
-    }
+
     // A node that joins or recovers gives the wave something to bake.
     wave.has_nodes |= nodes.iter().any(|node| {
         node.wave.is_some() && node.is_counted() && (node.wave == Some(index) || node.is_awaited())
@@ -593,31 +667,56 @@ fn decide(
             rollout.stage = Stage::Baking { baked: 0 };
             Next::Continue
         }
+        // Either all nodes have reported healthy after the bake, or the wave is empty.
         _ => Next::EndWave,
     }
 }
 
-fn start_next_wave(rollout: &mut Rollout, nodes: &[NodeProgress<'_>], now: Timestamp) -> Next {
-    // A release without waves gets here if it was paused from the start.
-    if rollout.plan.waves.is_empty() {
-        rollout.release_to_all(None);
-        return Next::Continue;
+/// Assigns the candidate to as many more nodes of the wave at `index` as `at_once` allows besides the `awaited` ones.
+fn reach_more_nodes(
+    rollout: &mut Rollout,
+    index: usize,
+    nodes: &[NodeProgress<'_>],
+    awaited: usize,
+) -> Next {
+    let free = (rollout.plan.at_once as usize).saturating_sub(awaited);
+    let wave = &mut rollout.waves[index];
+    let pending = nodes.iter().filter(|node| {
+        node.progress == Progress::Pending
+            && node.bucket <= wave.limit
+            && rollout.plan.waves[index].admits(&node.node.node)
+    });
+    // One more than fits, to find out whether any would be left.
+    let buckets: Vec<u64> = pending.take(free + 1).map(|node| node.bucket).collect();
+
+    let smallest_batch = rollout.plan.at_once.div_ceil(MAX_BATCHES) as usize;
+    if buckets.len() <= free {
+        // The last batch covers the whole wave, including nodes that appear later.
+        wave.reached = Some(wave.limit);
+    } else if free >= smallest_batch {
+        wave.reached = Some(buckets[free - 1]);
+    } else {
+        return Next::Wait;
     }
-    rollout.stage = match rollout.plan.waves.get(rollout.waves.len()) {
-        None => Stage::Passed,
-        Some(wave) => {
-            let limit = last_bucket(wave, nodes);
-            let added = Vec::new();
-            rollout.waves.push(StartedWave {
-                started: now,
-                limit,
-                reached: None,
-                added,
-                has_nodes: false,
-                nodes: NodeSample::default(),
-            });
-            Stage::Updating
-        }
-    };
-    Next::Continue
+    wave.has_nodes |= !buckets.is_empty();
+    Next::Observe
+}
+
+fn start_next_wave(rollout: &mut Rollout, nodes: &[NodeProgress<'_>], now: Timestamp) {
+    if rollout.plan.waves.is_empty() {
+        // A release without waves gets here if it was paused from the start.
+        rollout.release_to_all(None);
+    } else if let Some(wave) = rollout.plan.waves.get(rollout.waves.len()) {
+        rollout.waves.push(StartedWave {
+            started: now,
+            limit: last_bucket(wave, nodes),
+            reached: None,
+            added: Vec::new(),
+            has_nodes: false,
+            nodes: NodeSample::default(),
+        });
+        rollout.stage = Stage::Updating;
+    } else {
+        rollout.stage = Stage::Passed;
+    }
 }

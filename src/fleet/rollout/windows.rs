@@ -26,8 +26,10 @@ fn stanza<'a>(
     subcluster: &str,
     changes_global: bool,
 ) -> Option<&'a RolloutSettings> {
-    let names = [subcluster].into_iter().chain(changes_global.then_some(GLOBAL));
-    names.map(|name| settings.rollout.of(name)).find(|rollout| !rollout.windows.is_empty())
+    let own = settings.rollout.of(subcluster);
+    let rollout =
+        if own.windows.is_empty() && changes_global { settings.rollout.of(GLOBAL) } else { own };
+    (!rollout.windows.is_empty()).then_some(rollout)
 }
 
 /// Whether a release is subject to windows.
@@ -37,10 +39,10 @@ pub(super) fn apply_to(settings: &Settings, subcluster: &str, changes_global: bo
 
 /// Whether the rollout of a release, or its next wave, may start now.
 pub(super) fn is_open(input: &PlannerInput<'_>, subcluster: &str, changes_global: bool) -> bool {
-    stanza(input.settings, subcluster, changes_global).is_none_or(|rollout| {
-        let clock = zone_and_time(rollout, input.zones, input.now);
-        clock.is_some_and(|(zone, now)| includes(&rollout.windows, minute_of_week(zone, now)))
-    })
+    let Some(rollout) = stanza(input.settings, subcluster, changes_global) else { return true };
+    // Guessing the local time could start a rollout outside the window.
+    let Some((zone, now)) = zone_and_time(rollout, input.zones, input.now) else { return false };
+    includes(&rollout.windows, minute_of_week(zone, now))
 }
 
 /// Whether the time alone can start a rollout, so that the planner has to run although none is in progress.
@@ -54,7 +56,8 @@ pub fn awaits_window(states: &RolloutStates, settings: &Settings) -> bool {
 
 /// The windows that apply to the rollout in progress, or else to the newest release. `None` if there are none.
 pub(super) fn status(
-    (settings, zones): (&Settings, &TimeZones),
+    settings: &Settings,
+    zones: &TimeZones,
     subcluster: &str,
     track: Option<&Track>,
     now: Timestamp,
@@ -92,9 +95,9 @@ fn includes(windows: &[MaintenanceWindow], minute: u32) -> bool {
 /// The wall clock, in minutes after Monday 00:00.
 fn minute_of_week(zone: &TimeZone, time: jiff::Timestamp) -> u32 {
     let local = zone.to_datetime(time);
-    let [day, hour, minute] =
-        [local.weekday().to_monday_zero_offset(), local.hour(), local.minute()]
-            .map(|part| u32::from(part.unsigned_abs()));
+    let day = u32::from(local.weekday().to_monday_zero_offset().unsigned_abs());
+    let hour = u32::from(local.hour().unsigned_abs());
+    let minute = u32::from(local.minute().unsigned_abs());
     (day * 24 + hour) * 60 + minute
 }
 
@@ -134,7 +137,7 @@ mod tests {
         let seconds = now.parse::<jiff::Timestamp>().unwrap().as_second().unsigned_abs();
         let now = Timestamp::default().plus(Duration::from_secs(seconds));
         let settings = Settings::parse(file.as_bytes()).unwrap();
-        status((&settings, &zones), "west", None, now).unwrap().summary()
+        status(&settings, &zones, "west", None, now).unwrap().summary()
     }
 
     #[test]

@@ -53,7 +53,7 @@ impl Oracle {
         index: usize,
         status: &RolloutStatus,
     ) {
-        let Some(wait) = status.waiting.as_ref().filter(|it| it.reason == WaitReason::Window)
+        let Some(wait) = status.waiting.as_ref().filter(|wait| wait.reason == WaitReason::Window)
         else {
             return;
         };
