@@ -133,7 +133,7 @@ impl Node {
             }
         }
         let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
-        let Ok(mut run) = AgentRun::start(memory, files, (SUBCLUSTER, assignment), request) else {
+        let Ok(mut run) = AgentRun::start(memory, files, SUBCLUSTER, assignment, request) else {
             return;
         };
         loop {
@@ -151,7 +151,7 @@ impl Node {
                 }
                 _ => ActionResult::Succeeded,
             };
-            run.finish((memory, &before), files, action, result);
+            run.finish(memory, &before, files, action, result);
         }
     }
 

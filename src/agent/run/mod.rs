@@ -218,7 +218,7 @@ impl Execution<'_> {
             let retries = self.update.mode.retries_rejected;
             let is_offline = self.remote.is_none();
             let request = AgentRequest { has_mail_server, is_confirmed, retries, is_offline };
-            AgentRun::start(memory, &files, (subcluster, self.response.assignment.clone()), request)
+            AgentRun::start(memory, &files, subcluster, self.response.assignment.clone(), request)
         };
 
         // The first attempt is never confirmed, because only its failure shows that the assignment is older.
@@ -314,7 +314,7 @@ impl Execution<'_> {
                 Err(error) => return self.fail(run, action, before, previous, error),
             };
             let files = CheckedOutFiles::new(self.working_copy, self.current);
-            run.finish((&mut self.state.memory, &before), &files, action, result);
+            run.finish(&mut self.state.memory, &before, &files, action, result);
             recovery::update_watch(self);
 
             let failed = newly_failed(&self.state.memory, &before);
@@ -412,7 +412,7 @@ impl Execution<'_> {
         // Ends the action, or the next run would take its trial for an interrupted one.
         if !matches!(action, AgentAction::Reload { .. } | AgentAction::TryWithoutEdits) {
             let files = CheckedOutFiles::new(self.working_copy, current);
-            run.finish((&mut self.state.memory, &before), &files, action, ActionResult::Blocked);
+            run.finish(&mut self.state.memory, &before, &files, action, ActionResult::Blocked);
         }
         // Files with conflict markers are checked and loaded once they are resolved.
         self.state.memory.reload_pending |= current != previous && self.update.reloads();

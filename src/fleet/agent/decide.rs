@@ -4,12 +4,23 @@ use ecconfigd_api::{AssignmentKind, ReleaseId};
 
 use super::{AgentAction, AgentMemory, AgentOutcome, AgentRun, MAX_RECOVERY_RUNS, NodeFiles};
 
+/// How a release is handed to the mail server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Handover {
+    /// The release stays only if the mail server is healthy with it.
+    Trial,
+    /// The release stays whatever the mail server does.
+    Direct,
+}
+
 impl AgentRun {
+    /// The most urgent of these: finish a reload, leave bad files, check health, recover, and move on to the target.
     pub(super) fn decide(&self, memory: &AgentMemory, files: &impl NodeFiles) -> AgentAction {
         let current = files.current();
         let is_installed = memory.installed == Some(current);
         let is_usable = self.is_usable(memory, current);
         let must_reload = self.must_reload(memory);
+        // Until the reload, a health check would describe other files than the installed ones.
         if must_reload && is_installed && is_usable {
             return AgentAction::Reload {
                 may_restart: memory.may_have_restarted && !self.is_held(),
@@ -18,13 +29,16 @@ impl AgentRun {
 
         let (target, outcome) = self.target(memory, files);
         let target = self.detour(memory, current, target).unwrap_or(target);
+        // Files that were committed on this node are checked out already, but have not passed its check.
         let must_adopt =
             !is_installed && is_usable && (must_reload || self.must_load(files, outcome));
         let is_changing = (target != current || must_adopt) && !self.blocked.contains(&target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
         if is_changing && self.is_retreat(memory, current, target, outcome) {
-            return self.change(memory, files, target, false);
+            return self.change(memory, files, target, Handover::Direct);
         }
+
+        // A trial can blame the release only if the mail server was healthy before it.
         let has_mail_server = self.request.has_mail_server;
         if has_mail_server && self.is_healthy.is_none() {
             return AgentAction::CheckHealth;
@@ -36,14 +50,20 @@ impl AgentRun {
             return action;
         }
         if is_changing {
-            let is_trial = has_mail_server && self.is_healthy == Some(true);
-            return self.change(memory, files, target, is_trial);
+            // A mail server that is already unhealthy would fail every trial, and so could never get a fix.
+            let has_baseline = has_mail_server && self.is_healthy == Some(true);
+            let handover = if has_baseline { Handover::Trial } else { Handover::Direct };
+            return self.change(memory, files, target, handover);
         }
 
+        // The assigned release comes first, because only that one is reported as an obstacle to the rollout.
         let assigned = self.assignment.release.id();
         let blocked =
             self.blocked.iter().find(|release| **release == assigned).or(self.blocked.first());
-        AgentAction::Done(blocked.copied().map_or(outcome, AgentOutcome::Blocked))
+        match blocked {
+            Some(release) => AgentAction::Done(AgentOutcome::Blocked(*release)),
+            None => AgentAction::Done(outcome),
+        }
     }
 
     /// The release to return to if the node has to leave its files and cannot apply `target`. It needs neither a server
@@ -72,22 +92,31 @@ impl AgentRun {
             return None;
         }
         let is_unhealthy = self.is_healthy == Some(false);
-        let is_back = memory.installed == Some(current) && self.is_usable(memory, current);
+        // Each measure is taken only once, or a run in which none helps would never end.
+        let is_untried = |measure: &AgentAction| !self.measures.contains(measure);
+
+        // Forcing sets edits aside, which is justified to get away from harm, but not to make way for a candidate.
         let is_way_back = !self.is_unproven(target) || memory.last_stable == Some(target);
-        let has_stopped_files = self.assignment.is_stopped && !self.is_usable(memory, current)
+        let has_stopped_files = (self.assignment.is_stopped && !self.is_usable(memory, current))
             || memory.installed.is_some_and(|installed| !self.is_usable(memory, installed));
-        let is_stuck = is_way_back
-            && self.blocked.contains(&target)
-            && (is_unhealthy || self.must_reload(memory) || has_stopped_files);
-        let is_ailing = is_back && is_unhealthy && memory.recovery_runs < MAX_RECOVERY_RUNS;
-        let measures = [
-            is_stuck.then_some(AgentAction::Force(target)),
+        let cannot_stay = is_unhealthy || self.must_reload(memory) || has_stopped_files;
+        let force = AgentAction::Force(target);
+        if is_way_back && self.blocked.contains(&target) && cannot_stay && is_untried(&force) {
+            return Some(force);
+        }
+
+        // The other measures load the checked-out files, so those must be good ones.
+        let is_back = memory.installed == Some(current) && self.is_usable(memory, current);
+        if !is_back || !is_unhealthy || memory.recovery_runs >= MAX_RECOVERY_RUNS {
+            return None;
+        }
+        let measures = if self.has_reload_failed {
             // A dead mail server says nothing about the edits.
-            (is_ailing && self.has_reload_failed).then_some(AgentAction::Restart),
-            is_ailing.then_some(AgentAction::TryWithoutEdits),
-            is_ailing.then_some(AgentAction::Restart),
-        ];
-        measures.into_iter().flatten().find(|measure| !self.measures.contains(measure))
+            [AgentAction::Restart, AgentAction::TryWithoutEdits]
+        } else {
+            [AgentAction::TryWithoutEdits, AgentAction::Restart]
+        };
+        measures.into_iter().find(is_untried)
     }
 
     /// The action that hands `target` to the mail server.
@@ -96,11 +125,14 @@ impl AgentRun {
         memory: &AgentMemory,
         files: &impl NodeFiles,
         target: ReleaseId,
-        is_trial: bool,
+        handover: Handover,
     ) -> AgentAction {
+        let is_trial = handover == Handover::Trial;
         let is_in_wave =
             self.assignment.kind == AssignmentKind::Wave && target == self.assignment.release.id();
         let restores_options = memory.restores_options(files, target);
+        // A restart interrupts mail. It is allowed in a wave, which limits how many nodes restart at once, and to undo
+        // options that the mail server may have been started with.
         let may_restart = is_trial
             && !self.is_held()
             && (is_in_wave || memory.may_have_restarted || restores_options);
@@ -119,6 +151,7 @@ impl AgentRun {
         target: ReleaseId,
         outcome: AgentOutcome,
     ) -> bool {
+        // Without a server, a node changes its files only to revert.
         if self.request.is_offline {
             return true;
         }
@@ -127,8 +160,10 @@ impl AgentRun {
         }
         // A trial of the installed release could rule out the node's only fallback.
         let returns_to_installed = memory.installed == Some(target);
+        // The pending reload must not load a local commit that has not passed the check.
         let leaves_unchecked =
             memory.reload_pending && memory.installed != Some(current) && target != current;
+        // In these two cases the mail server may still run the files that are being left, so there is no baseline.
         let resumes_revert = memory.reload_pending && memory.last_stable == Some(target);
         let ends_trial = self.must_reload(memory)
             && matches!(outcome, AgentOutcome::Failed(_) | AgentOutcome::Deferred(_));
@@ -142,13 +177,17 @@ impl AgentRun {
     /// The release that should be checked out next, and the outcome if it already is.
     fn target(&self, memory: &AgentMemory, files: &impl NodeFiles) -> (ReleaseId, AgentOutcome) {
         let current = files.current();
+        // Set by `eccfg pull --now`.
         let early = self.assignment.newest;
         let wanted = early.unwrap_or(self.assignment.release).id();
         if self.request.is_offline {
-            let must_leave = self.must_leave(memory, current);
+            // The stored assignment may have been stopped since, so it is no reason to move forward.
+            if !self.must_leave(memory, current) {
+                return (current, AgentOutcome::Offline);
+            }
             let last_stable = memory.last_stable.filter(|release| self.is_usable(memory, *release));
             let way_back = last_stable.or_else(|| self.fallback(memory, current, wanted));
-            return (way_back.filter(|_| must_leave).unwrap_or(current), AgentOutcome::Offline);
+            return (way_back.unwrap_or(current), AgentOutcome::Offline);
         }
         if early.is_none() && self.stays_ahead(memory, files) {
             return (current, AgentOutcome::Ahead);
@@ -158,23 +197,25 @@ impl AgentRun {
         if self.has_failed(memory, wanted) {
             return (fallback().unwrap_or(current), AgentOutcome::Failed(wanted));
         }
+        // The release may have caused the crash. Only a trial from other files that are healthy can tell.
         let lacks_baseline =
             wanted == current || self.request.has_mail_server && self.is_healthy != Some(true);
         if memory.was_interrupted(files, wanted) && lacks_baseline {
             return (fallback().unwrap_or(current), AgentOutcome::Deferred(wanted));
         }
         // A trial starts from a usable release, so that its baseline means something and its failure has a way back.
+        let is_unhealthy_on_unchecked =
+            self.is_healthy == Some(false) && memory.installed != Some(current);
         let needs_baseline = self.is_unproven(wanted)
-            || self.is_untested(memory, wanted)
-                && self.is_healthy == Some(false)
-                && memory.installed != Some(current);
+            || (self.is_untested(memory, wanted) && is_unhealthy_on_unchecked);
         if needs_baseline && !self.is_usable(memory, current) {
             return (fallback().unwrap_or(wanted), AgentOutcome::Current);
         }
         (wanted, AgentOutcome::Current)
     }
 
-    /// Whether the node keeps a checked-out release that is newer than its assignment.
+    /// Whether the node keeps a checked-out release that is newer than its assignment. Otherwise each poll would undo
+    /// its own commit or `pull --now`.
     fn stays_ahead(&self, memory: &AgentMemory, files: &impl NodeFiles) -> bool {
         let current = files.current();
         let is_ahead = self.assignment.kind != AssignmentKind::Newest
@@ -194,15 +235,18 @@ impl AgentRun {
         current: ReleaseId,
         wanted: ReleaseId,
     ) -> Option<ReleaseId> {
-        let may_stay = !self.would_reload_unchecked(memory, current);
-        let fallbacks = [
-            self.is_unproven(wanted).then_some(self.assignment.stable.id()),
-            may_stay.then_some(current),
-            memory.last_stable,
-        ];
-        fallbacks.into_iter().flatten().find(|release| self.is_usable(memory, *release))
+        let stable = self.assignment.stable.id();
+        // The current files may be an earlier candidate, so the stable release is safer.
+        if self.is_unproven(wanted) && self.is_usable(memory, stable) {
+            return Some(stable);
+        }
+        if !self.must_leave(memory, current) {
+            return Some(current);
+        }
+        memory.last_stable.filter(|release| self.is_usable(memory, *release))
     }
 
+    /// Whether `release` is not the stable one. Never true on a held node, which must not fall back from its pin.
     fn is_unproven(&self, release: ReleaseId) -> bool {
         release != self.assignment.stable.id() && !self.is_held()
     }
@@ -218,10 +262,12 @@ impl AgentRun {
             && ![memory.installed, memory.last_stable].contains(&Some(release))
     }
 
+    /// A reload that has failed stays pending, but repeating it at once would keep the run from ending.
     fn must_reload(&self, memory: &AgentMemory) -> bool {
         self.request.has_mail_server && memory.reload_pending && !self.has_reload_failed
     }
 
+    /// Whether the checked-out files are bad, or are about to be loaded without a check.
     pub(super) fn must_leave(&self, memory: &AgentMemory, current: ReleaseId) -> bool {
         !self.is_usable(memory, current) || self.would_reload_unchecked(memory, current)
     }
@@ -251,6 +297,7 @@ impl AgentRun {
 
     /// Whether the mail server may load a release.
     pub(super) fn is_usable(&self, memory: &AgentMemory, release: ReleaseId) -> bool {
+        // A retry can assign a release again that a stop has withdrawn.
         let is_assigned =
             [self.assignment.release.id(), self.assignment.stable.id()].contains(&release);
         !self.has_failed(memory, release)

@@ -6,7 +6,8 @@ use ecconfigd_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_FAILURES, NodeFiles};
+use super::{EVERY_ATTEMPT, MAX_FAILURES, NodeFiles};
+use crate::keep_last;
 
 /// Maximum length of [`AgentMemory::earlier_options`].
 const MAX_EARLIER_OPTIONS: usize = 8;
@@ -84,18 +85,36 @@ pub struct SeenAssignment {
 impl AgentMemory {
     /// The memory of a node that has just been bootstrapped. Its mail server loads `current` when it starts.
     pub fn bootstrapped(current: ReleaseId, assignment: Option<(&str, &Assignment)>) -> Self {
-        let seen = assignment.map(|(subcluster, assignment)| SeenAssignment {
-            subcluster: subcluster.to_owned(),
-            epoch: assignment.epoch,
-            generation: assignment.generation,
-        });
-        let reverted_at = assignment.map_or(0, |(_, assignment)| assignment.reverted_at);
-        Self { seen, reverted_at, ..Self::default() }.with_last_stable(current, assignment)
+        let Some((subcluster, assignment)) = assignment else {
+            return Self { last_stable: Some(current), ..Self::default() };
+        };
+        Self {
+            seen: Some(SeenAssignment {
+                subcluster: subcluster.to_owned(),
+                epoch: assignment.epoch,
+                generation: assignment.generation,
+            }),
+            // Earlier stops are not about the files that the node starts with.
+            reverted_at: assignment.reverted_at,
+            last_stable: (assignment.stable.id() == current).then_some(current),
+            ..Self::default()
+        }
     }
 
-    fn with_last_stable(self, current: ReleaseId, assignment: Option<(&str, &Assignment)>) -> Self {
-        let is_stable = assignment.is_none_or(|(_, assignment)| assignment.stable.id() == current);
-        Self { last_stable: is_stable.then_some(current), ..self }
+    /// Adapts to the counters of a restored cluster or of another subcluster. Compared with the old ones, they could
+    /// feign a retry or hide a stop.
+    pub(super) fn restart_counters(&mut self, attempt: u32) {
+        for failed in self.failures.iter_mut().chain(&mut self.past_failures) {
+            if failed.attempt != EVERY_ATTEMPT {
+                failed.attempt = attempt;
+            }
+            failed.generation = 0;
+        }
+        for change in &mut self.failed_changes {
+            change.attempt = attempt;
+        }
+        self.reverted_at = 0;
+        self.handled = None;
     }
 
     /// Whether `release` is unproven, so that a node that runs it has to check its health and report frequently.
@@ -122,6 +141,7 @@ impl AgentMemory {
         let repeated = unretried
             .rev()
             .find(|change| files.keeps_change(release, change.before, change.after))?;
+        // Rejecting files that have worked here could leave the node without a way back.
         (!self.has_worked(files, release)).then_some(repeated.after)
     }
 
@@ -159,6 +179,7 @@ impl AgentMemory {
         })
     }
 
+    /// The releases that the node must not try again. The retry of a rollout does not apply to a held node.
     pub(super) fn unretried_failures(
         &self,
         assignment: &Assignment,
@@ -177,8 +198,9 @@ impl AgentMemory {
         has_mail_server: bool,
         updates: UpdateMethod,
     ) -> AgentReport {
-        let is_loaded =
-            self.installed == Some(current) && !(has_mail_server && self.reload_pending);
+        let loaded = if has_mail_server && self.reload_pending { None } else { self.installed };
+        let is_loaded = loaded == Some(current);
+        // Good health with other files must not confirm `current`. Without a mail server, passing the check is enough.
         let health = match self.health {
             _ if !has_mail_server && is_loaded => NodeHealth::Healthy,
             NodeHealth::Unhealthy if has_mail_server => NodeHealth::Unhealthy,
@@ -191,7 +213,7 @@ impl AgentMemory {
         AgentReport {
             handled: self.handled,
             current,
-            loaded: self.installed.filter(|_| !(has_mail_server && self.reload_pending)),
+            loaded,
             health,
             was_unhealthy: self.was_unhealthy && self.installed == Some(current),
             failed: failed.or(self.failures.last()).copied(),
@@ -217,6 +239,7 @@ impl AgentMemory {
 
         let allowed = [Some(assignment.release.id()), Some(stable), self.last_stable];
         let must_leave = |release: &ReleaseId| !allowed.contains(&Some(*release));
+        // After a local commit, the mail server runs other files than the checked-out ones, and has to leave those too.
         let unloads =
             self.installed.filter(must_leave).is_some_and(|installed| installed != current);
         self.reload_pending |= unloads && has_mail_server;
@@ -239,17 +262,22 @@ impl AgentMemory {
     /// Called before `release` becomes the installed one.
     pub(super) fn note_restart_options(&mut self, files: &impl NodeFiles, release: ReleaseId) {
         self.may_have_restarted |= self.restores_options(files, release);
-        let earlier = &mut self.earlier_options;
-        earlier.extend(self.installed.filter(|left| files.may_need_restart(*left, release)));
-        earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_OPTIONS));
+        if let Some(left) = self.installed
+            && files.may_need_restart(left, release)
+        {
+            self.earlier_options.push(left);
+        }
+        keep_last(&mut self.earlier_options, MAX_EARLIER_OPTIONS);
     }
 
+    /// Assumes the worst, because this is what the next run finds if the node crashes during the trial.
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {
         self.trial = Some(release);
         self.reload_pending = true;
         self.may_have_restarted |= may_restart;
     }
 
+    /// Drops every record that `release` has failed or was interrupted.
     pub(super) fn forget(&mut self, release: ReleaseId) {
         self.interrupted.retain(|interrupted| *interrupted != release);
         self.failures.retain(|failed| failed.release != release);
@@ -274,6 +302,6 @@ impl AgentMemory {
             failed.release != current && !files.is_newer(failed.release, current)
         };
         self.past_failures.extend(self.failures.extract_if(.., is_resolved));
-        self.past_failures.drain(..self.past_failures.len().saturating_sub(MAX_FAILURES));
+        keep_last(&mut self.past_failures, MAX_FAILURES);
     }
 }

@@ -8,11 +8,11 @@ mod action;
 mod decide;
 mod memory;
 
-use std::cmp::Ordering;
-
 use ecconfigd_api::{
     Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth, Obstacle, ReleaseId,
 };
+
+use crate::keep_last;
 
 pub use action::{ActionResult, AgentAction, AgentOutcome};
 pub use memory::{AgentMemory, FailedChange, SeenAssignment};
@@ -90,40 +90,29 @@ impl AgentRun {
     pub fn start(
         memory: &mut AgentMemory,
         files: &impl NodeFiles,
-        (subcluster, assignment): (&str, Assignment),
+        subcluster: &str,
+        assignment: Assignment,
         request: AgentRequest,
     ) -> Result<Self, StaleAssignment> {
         let Assignment { epoch, generation, .. } = assignment;
         let seen = memory.seen.as_ref().filter(|seen| seen.subcluster == subcluster);
-        let order = seen.map(|seen| {
-            if seen.epoch == epoch { generation.cmp(&seen.generation) } else { Ordering::Less }
-        });
+        let has_changed_subcluster = seen.is_none() && memory.seen.is_some();
         let current = files.current();
         let release = assignment.release.id();
         // The node's own commit may not have reached this server, or its planner.
         let is_behind = !request.is_offline
             && assignment.kind == AssignmentKind::Newest
             && files.is_newer(current, release);
-        let is_restored = order == Some(Ordering::Less);
+        // An older assignment means a restore from backup, but only if it is confirmed. Otherwise it may come from a
+        // server that lags behind, and could bring back a stopped release.
+        let is_restored =
+            seen.is_some_and(|seen| seen.epoch != epoch || generation < seen.generation);
         if (is_restored || is_behind) && !request.is_confirmed {
             return Err(StaleAssignment);
         }
-        if is_restored || order.is_none() && memory.seen.is_some() {
-            // The counters have started over.
-            for failed in memory.failures.iter_mut().chain(&mut memory.past_failures) {
-                let attempt = if failed.attempt == EVERY_ATTEMPT {
-                    EVERY_ATTEMPT
-                } else {
-                    assignment.attempt
-                };
-                failed.attempt = attempt;
-                failed.generation = 0;
-            }
-            for change in &mut memory.failed_changes {
-                change.attempt = assignment.attempt;
-            }
-            memory.reverted_at = 0;
-            memory.handled = None;
+
+        if is_restored || has_changed_subcluster {
+            memory.restart_counters(assignment.attempt);
         }
         memory.seen = Some(SeenAssignment { subcluster: subcluster.to_owned(), epoch, generation });
         // The order to revert stands until it has been carried out, even if there is a local commit in the meantime.
@@ -142,6 +131,7 @@ impl AgentRun {
             memory.interrupted.clear();
             memory.failed_changes.clear();
         }
+
         let run = Self {
             assignment,
             request,
@@ -152,16 +142,27 @@ impl AgentRun {
             checked_out: current,
         };
         if let Some(release) = memory.trial.take() {
-            memory.reload_pending = true;
-            memory.is_recovering = true;
-            if memory.was_interrupted(files, release) {
-                run.record_mail_server_failure(memory, release);
-            } else {
-                memory.interrupted.push(release);
-                memory.interrupted.drain(..memory.interrupted.len().saturating_sub(MAX_FAILURES));
-            }
+            run.record_interruption(memory, files, release);
         }
         Ok(run)
+    }
+
+    /// One crash during a trial may be a coincidence. A second one is a failure, or the release could take the node down
+    /// after every reboot.
+    fn record_interruption(
+        &self,
+        memory: &mut AgentMemory,
+        files: &impl NodeFiles,
+        release: ReleaseId,
+    ) {
+        memory.reload_pending = true;
+        memory.is_recovering = true;
+        if memory.was_interrupted(files, release) {
+            self.record_mail_server_failure(memory, release);
+        } else {
+            memory.interrupted.push(release);
+            keep_last(&mut memory.interrupted, MAX_FAILURES);
+        }
     }
 
     /// Decides the next action, and notes its start in the memory.
@@ -188,7 +189,8 @@ impl AgentRun {
     /// Records the result of an action. `before` is the memory from before [`Self::next`] returned the action.
     pub fn finish(
         &mut self,
-        (memory, before): (&mut AgentMemory, &AgentMemory),
+        memory: &mut AgentMemory,
+        before: &AgentMemory,
         files: &impl NodeFiles,
         action: AgentAction,
         result: ActionResult,
@@ -198,13 +200,7 @@ impl AgentRun {
         let previous = std::mem::replace(&mut self.checked_out, current);
         let (release, is_trial) = match action {
             AgentAction::CheckHealth => return self.record_health(memory, files, succeeded),
-            AgentAction::Reload { .. } => {
-                memory.reload_pending = !succeeded;
-                self.has_reload_failed = !succeeded;
-                self.is_healthy = (!succeeded).then_some(false);
-                memory.health = if succeeded { NodeHealth::Unknown } else { NodeHealth::Unhealthy };
-                return;
-            }
+            AgentAction::Reload { .. } => return self.record_reload(memory, succeeded),
             AgentAction::Restart | AgentAction::TryWithoutEdits => {
                 memory.reload_pending = before.reload_pending;
                 return self.record_measure(memory, action, result);
@@ -220,40 +216,21 @@ impl AgentRun {
             AgentAction::Install { release, is_trial, .. } => (release, is_trial),
             AgentAction::Adopt { is_trial, .. } => (current, is_trial),
         };
+
+        // `next` has set these in case of a crash. Now the result decides.
         memory.trial = None;
         memory.reload_pending = before.reload_pending;
         match result {
             ActionResult::Installed { needs_reload } => {
-                // A fallback that was blocked on the way here is no longer needed.
-                if release == self.assignment.release.id() {
-                    self.blocked.clear();
-                }
-                // A mail server that was already down on these files has been stopped for other reasons.
-                memory.is_recovering &= !(before.was_unhealthy
-                    && before
-                        .last_stable
-                        .is_some_and(|stable| files.has_same_files(stable, release)));
-                // A retreat starts without a health check, so the result may be from an earlier run.
-                memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
-                memory.note_restart_options(files, release);
-                memory.recovery_runs = 0;
-                memory.installed = Some(release);
-                memory.withdrawn = None;
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
                 let is_behind = self.request.has_mail_server && before.installed != Some(previous);
                 memory.reload_pending =
                     !is_trial && (needs_reload || is_behind || before.reload_pending);
-                memory.forget(release);
-                // Returning to an older release does not resolve a failure.
-                if is_trial || !self.request.has_mail_server {
-                    memory.clear_failures_before(files, &self.assignment);
-                }
-                self.is_healthy = is_trial.then_some(true);
-                self.has_reload_failed = false;
-                memory.health = if is_trial { NodeHealth::Healthy } else { NodeHealth::Unknown };
+                self.record_installation(memory, before, files, release, is_trial);
             }
             ActionResult::Failed => {
                 self.record_mail_server_failure(memory, release);
+                // The trial has changed the mail server's state, so what this run knew about it is out of date.
                 self.measures.clear();
                 memory.health = NodeHealth::Unknown;
                 self.is_healthy = None;
@@ -277,13 +254,64 @@ impl AgentRun {
         memory.last_stable = last_stable;
     }
 
+    fn record_reload(&mut self, memory: &mut AgentMemory, succeeded: bool) {
+        memory.reload_pending = !succeeded;
+        self.has_reload_failed = !succeeded;
+        if succeeded {
+            // The last health check was about the previous files.
+            self.is_healthy = None;
+            memory.health = NodeHealth::Unknown;
+        } else {
+            self.is_healthy = Some(false);
+            memory.health = NodeHealth::Unhealthy;
+        }
+    }
+
+    fn record_installation(
+        &mut self,
+        memory: &mut AgentMemory,
+        before: &AgentMemory,
+        files: &impl NodeFiles,
+        release: ReleaseId,
+        is_trial: bool,
+    ) {
+        // A fallback that was blocked on the way here is no longer needed.
+        if release == self.assignment.release.id() {
+            self.blocked.clear();
+        }
+        // A mail server that was already down on these files has been stopped for other reasons.
+        if before.was_unhealthy
+            && before.last_stable.is_some_and(|stable| files.has_same_files(stable, release))
+        {
+            memory.is_recovering = false;
+        }
+        // A retreat starts without a health check, so the result may be from an earlier run.
+        memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
+
+        memory.note_restart_options(files, release);
+        memory.recovery_runs = 0;
+        memory.installed = Some(release);
+        memory.withdrawn = None;
+        memory.forget(release);
+        // Returning to an older release does not resolve a failure.
+        if is_trial || !self.request.has_mail_server {
+            memory.clear_failures_before(files, &self.assignment);
+        }
+
+        // Only a trial includes a health check.
+        self.is_healthy = is_trial.then_some(true);
+        self.has_reload_failed = false;
+        memory.health = if is_trial { NodeHealth::Healthy } else { NodeHealth::Unknown };
+    }
+
     fn record_failure(&self, memory: &mut AgentMemory, release: ReleaseId) {
         let Assignment { attempt, generation, stable, kind, .. } = self.assignment;
+        // Without waves, every release is called stable, and a retry must still reach it.
         let is_stable = release == stable.id() && kind != AssignmentKind::Newest;
         let attempt = if is_stable { EVERY_ATTEMPT } else { attempt };
         memory.forget(release);
         memory.failures.push(FailedRelease { release, attempt, generation });
-        memory.failures.drain(..memory.failures.len().saturating_sub(MAX_FAILURES));
+        keep_last(&mut memory.failures, MAX_FAILURES);
     }
 
     /// Unlike the check, which is harmless to repeat, the mail server must not see the same change again.
@@ -297,7 +325,7 @@ impl AgentRun {
         if let Some(before) = worked {
             let changes = &mut memory.failed_changes;
             changes.push(FailedChange { before, after: release, attempt: self.assignment.attempt });
-            changes.drain(..changes.len().saturating_sub(MAX_FAILURES));
+            keep_last(changes, MAX_FAILURES);
         }
     }
 
@@ -311,22 +339,25 @@ impl AgentRun {
         let is_unproven =
             |installed: &ReleaseId| memory.is_watched(&self.assignment, files, *installed);
         let is_loaded = !memory.reload_pending && memory.installed == Some(files.current());
-        match memory.installed.filter(is_unproven) {
-            Some(installed)
-                if !is_healthy && memory.health == NodeHealth::Healthy && !memory.was_unhealthy =>
-            {
-                self.record_mail_server_failure(memory, installed);
-            }
-            _ if is_healthy && is_loaded && self.is_usable(memory, files.current()) => {
-                memory.clear_failures_before(files, &self.assignment);
-            }
-            _ => {}
+        let was_healthy = memory.health == NodeHealth::Healthy && !memory.was_unhealthy;
+        if let Some(installed) = memory.installed.filter(is_unproven)
+            && was_healthy
+            && !is_healthy
+        {
+            self.record_mail_server_failure(memory, installed);
+        } else if is_healthy && is_loaded && self.is_usable(memory, files.current()) {
+            memory.clear_failures_before(files, &self.assignment);
         }
+
         memory.health = if is_healthy { NodeHealth::Healthy } else { NodeHealth::Unhealthy };
         self.is_healthy = Some(is_healthy);
-        memory.was_unhealthy &= !(is_healthy && is_loaded);
+        // The node counts in rollouts again, so that a fix for an outage can pass its waves.
+        if is_healthy && is_loaded {
+            memory.was_unhealthy = false;
+        }
     }
 
+    /// Records the result of `Restart` or `TryWithoutEdits`.
     fn record_measure(
         &mut self,
         memory: &mut AgentMemory,
@@ -336,6 +367,7 @@ impl AgentRun {
         self.measures.push(action);
         // Either measure can start the mail server with the options of an unproven release.
         memory.may_have_restarted |= result != ActionResult::Blocked;
+        // After a failed attempt, the mail server may not be running the files that are in place.
         let must_reload = action == AgentAction::TryWithoutEdits && result == ActionResult::Failed;
         if must_reload || matches!(result, ActionResult::Succeeded | ActionResult::Installed { .. })
         {
@@ -353,13 +385,20 @@ impl AgentRun {
         }
     }
 
+    /// Ends a run: notes whether a recovery goes on, what to report, and which release to return to in the future.
     fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
         let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
         let is_healthy = self.is_healthy == Some(true) || !self.request.has_mail_server;
         let is_well = is_healthy && !self.must_leave(memory, current);
         let runs = memory.recovery_runs.saturating_add(1);
-        memory.is_recovering &= !is_well && (is_blocked || runs < MAX_RECOVERY_RUNS);
+        // A blocked revert is never given up, because the bad files are still in place.
+        let gives_up = !is_blocked && runs >= MAX_RECOVERY_RUNS;
+        if is_well || gives_up {
+            memory.is_recovering = false;
+        }
         memory.recovery_runs = if memory.is_recovering { runs.min(MAX_RECOVERY_RUNS) } else { 0 };
+
+        // An offline run has not tried to follow the assignment, so it must not report it as handled.
         if self.request.is_offline {
             return;
         }
@@ -373,14 +412,16 @@ impl AgentRun {
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
         memory.is_undoing &= is_blocked;
+
         // Without waves, the release may yet stop, and its health is all that the node knows about it.
         let is_suspect = kind == AssignmentKind::Newest && self.is_healthy == Some(false);
         let is_loaded = memory.installed == Some(current) && !is_suspect;
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
         }
-        if memory.last_stable == Some(current) && is_loaded {
-            memory.may_have_restarted &= memory.reload_pending;
+        // The mail server runs a stable release, so there is no restart left to undo.
+        if memory.last_stable == Some(current) && is_loaded && !memory.reload_pending {
+            memory.may_have_restarted = false;
         }
     }
 }
@@ -454,11 +495,11 @@ mod tests {
     ) -> AgentAction {
         let files = CheckedOut(current.id());
         let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
-        let mut run = AgentRun::start(memory, &files, ("default", assignment), request).unwrap();
+        let mut run = AgentRun::start(memory, &files, "default", assignment, request).unwrap();
         for (action, result) in steps {
             let before = memory.clone();
             assert_eq!(run.next(memory, &files), *action);
-            run.finish((memory, &before), &files, *action, *result);
+            run.finish(memory, &before, &files, *action, *result);
         }
         run.next(memory, &files)
     }
@@ -471,8 +512,8 @@ mod tests {
         let mut memory = AgentMemory::bootstrapped(fallback, None);
         memory.trial = Some(assigned.id());
         let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
-        let assignment = ("default", assignment_of(assigned));
-        let mut run = AgentRun::start(&mut memory, &files, assignment, request).unwrap();
+        let assignment = assignment_of(assigned);
+        let mut run = AgentRun::start(&mut memory, &files, "default", assignment, request).unwrap();
 
         let mut was_blocked = false;
         for _ in 0..10 {
@@ -490,7 +531,7 @@ mod tests {
                 }
                 _ => ActionResult::Succeeded,
             };
-            run.finish((&mut memory, &before), &files, action, result);
+            run.finish(&mut memory, &before, &files, action, result);
         }
         assert!(was_blocked);
         assert_eq!(memory.installed, Some(assigned.id()));

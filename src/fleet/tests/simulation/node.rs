@@ -211,9 +211,10 @@ impl Node {
         assignment: Assignment,
         request: AgentRequest,
     ) -> Result<(), StaleAssignment> {
-        let assigned = (REPOSITORIES[self.spec.subcluster], assignment.clone());
+        let subcluster = REPOSITORIES[self.spec.subcluster];
+        let files = Files(self.current, history);
         let run =
-            AgentRun::start(&mut self.memory, &Files(self.current, history), assigned, request)?;
+            AgentRun::start(&mut self.memory, &files, subcluster, assignment.clone(), request)?;
         self.assignment = assignment;
         self.update = Some(Update { run, actions: 0, trial: None });
         Ok(())
@@ -239,7 +240,8 @@ impl Node {
             }
             around.oracle.on_result(history, self, (release, result));
             update.run.finish(
-                (&mut self.memory, &before),
+                &mut self.memory,
+                &before,
                 &Files(self.current, history),
                 action,
                 result,
@@ -259,7 +261,7 @@ impl Node {
             match self.carry_out(around, action) {
                 Ok(result) => {
                     let files = Files(self.current, history);
-                    update.run.finish((&mut self.memory, &before), &files, action, result);
+                    update.run.finish(&mut self.memory, &before, &files, action, result);
                 }
                 Err(Pause::Trial(duration)) => {
                     self.update = Some(Update { trial: Some((action, before)), ..update });
