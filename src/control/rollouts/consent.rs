@@ -139,6 +139,7 @@ fn included_change(
     if waiting.last().is_some_and(is_named) {
         return Ok(waiting.last().map(CommittedChange::id));
     }
+    // What this commit reverts is not taken along, and so needs no confirmation.
     waiting.retain(|change| !change.is_among(reverts));
     match waiting.last() {
         None => Ok(None),

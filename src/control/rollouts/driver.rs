@@ -29,6 +29,7 @@ pub(crate) async fn drive(app: Arc<App>) {
             if term.is_some_and(|term| term.is_local) {
                 lead(&app, &mut jobs).await
             } else {
+                // Dropping a job declines it.
                 while jobs.recv().await.is_some() {}
             }
         };
@@ -60,29 +61,35 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
         };
         // Failures that have already arrived come before the commit that woke this task.
         jobs.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(MAX_PLANNER_REQUESTS));
+        // `drive` then starts over, with a new state that follows the stepped clock.
         if leader.has_clock_stepped() {
             return;
         }
         let (requests, has_news) = sort_jobs(&mut leader, jobs);
-        is_due |= due.is_some_and(|due| has_news || due <= Instant::now());
+        // Without a next step, no rollout is in progress, so a report cannot change anything.
+        if let Some(due) = due {
+            is_due |= has_news || due <= Instant::now();
+        }
         if requests.is_empty() && !is_due {
             continue;
         }
+
         // A request must see every acknowledged commit, and a new leader everything that its predecessor decided.
         if !requests.is_empty() || confirmed.is_none_or(|time| time.elapsed() >= TICK) {
             if !app.planner.leader.confirm(CONFIRM_TIMEOUT).await {
+                // Declined before the delay, so that their senders can look for another leader.
                 drop(requests);
                 sleep(RETRY_INTERVAL).await;
                 due = Some(Instant::now());
                 continue;
             }
-            if confirmed
-                .replace(Instant::now())
-                .is_some_and(|last| last.elapsed() > MAX_INTERRUPTION)
-            {
+            // Nodes may have been unable to report meanwhile, which must not count as their failure.
+            let last_confirmed = confirmed.replace(Instant::now());
+            if last_confirmed.is_some_and(|last| last.elapsed() > MAX_INTERRUPTION) {
                 leader.restart_deadlines();
             }
         }
+
         let worker = app.clone();
         let planned = task::spawn_blocking(move || (leader.plan(&worker, requests), leader)).await;
         let needs_tick;

@@ -77,41 +77,69 @@ pub async fn status(app: &App, subcluster: &str) -> RolloutStatus {
 pub fn restrict_stop(stop: &mut RolloutStop, may_read: &dyn Fn(&str) -> bool) {
     if stop.aborted_by.is_none() && !may_read(&stop.subcluster) {
         let reason = format!("failed in subcluster {}", stop.subcluster);
-        stop.nodes.iter_mut().for_each(|it| (it.reason, it.failure) = (reason.clone(), None));
-        for verdict in stop.gates.iter_mut() {
-            (verdict.nodes, verdict.results) = Default::default();
+        for node in &mut stop.nodes {
+            node.reason.clone_from(&reason);
+            node.failure = None;
+        }
+        if let Some(verdict) = &mut stop.gates {
+            verdict.nodes = Default::default();
+            verdict.results.clear();
         }
     }
 }
 
 /// Executes and audits an administrator's command. Returns when this member has applied the result.
-///
-/// # Errors
-/// If the caller may not give the command, it does not apply to the current state, or the leader cannot commit it.
 pub async fn execute(
     app: &App,
     caller: &Caller,
     subcluster: &str,
-    RolloutRequest { command: action, release, stop_time, node, reason, expires_in }: RolloutRequest,
+    request: RolloutRequest,
 ) -> Result<(), Error> {
+    let (record, command) = prepare(app, caller, subcluster, request).await?;
+    authorize(app, caller, subcluster, &command).await?;
+
+    // A hold is audited in the node's own subcluster, even if the request names `global`.
+    let affected =
+        directed_by(app, &command).into_iter().next().unwrap_or_else(|| subcluster.to_owned());
+    let event = AuditEvent::in_subcluster(AuditAction::Rollout, &affected, record);
+    let submission = caller.submission().with(event);
+    let request = CommandRequest { id: app.log.new_request_id()?, submission, command };
+    match app.planner.command(request).await {
+        Ok(PlannerResponse::Done) => {}
+        Ok(PlannerResponse::Rejected(error)) => return Err(rejection(error, subcluster)),
+        Ok(PlannerResponse::Failed(problem)) => return Err(Error::Problem(*problem)),
+        Err(error @ (LeaderCallError::NotHandled | LeaderCallError::Unsupported)) => {
+            return Err(unavailable(error).into());
+        }
+        _ => return Err(unknown_outcome(subcluster)),
+    }
+    // The command is committed even if this member does not catch up in time.
+    let _ = app.log.catch_up().await;
+    Ok(())
+}
+
+/// Validates a request. Returns its text for the audit log, and the command.
+async fn prepare(
+    app: &App,
+    caller: &Caller,
+    subcluster: &str,
+    request: RolloutRequest,
+) -> Result<(String, PlannerCommand), Error> {
+    let RolloutRequest { command: action, release, stop_time, node, reason, expires_in } = request;
     let missing = |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)));
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
-    let control = || {
-        let release = release.ok_or_else(|| missing("the release that the status shows"))?;
-        let record = describe_action(action, subcluster);
-        let subcluster = subcluster.to_owned();
-        let by = caller.label();
-        Ok::<_, Error>((
-            record,
-            PlannerCommand::Control { subcluster, action, release, stop_time, by },
-        ))
-    };
-    let (record, command) = match action {
+    let by = caller.label();
+    match action {
         RolloutAction::Pause
         | RolloutAction::Resume
         | RolloutAction::Abort
         | RolloutAction::Promote
-        | RolloutAction::Retry => control()?,
+        | RolloutAction::Retry => {
+            let release = release.ok_or_else(|| missing("the release that the status shows"))?;
+            let record = describe_action(action, subcluster);
+            let subcluster = subcluster.to_owned();
+            Ok((record, PlannerCommand::Control { subcluster, action, release, stop_time, by }))
+        }
         RolloutAction::Hold => {
             let node = node?;
             let subcluster = own_subcluster(app, subcluster, &node).await?;
@@ -129,46 +157,35 @@ pub async fn execute(
             if let Some(reason) = &reason {
                 record = format!("{record}: {reason}");
             }
-            let by = caller.label();
-            (record, PlannerCommand::Hold { subcluster, node, by, reason, expires_in })
+            Ok((record, PlannerCommand::Hold { subcluster, node, by, reason, expires_in }))
         }
         RolloutAction::Unhold => {
             // The name appears in the error if the node is not held.
             let node = node?.escape_debug().to_string();
             let record = format!("released the hold on node {node} in {subcluster}");
-            (record, PlannerCommand::Unhold { node })
+            Ok((record, PlannerCommand::Unhold { node }))
         }
-    };
+    }
+}
+
+async fn authorize(
+    app: &App,
+    caller: &Caller,
+    subcluster: &str,
+    command: &PlannerCommand,
+) -> Result<(), Error> {
     // Any administrator may stop any rollout, but the limits of a token still apply.
     caller.authorize(app, Action::Push(subcluster)).await?;
-    let stable = state_of(app, subcluster).stable().map(|stable| stable.id().global);
-    if action == RolloutAction::Abort && stable.zip(release).is_some_and(|(id, it)| id != it.global)
+    let stable = state_of(app, subcluster).stable();
+    if let PlannerCommand::Control { action: RolloutAction::Abort, release, .. } = command
+        && stable.is_some_and(|stable| stable.id().global != release.global)
     {
         // This also ends the rollouts of the other subclusters.
         caller.authorize(app, Action::Push(GLOBAL)).await?;
     }
-    for name in directed_by(app, &command) {
+    for name in directed_by(app, command) {
         caller.authorize(app, Action::DirectRollout(&name)).await?;
     }
-    let affected =
-        directed_by(app, &command).into_iter().next().unwrap_or_else(|| subcluster.to_owned());
-    let submission = caller.submission().with(AuditEvent::in_subcluster(
-        AuditAction::Rollout,
-        &affected,
-        record,
-    ));
-    let request = CommandRequest { id: app.log.new_request_id()?, submission, command };
-    match app.planner.command(request).await {
-        Ok(PlannerResponse::Done) => {}
-        Ok(PlannerResponse::Rejected(error)) => return Err(rejection(error, subcluster)),
-        Ok(PlannerResponse::Failed(problem)) => return Err(Error::Problem(*problem)),
-        Err(error @ (LeaderCallError::NotHandled | LeaderCallError::Unsupported)) => {
-            return Err(unavailable(error).into());
-        }
-        _ => return Err(unknown_outcome(subcluster)),
-    }
-    // The command is committed even if this member does not catch up in time.
-    let _ = app.log.catch_up().await;
     Ok(())
 }
 
@@ -212,6 +229,7 @@ fn directed_by_action(app: &App, subcluster: &str, action: RolloutAction) -> Vec
             let stop = stop_to_retry(&states, subcluster);
             let mut names =
                 stop.map(|stop| retried_subclusters(&states, &stop)).unwrap_or_default();
+            // The named one comes first, because the command is audited there.
             names.retain(|name| name != subcluster);
             names.insert(0, subcluster.to_owned());
             names
@@ -227,9 +245,6 @@ pub(crate) fn held_in(app: &App, node: &str) -> Vec<String> {
 }
 
 /// Releases a node if it is held. Blocks.
-///
-/// # Errors
-/// If the leader cannot commit the change.
 pub(crate) fn unhold(app: &App, submission: Submission, node: &str) -> Result<(), Error> {
     let node = node.to_ascii_lowercase();
     let Some(subcluster) = held_in(app, &node).into_iter().next() else { return Ok(()) };
@@ -307,7 +322,8 @@ async fn own_subcluster(app: &App, requested: &str, node: &str) -> Result<String
     let mut known: Vec<String> = key.iter().filter_map(|key| key.subcluster.clone()).collect();
     if known.is_empty() {
         let all = app.nodes.collect().await;
-        let mut reports: Vec<_> = all.reports.iter().filter(|it| it.report.node == node).collect();
+        let mut reports: Vec<_> =
+            all.reports.iter().filter(|received| received.report.node == node).collect();
         reports.sort_by_key(|received| std::cmp::Reverse(received.seen));
         known.extend(reports.iter().map(|received| received.report.subcluster.clone()));
         known.extend(key.map(|key| key.own_subcluster().to_owned()));

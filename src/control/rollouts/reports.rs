@@ -25,6 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const FIRST_BATCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long it waits for the remaining batches.
 const LAST_BATCH_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often expired reports are removed. That reads the whole table, so it is not done for every batch.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Sends this member's reports to whichever member is the leader.
@@ -55,7 +56,8 @@ async fn send_until_declined(app: &App, term: LeaderTerm) {
         let response =
             app.planner.send(term, PlannerRequest::Reports(batch), REQUEST_TIMEOUT).await;
         if !matches!(response, Ok(PlannerResponse::Done)) {
-            return sleep(RETRY_INTERVAL).await;
+            sleep(RETRY_INTERVAL).await;
+            return;
         }
         if is_last {
             tokio::select! {
@@ -84,8 +86,13 @@ struct MemberProgress {
 
 impl Default for CollectedReports {
     fn default() -> Self {
-        let (nodes, sources, members) = Default::default();
-        Self { nodes, sources, members, created: Instant::now(), expired: Instant::now() }
+        Self {
+            nodes: NodeTable::default(),
+            sources: HashMap::new(),
+            members: HashMap::new(),
+            created: Instant::now(),
+            expired: Instant::now(),
+        }
     }
 }
 
@@ -106,18 +113,7 @@ impl CollectedReports {
         let is_complete = batch.is_last || was_complete && !batch.is_first;
         self.members.insert(member.clone(), MemberProgress { heard: Instant::now(), is_complete });
         let mut is_changed = is_complete != was_complete;
-        // Another member may have a report of a node that this one has only evicted.
-        let count = self.sources.len();
-        for node in batch.evicted {
-            if self.sources.get(&node) == Some(&member) {
-                self.sources.remove(&node);
-            }
-        }
-        // Not `remove`, which would tell a new leader to stop waiting for these nodes.
-        if self.sources.len() < count {
-            self.nodes.retain(|observation| self.sources.contains_key(&observation.node));
-            is_changed = true;
-        }
+        is_changed |= self.evict(&member, &batch.evicted);
         for node in batch.removed {
             is_changed |= self.sources.remove(&node).is_some();
             self.nodes.remove(&node);
@@ -132,6 +128,24 @@ impl CollectedReports {
         Some(is_changed)
     }
 
+    /// Drops the reports that a member no longer keeps. Returns whether the table had any of them.
+    fn evict(&mut self, member: &Arc<str>, evicted: &[String]) -> bool {
+        let mut is_changed = false;
+        for node in evicted {
+            // Another member may have a report of a node that this one has only evicted.
+            if self.sources.get(node) == Some(member) {
+                self.sources.remove(node);
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            // Not `remove`, which would tell a new leader to stop waiting for these nodes.
+            self.nodes.retain(|observation| self.sources.contains_key(&observation.node));
+        }
+        is_changed
+    }
+
+    /// Returns whether the node's status has changed.
     fn insert(&mut self, member: &Arc<str>, mut observation: NodeObservation) -> bool {
         let source = self.sources.get(&observation.node);
         match self.nodes.get(&observation.node) {
@@ -164,7 +178,11 @@ impl CollectedReports {
     fn remove_expired(&mut self, now: Timestamp) {
         self.expired = Instant::now();
         self.nodes.retain(|node| {
-            now.after(node.seen) < NODE_REPORT_TTL || self.sources.remove(&node.node).is_none()
+            if now.after(node.seen) < NODE_REPORT_TTL {
+                return true;
+            }
+            let was_removed = self.sources.remove(&node.node).is_some();
+            !was_removed
         });
     }
 
@@ -178,8 +196,9 @@ impl CollectedReports {
 
     /// Whether the reports of all of these members are complete and current.
     pub(super) fn has_heard(&self, members: &[String]) -> bool {
-        let is_current =
-            |it: &MemberProgress| it.is_complete && it.heard.elapsed() < REQUEST_TIMEOUT;
+        let is_current = |progress: &MemberProgress| {
+            progress.is_complete && progress.heard.elapsed() < REQUEST_TIMEOUT
+        };
         members.iter().all(|member| self.members.get(member.as_str()).is_some_and(is_current))
     }
 }

@@ -102,7 +102,7 @@ impl PlannerLink {
         serde_json::from_slice(&response).map_err(|_| LeaderCallError::NoResponse)
     }
 
-    /// Sends a command, and repeats it while the leader changes.
+    /// Sends a command, and repeats it while the leader changes. Its ID keeps it from being executed twice.
     pub(super) async fn command(
         &self,
         command: CommandRequest,

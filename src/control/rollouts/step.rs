@@ -59,8 +59,10 @@ pub(super) struct LeaderState {
     reports: CollectedReports,
     /// The last head of each subcluster, so that its content is read once.
     heads: BTreeMap<String, RepositoryHead>,
-    /// One moment on both clocks. The planner's time follows the monotonic one.
-    started: (Instant, Timestamp),
+    /// The planner's time follows the monotonic clock from here, so that a step of the system clock ends no deadline.
+    started: Instant,
+    /// The same moment on the system clock.
+    leading_since: Timestamp,
     /// Whether a rollout is in progress or waits for a maintenance window, or a hold will expire.
     needs_tick: bool,
     /// The time zones that the last step could not read, which is logged once.
@@ -86,7 +88,8 @@ impl Default for LeaderState {
             traffic: TrafficRecorder::default(),
             reports: CollectedReports::default(),
             heads: BTreeMap::new(),
-            started: (Instant::now(), node_reports::now()),
+            started: Instant::now(),
+            leading_since: node_reports::now(),
             needs_tick: false,
             unreadable_zones: BTreeSet::new(),
             is_failing: false,
@@ -96,7 +99,7 @@ impl Default for LeaderState {
 
 impl LeaderState {
     fn time_of(&self, moment: Instant) -> Timestamp {
-        self.started.1.plus(moment.saturating_duration_since(self.started.0))
+        self.leading_since.plus(moment.saturating_duration_since(self.started))
     }
 
     /// Whether the times that the planner would store no longer match the system clock.
@@ -124,15 +127,16 @@ impl LeaderState {
         }
         for _ in 0..MAX_STEPS {
             let result = self.step(app, None, Submission::by_server(), &mut requests.statuses);
-            match &result {
-                Err(error) if !self.is_failing && !app.drain.is_requested() => {
-                    tracing::warn!("cannot advance the rollouts, will retry: {error}");
-                }
-                _ => {}
+            if let Err(error) = &result
+                && !self.is_failing
+                && !app.drain.is_requested()
+            {
+                tracing::warn!("cannot advance the rollouts, will retry: {error}");
             }
             self.is_failing = result.is_err();
             match result {
                 Ok(StepResult::Settled) => return self.needs_tick,
+                // The status is reported only by a step that changes nothing.
                 Ok(_) if !requests.statuses.is_empty() => {}
                 // New reports come first. The change wakes the driver again.
                 _ => break,
@@ -188,6 +192,7 @@ impl LeaderState {
         if newest != snapshots.get(GLOBAL).and_then(|global| global.head) {
             return Ok(StepResult::Outdated);
         }
+
         let states = self.read_subclusters(app, &snapshots);
         let members = app.planner.leader.member_keys();
         // A commit appears in its repository first, and without its record it would seem to have no options.
@@ -204,7 +209,7 @@ impl LeaderState {
         let input = PlannerInput {
             now: self.time_of(Instant::now()),
             is_clock_confirmed,
-            leading_since: self.started.1,
+            leading_since: self.leading_since,
             epoch: state.epoch(),
             states: &states,
             heads: &self.heads,
@@ -217,6 +222,7 @@ impl LeaderState {
             requires_keys: state.node_keys.valid().next().is_some(),
             log: &RecordedChanges { app, changes: &state.changes },
         };
+
         let PlannerStep { changes, events } = match command {
             None => self.planner.step(&input),
             Some(command) => match self.planner.execute(&input, command) {
@@ -232,11 +238,14 @@ impl LeaderState {
             // If the queue is full, the next version of the series includes this one.
             let _ = app.planner.series.try_send(series);
         }
+
         // Even a command without an effect gets an entry, so that a late duplicate cannot have one.
         let result = if changes.is_empty() && command.is_none() {
             for (name, responders) in std::mem::take(statuses) {
                 let status = PlannerResponse::Status(self.planner.status(&input, &name).into());
-                responders.into_iter().for_each(|respond| _ = respond.send(status.clone()));
+                for respond in responders {
+                    let _ = respond.send(status.clone());
+                }
             }
             StepResult::Settled
         } else {
@@ -248,7 +257,10 @@ impl LeaderState {
                 Err(error) => return Err(error),
             }
         };
-        events.iter().for_each(|(name, event)| log_event(name, event));
+        // Only now, because a step that cannot be stored is repeated, and has not happened.
+        for (name, event) in &events {
+            log_event(name, event);
+        }
         Ok(result)
     }
 
@@ -257,11 +269,11 @@ impl LeaderState {
         let zones = view::time_zones(settings);
         let names = settings.time_zones.iter().map(|(name, _)| name);
         let unreadable: BTreeSet<_> =
-            names.filter(|it| !zones.contains_key(*it)).cloned().collect();
+            names.filter(|name| !zones.contains_key(*name)).cloned().collect();
         for zone in unreadable.difference(&self.unreadable_zones) {
             tracing::warn!(
-                "cannot read time zone {zone}, so its maintenance windows stay closed; install the tzdata package \
-                 on this server and restart ecconfigd",
+                "cannot read time zone {zone}, so its maintenance windows stay closed; \
+                 install the tzdata package on this server and restart ecconfigd",
             );
         }
         self.unreadable_zones = unreadable;
@@ -278,13 +290,15 @@ impl LeaderState {
         let mut states = RolloutStates::new();
         for (name, snapshot) in snapshots {
             let Some(repository::Head { commit, revision }) = snapshot.head else { continue };
-            let known =
+            let cached =
                 known.get(name).filter(|head| head.commit == commit).map(|head| head.content);
-            let Some(content) = known.or_else(|| content(app, name, commit)) else { continue };
+            let Some(content) = cached.or_else(|| content(app, name, commit)) else { continue };
             self.heads.insert(name.clone(), RepositoryHead { commit, revision, content });
-            let state = snapshot.overrides().rollout.as_deref().cloned();
-            states.extend(state.map(|state| (name.clone(), state)));
+            if let Some(state) = snapshot.overrides().rollout.as_deref() {
+                states.insert(name.clone(), state.clone());
+            }
         }
+        // Every release has a revision of `global`, so nothing can be planned without it.
         if !self.heads.contains_key(GLOBAL) {
             return Default::default();
         }
@@ -311,7 +325,7 @@ fn count_keys(state: &State, states: &RolloutStates) -> BTreeMap<String, usize> 
     counts.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
 }
 
-/// Commits the states as one entry. Blocks.
+/// Commits the states as one entry, so that a stop of `global` reaches all subclusters or none. Blocks.
 fn store(
     app: &App,
     submission: Submission,
@@ -349,8 +363,8 @@ fn log_event(name: &str, event: &RolloutEvent) {
             tracing::warn!(
                 subcluster = name,
                 revision,
-                "rollout of {release} is blocked, because no mail server can confirm it; for details, run \
-                 `eccfg rollout status --subcluster {name}`",
+                "rollout of {release} is blocked, because no mail server can confirm it; \
+                 for details, run `eccfg rollout status --subcluster {name}`",
             );
         }
         RolloutEvent::Gates(release, verdict) => {
@@ -362,7 +376,7 @@ fn log_event(name: &str, event: &RolloutEvent) {
                 GateVerdict::Inconclusive => "has inconclusive gates",
                 GateVerdict::Failed => "failed its gates",
             };
-            let causes = verdict.results.iter().filter(|it| it.verdict == verdict.verdict);
+            let causes = verdict.results.iter().filter(|result| result.verdict == verdict.verdict);
             let figures = causes.map(ToString::to_string).collect::<Vec<_>>().join("; ");
             let text = format!("rollout of {release} {outcome} in wave {wave}{mode}: {figures}");
             match verdict.verdict {
@@ -375,8 +389,8 @@ fn log_event(name: &str, event: &RolloutEvent) {
             tracing::warn!(
                 subcluster = name,
                 revision,
-                "rollout of {release} is paused, because its gates remained inconclusive; for details, run \
-                 `eccfg rollout status --subcluster {name}`",
+                "rollout of {release} is paused, because its gates remained inconclusive; \
+                 for details, run `eccfg rollout status --subcluster {name}`",
             );
         }
         // Every commit of a site without waves ends this way, and has been logged already.

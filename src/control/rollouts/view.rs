@@ -82,6 +82,7 @@ impl SubclusterRollout {
         Assignment {
             is_stopped,
             epoch: self.epoch,
+            // `eccfg pull --now` must not bring stopped files back into a live directory.
             newest: (wants_newest && !is_stopped).then_some(self.newest),
             settings: Some(self.settings.clone()),
             ..self.bare_assignment(node)
@@ -141,12 +142,15 @@ fn status_reader(
     settings: &Settings,
     is_needed: impl Fn(&str) -> bool,
 ) -> impl Fn(&str) -> RolloutStatus {
-    let pair = |name: &str| Some((snapshots.get(name)?, snapshots.get(GLOBAL)?));
-    let states = snapshots.keys().filter(|name| is_needed(name)).filter_map(|name| {
-        let (own, global) = pair(name)?;
-        Some((name.clone(), Arc::unwrap_or_clone(state(own, global)?)))
-    });
-    let states: RolloutStates = states.collect();
+    let mut states = RolloutStates::new();
+    for (name, own) in &snapshots {
+        if is_needed(name)
+            && let Some(global) = snapshots.get(GLOBAL)
+            && let Some(state) = state(own, global)
+        {
+            states.insert(name.clone(), Arc::unwrap_or_clone(state));
+        }
+    }
     move |subcluster| {
         let newest = |name: &str| newest(snapshots.get(name)?, snapshots.get(GLOBAL)?);
         replicated_status(&states, newest, settings, subcluster)
@@ -174,6 +178,7 @@ pub async fn planned(app: &App, subcluster: &str) -> bool {
         return true;
     };
     let is_planned = |rollout: SubclusterRollout| {
+        // A provisional state is derived from the heads, so there is nothing to wait for.
         let Some(planned) = rollout.state.last_planned().filter(|_| rollout.is_stored) else {
             return true;
         };
