@@ -30,7 +30,7 @@ impl Updater<'_> {
         let has_reverted = self.undo_trial()?;
         let set_aside = self.finish_swap()?;
 
-        // Nothing is deleted before this point, so that the next command can repeat a recovery that has failed.
+        // The record and the replaced files stay until here, so that the next command can repeat a failed recovery.
         // This also deletes an incomplete record. In that case nothing was swapped.
         UpdateIntent::clear(&self.working_copy.paths)?;
         self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
