@@ -17,6 +17,7 @@ use crate::session::Session;
 
 impl AgentHost for Session {
     fn emit(&self, event: AgentEvent<'_>) {
+        // This drops what the event adds to the JSON result, so a command that pulls must use `CommandHost`.
         print_event(self.output, &self.layout, event, &mut FilesResult::default());
     }
 

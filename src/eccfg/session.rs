@@ -25,7 +25,7 @@ pub struct Session {
     pub options: GlobalOptions,
     /// Set unless eccfg acts as this machine's node.
     pub user: Option<UserContext>,
-    /// Stands in for the working copy of a command that acts on another subcluster.
+    /// Stands in for the working copy if that is missing, or belongs to another subcluster than the command's.
     pub temporary_checkout: Option<TemporaryCheckout>,
     /// The key to present to servers instead of the one that belongs to the credentials.
     pub presented_key: Option<NodePrivateKey>,

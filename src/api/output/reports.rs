@@ -82,6 +82,7 @@ pub struct LoggedPath {
 /// A line, and who last changed it.
 #[derive(Serialize, JsonSchema)]
 pub struct BlamedLine<'a> {
+    // Keep the fields in alphabetical order: `eccfg blame` prints them without sorting the keys.
     /// Null for an uncommitted line.
     pub author: Option<&'a str>,
     /// The line number, starting at 1.

@@ -16,7 +16,6 @@ use crate::session::Session;
 
 pub fn run(
     session: &Session,
-
     with_ignored: bool,
     files: &[PathBuf],
 ) -> Result<impl CommandReport, Error> {
