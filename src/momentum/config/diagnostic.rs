@@ -6,7 +6,7 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::span::{Position, Span};
 
-/// Maximum number of characters of a value that a suggested fix repeats.
+/// Maximum number of characters of a value in the fix for an unterminated string or a missing `=`.
 pub(super) const MAX_SUGGESTED: usize = 60;
 
 /// An error, warning or note about a file.

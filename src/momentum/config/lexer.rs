@@ -24,7 +24,7 @@ pub(crate) enum LexerLayout {
 pub(crate) enum Escapes {
     /// The quotation mark does not end the string.
     Recognized,
-    /// It is an ordinary character.
+    /// The backslash is an ordinary character.
     Literal,
 }
 

@@ -37,7 +37,7 @@ impl Position {
     pub fn of(offset: usize, file: &str) -> Self {
         let before = &file.as_bytes()[..offset.min(file.len())];
         let line_start = before.iter().rposition(|&byte| byte == b'\n').map_or(0, |at| at + 1);
-        // These are the continuation bytes of UTF-8.
+        // Columns count characters, so the continuation bytes of UTF-8 are left out.
         let is_first_byte = |byte: &&u8| !(0x80..0xc0).contains(*byte);
         Self {
             line: before.iter().filter(|&&byte| byte == b'\n').count() + 1,
