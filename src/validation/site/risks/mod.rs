@@ -328,7 +328,7 @@ fn mail_server_risks<'c>(server: &Change<'c>, before: &'c Site, after: &'c Site)
     {
         risks.extend(server.introduced(before, find));
     }
-    risks.extend(addresses::missing(&server));
+    risks.extend(addresses::missing(server));
     risks.retain(|risk| !risk.nodes.is_empty());
 
     // A line that is dangerous by itself gets only that warning, which is the more specific one.
