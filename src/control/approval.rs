@@ -250,7 +250,7 @@ pub async fn approve(
     (subcluster, name): (String, String),
     request: ApprovalRequest,
 ) -> Result<ProposalStatus, Error> {
-    let Administrator { app, caller } = administrator.clone();
+    let Administrator { app, caller, .. } = administrator.clone();
     let work = move |it: &Administrator| approve_now(it, (&subcluster, &name), &request);
     Ok(administrator.run(work).await?.with_notice(&app, &caller).await)
 }
@@ -327,7 +327,7 @@ fn try_approve(
     request: &ApprovalRequest,
     options: &PushOptions,
 ) -> Result<AcceptedApproval, Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     for half in &review.halves {
         app.authorize(caller.actor(), Action::Push(half.name()))?;
     }
@@ -457,7 +457,7 @@ pub(crate) fn commit(
     submission: Submission,
     status: &mut ProposalStatus,
 ) -> Result<Vec<BootMove>, Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let settings = &active_settings(&app.store)?.settings;
     let requires_signatures = settings.cluster.requires_signatures;
     let extra_approvals = extra_approvals(&app.log.state(), settings, review);
@@ -504,7 +504,7 @@ pub fn reject(
     (subcluster, name): (&str, &str),
     reason: &str,
 ) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let reason = checked_reason(reason).map_err(Error::BadRequest)?;
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     retry_if_stale(|| {

@@ -179,7 +179,7 @@ fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
     let reason = match (facts.decide(now(app)), author) {
         (ScheduleDecision::Cancel(reason), _) => reason,
         (ScheduleDecision::Deploy, Some(author)) => {
-            match deploy(&Administrator::new(app, &author), &state, &review, at, &mut status) {
+            match deploy(&Administrator::check(app, &author)?, &state, &review, at, &mut status) {
                 Err(error) if is_final(&error) => CancelReason::Rejected(error.chain()),
                 result => return result,
             }
@@ -213,7 +213,7 @@ fn deploy(
     at: i64,
     status: &mut ProposalStatus,
 ) -> Result<(), Error> {
-    let Administrator { app, caller } = author;
+    let Administrator { app, caller, .. } = author;
     let record = &review.record;
     let mut submission =
         approval::with_supporters(app, caller, state, review, &status.approved_by)?;

@@ -261,7 +261,7 @@ fn hidden_content(subcluster: &str, name: &str, warnings: &[PatchWarning]) -> Op
 
 pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let Visit { app, parameters, .. } = visit;
-    let administrator = Administrator::new(app, &visit.visitor.caller);
+    let administrator = Administrator::check(app, &visit.visitor.caller)?;
     let subcluster = parameters.get("s");
     let name = parameters.get("name");
     let review = approval::review(app, subcluster, name)?;
@@ -284,7 +284,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
         }
         "approve" => {
             // The page omits the button in this case, but a form can be submitted without the page.
-            let patch = secrets::compared_patch(app, &administrator.caller, &review, true)?;
+            let patch = secrets::compared_patch(app, &visit.visitor.caller, &review, true)?;
             if let Some(reason) = hidden_content(subcluster, name, &PatchWarning::all_of(&patch)) {
                 return Err(Error::BadRequest(reason));
             }
@@ -295,7 +295,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
             };
             let accepted = approval::approve_now(&administrator, (subcluster, name), &request)?;
             let status =
-                Handle::current().block_on(accepted.with_notice(app, &administrator.caller));
+                Handle::current().block_on(accepted.with_notice(app, &visit.visitor.caller));
             Ok(see_other(&match status.revision {
                 Some(revision) => url("revision", &[("s", &status.subcluster), ("r", &revision)]),
                 None => url_of(subcluster, name),

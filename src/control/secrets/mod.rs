@@ -452,7 +452,7 @@ pub async fn compare(
 
 /// Authorizes an action once this member has all acknowledged changes. Blocks.
 fn authorize(
-    Administrator { app, caller }: &Administrator,
+    Administrator { app, caller, .. }: &Administrator,
     action: Action<'_>,
 ) -> Result<(), Error> {
     Keyring::of(&app.log).catch_up_blocking()?;
@@ -482,7 +482,7 @@ pub(crate) fn reencrypt(
     if paths.is_empty() {
         return Ok(Vec::new());
     }
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let name = source.name().as_str();
     let keyring = Keyring::of(&app.log);
     authorize(administrator, Action::ReadSecrets(name))?;
@@ -510,7 +510,7 @@ pub(crate) fn current_or_first_key(
     administrator: &Administrator,
     subcluster: &Subcluster,
 ) -> Result<String, Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let name = subcluster.name().as_str();
     if let Some((recipient, _)) = keys_of(app, subcluster).into_iter().next() {
         return Ok(recipient);

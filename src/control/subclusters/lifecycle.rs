@@ -62,7 +62,7 @@ fn with_content(
     name: &SubclusterName,
     content: InitialContent,
 ) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let store = &app.store;
     let author = &caller.author();
     let (prepared, how) = match content {
@@ -152,7 +152,7 @@ fn with_history(
     source: &str,
     name: &SubclusterName,
 ) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let source = app.store.get(source)?;
     require_absent(administrator, name)?;
     let prepared = prepare::copy(&app.store, &source, &app.spool_dir)?;
@@ -233,7 +233,7 @@ fn overlay_once(
     source: &Subcluster,
     destination: &Subcluster,
 ) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let from = source.head()?;
     // Read first, so that a commit during the comparison of the secrets makes this one stale.
     let parent = destination.snapshot().head.map_or(0, |head| head.revision);
@@ -295,7 +295,7 @@ pub async fn delete(administrator: Administrator, name: String) -> Result<(), Er
 }
 
 fn remove(
-    Administrator { app, caller }: &Administrator,
+    Administrator { app, caller, .. }: &Administrator,
     name: &SubclusterName,
 ) -> Result<(), Error> {
     // This only fails if the subcluster does not exist. An unreadable one yields `None` and can be deleted.
@@ -323,7 +323,7 @@ pub async fn undelete(administrator: Administrator, name: String) -> Result<(), 
 }
 
 fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let deleted = app.log.state().deleted.get(name.as_str()).cloned().ok_or_else(|| {
         repository::Error::NotFound(format!(
             "no subcluster \"{name}\" was deleted in the last {RETENTION_DAYS} days"

@@ -26,7 +26,7 @@ pub async fn resolve_conflict(administrator: Administrator, name: String) -> Res
 }
 
 fn begin_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let subcluster = app.store.get(name)?;
     let name = subcluster.name();
     if !administrator.propose(name, Operation::BeginConflict, None)?.unchanged {
@@ -45,7 +45,7 @@ fn begin_conflict(administrator: &Administrator, name: &str) -> Result<(), Error
 }
 
 fn end_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let subcluster = app.store.get(name)?;
     let name = subcluster.name();
     if subcluster.check_not_in_conflict().is_ok() {
@@ -115,7 +115,7 @@ fn propose_leader(
     name: &str,
     change: Operation,
 ) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     let subcluster = app.store.get(name)?;
     let name = subcluster.name();
     if administrator.propose(name, change.clone(), None)?.unchanged {

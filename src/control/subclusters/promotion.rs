@@ -40,7 +40,7 @@ pub fn cherry_pick(
         let text = "cannot cherry-pick between global and another subcluster";
         return Err(Error::BadRequest(text.into()));
     }
-    let Administrator { app, caller } = administrator;
+    let Administrator { app, caller, .. } = administrator;
     for name in [source, target] {
         app.authorize(caller.actor(), Action::ReadFiles(name))?;
     }

@@ -36,7 +36,7 @@ fn merge(
     at: &BrowsedLocation<'_>,
     purpose: PickPurpose,
 ) -> Result<MergedRevision, Error> {
-    let administrator = Administrator::new(&visit.app, &visit.visitor.caller);
+    let administrator = Administrator::check(&visit.app, &visit.visitor.caller)?;
     cherry_pick(&administrator, (at.name, at.revision), visit.parameters.get("to"), purpose)
 }
 

@@ -30,7 +30,7 @@ pub(super) async fn post(
         let request: CommitRequest = json::parse(&upload, MAX_COMMIT_BODY)?;
         administrator.commit(&subcluster, &request)
     };
-    let accepted = Administrator::new(app, caller).run(work).await?;
+    let accepted = Administrator::check(app, caller)?.run(work).await?;
     let response = accepted.with_notice(app, caller).await;
     let status = if response.changed { StatusCode::CREATED } else { StatusCode::OK };
     Ok(json::respond(status, &response))

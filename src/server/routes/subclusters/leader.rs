@@ -62,14 +62,14 @@ pub(super) async fn followers(
 /// # Errors
 /// If the subcluster or the member does not exist, or the change cannot be committed.
 pub(super) async fn change(
-    administrator: Administrator,
+    app: &Arc<App>,
+    caller: &Caller,
     name: String,
     request: Request<RequestBody>,
     change: fn(String) -> Operation,
 ) -> Result<Response<Body>, Error> {
-    let app = administrator.app.clone();
-    let caller = administrator.caller.clone();
-    let OverrideRequest { node } = json::read(&app, &caller, request).await?;
+    let administrator = Administrator::check(app, caller)?;
+    let OverrideRequest { node } = json::read(app, caller, request).await?;
     subclusters::override_leader(administrator, name.clone(), &node, change).await?;
-    leader(&app, &caller, name).await
+    leader(app, caller, name).await
 }

@@ -56,30 +56,30 @@ async fn handle_one(
     caller: &Caller,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
-    let administrator = || Administrator::new(app, caller);
+    let administrator = || Administrator::check(app, caller);
     match resource {
         SubclusterResource::Status => match *request.method() {
             Method::PUT => {
-                subclusters::create(administrator(), name.clone(), InitialContent::Templates)
+                subclusters::create(administrator()?, name.clone(), InitialContent::Templates)
                     .await?;
                 status::respond(app, StatusCode::CREATED, &name)
             }
             Method::DELETE => {
-                subclusters::delete(administrator(), name).await?;
+                subclusters::delete(administrator()?, name).await?;
                 Ok(json::respond(StatusCode::OK, &SubclusterDeletion { days_kept: RETENTION_DAYS }))
             }
             _ => status::get(app, &name, &request),
         },
         SubclusterResource::WithoutTemplates => {
-            subclusters::create(administrator(), name.clone(), InitialContent::NoFiles).await?;
+            subclusters::create(administrator()?, name.clone(), InitialContent::NoFiles).await?;
             status::respond(app, StatusCode::CREATED, &name)
         }
         SubclusterResource::Empty => {
-            subclusters::create(administrator(), name.clone(), InitialContent::NoHistory).await?;
+            subclusters::create(administrator()?, name.clone(), InitialContent::NoHistory).await?;
             status::respond(app, StatusCode::CREATED, &name)
         }
         SubclusterResource::Undelete => {
-            subclusters::undelete(administrator(), name.clone()).await?;
+            subclusters::undelete(administrator()?, name.clone()).await?;
             status::respond(app, StatusCode::CREATED, &name)
         }
         SubclusterResource::Copy => {
@@ -87,7 +87,7 @@ async fn handle_one(
             if history {
                 caller.authorize(app, Action::CreateSubcluster).await?;
             }
-            subclusters::copy(administrator(), name, to.clone(), history).await?;
+            subclusters::copy(administrator()?, name, to.clone(), history).await?;
             status::respond(app, if history { StatusCode::CREATED } else { StatusCode::OK }, &to)
         }
         SubclusterResource::Commits => commits::post(app, caller, name, request).await,
@@ -97,8 +97,8 @@ async fn handle_one(
         }
         SubclusterResource::Conflict => {
             match *request.method() {
-                Method::PUT => subclusters::enter_conflict(administrator(), name.clone()).await?,
-                _ => subclusters::resolve_conflict(administrator(), name.clone()).await?,
+                Method::PUT => subclusters::enter_conflict(administrator()?, name.clone()).await?,
+                _ => subclusters::resolve_conflict(administrator()?, name.clone()).await?,
             }
             status::respond(app, StatusCode::OK, &name)
         }
@@ -124,9 +124,9 @@ async fn handle_one(
         }
         SubclusterResource::Proposals => proposals::list(app, caller, name, approval::list).await,
         SubclusterResource::Proposal(proposal) => match *request.method() {
-            Method::POST => proposals::approve(administrator(), name, proposal, request).await,
+            Method::POST => proposals::approve(app, caller, name, proposal, request).await,
             Method::DELETE => {
-                proposals::reject(administrator(), name, proposal, request.uri().query()).await
+                proposals::reject(administrator()?, name, proposal, request.uri().query()).await
             }
             _ => proposals::get(app, caller, name, proposal).await,
         },
@@ -140,11 +140,10 @@ async fn handle_one(
         SubclusterResource::Secrets => secrets::read(app, caller, name, request).await,
         SubclusterResource::Override => match *request.method() {
             Method::PUT => {
-                leader::change(administrator(), name, request, |node| Operation::Pin { node }).await
+                leader::change(app, caller, name, request, |node| Operation::Pin { node }).await
             }
             _ => {
-                leader::change(administrator(), name, request, |node| Operation::Resume { node })
-                    .await
+                leader::change(app, caller, name, request, |node| Operation::Resume { node }).await
             }
         },
     }

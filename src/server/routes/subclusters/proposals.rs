@@ -50,12 +50,14 @@ pub(super) async fn get(
 
 /// `POST`: records an approval.
 pub(super) async fn approve(
-    administrator: Administrator,
+    app: &Arc<App>,
+    caller: &Caller,
     subcluster: String,
     name: String,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
-    let request = json::read(&administrator.app, &administrator.caller, request).await?;
+    let administrator = Administrator::check(app, caller)?;
+    let request = json::read(app, caller, request).await?;
     let status = approval::approve(administrator, (subcluster, name), request).await?;
     Ok(json::respond(StatusCode::OK, &status))
 }

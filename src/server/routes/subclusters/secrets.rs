@@ -73,6 +73,6 @@ pub(super) async fn compare(
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
     let wanted = json::read(app, caller, request).await?;
-    let same = secrets::compare(Administrator::new(app, caller), name, wanted).await?;
+    let same = secrets::compare(Administrator::check(app, caller)?, name, wanted).await?;
     Ok(json::respond(StatusCode::OK, &SecretComparison { same: same.into_iter().collect() }))
 }
