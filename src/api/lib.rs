@@ -16,8 +16,6 @@ mod gate_text;
 mod inspection;
 mod members;
 mod nodes;
-#[cfg(test)]
-mod openapi;
 pub mod output;
 mod probe;
 mod problem;

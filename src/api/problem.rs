@@ -39,7 +39,8 @@ macro_rules! error_codes {
                 }
             }
 
-            pub(crate) fn title(self) -> &'static str {
+            /// What the code means, as a sentence without a full stop.
+            pub fn title(self) -> &'static str {
                 match self {
                     $(Self::$code => $title,)*
                     Self::Unknown => "Unknown error",

@@ -141,7 +141,7 @@ async fn handle_visitor(
         return handle_form(console, name, visitor, request).await;
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return Err(Error::BadMethod("GET, HEAD"));
+        return Err(Error::BadMethod("GET, HEAD".into()));
     }
     let app = &console.app;
     if name == "events" {

@@ -30,7 +30,7 @@ pub enum Error {
     #[error("{0}")]
     BadRequest(String),
     #[error("method not allowed (this URL supports {0})")]
-    BadMethod(&'static str),
+    BadMethod(String),
     #[error("unknown HTTP method (method names are upper case)")]
     UnknownMethod,
     #[error("a valid username and password are required")]

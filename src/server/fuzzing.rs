@@ -3,19 +3,20 @@
 use bytes::Bytes;
 use ecconfigd_git::protocol::Id;
 use hyper::header::{CONTENT_RANGE, HeaderName, HeaderValue};
-use hyper::{HeaderMap, StatusCode};
+use hyper::{HeaderMap, Method, StatusCode};
 
 use crate::routes::files::conditional::{FileContent, Representation};
-use crate::routes::{Resource, Route};
+use crate::routes::url::{ParsedUrl, UrlDetails};
 
 /// Treats the first line as a URL, and the remaining lines as the headers of a conditional or range request.
 pub fn http_request(data: &[u8]) {
     let mut lines = data.split(|&byte| byte == b'\n');
     let Ok(url) = std::str::from_utf8(lines.next().unwrap_or_default()) else { return };
-    let (path, query) = url.split_once('?').map_or((url, None), |(p, q)| (p, Some(q)));
-    if let Ok(Route::Subcluster { resource: Resource::File { path, .. }, .. }) =
-        Route::parse(path, query)
+    let (path, query) = url.split_once('?').unwrap_or((url, ""));
+    if let Ok(parsed) = ParsedUrl::parse(&Method::GET, path, Some(query))
+        && let UrlDetails::File(file) = parsed.details
     {
+        let path = file.path;
         assert!(path.split('/').all(|part| part != "." && part != ".."), "{path:?}");
     }
     let mut headers = HeaderMap::new();

@@ -1,7 +1,7 @@
 //! The HTTP API: parses a request, calls `control`, and formats the response.
 //!
-//! `service` logs each request and turns errors into responses, `auth` authenticates it, `routes` parses its URL, and a
-//! module below `routes` handles it. `request` has the checks and body readers that several routes share.
+//! `service` logs each request and turns errors into responses, `auth` authenticates it, and `routes` authorizes
+//! and handles it. `request` has the checks and body readers that several routes share.
 //!
 //! Invariant: nothing but the health checks (and the metrics, for the networks that the settings name) is served before
 //! authentication, and a cached file or a poll is served from memory, without waiting for a thread or a writer.

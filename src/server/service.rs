@@ -1,25 +1,20 @@
-//! Dispatches each request to its handler, and turns errors into responses.
+//! Takes each request up to its authentication, and turns errors into responses.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use ecconfigd_accounts::REALM;
-use ecconfigd_api::{IndexEntry, IndexKind, PROBLEM_JSON};
+use ecconfigd_api::PROBLEM_JSON;
 use ecconfigd_base::message::{Label, Message};
-use ecconfigd_changes::proposals::no_proposal;
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, limits};
-use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
-use ecconfigd_http::response::{
-    Body, JSON, empty, full, new_response, redirect, text, without_body,
-};
+use ecconfigd_git::protocol::MEMBERS_HEADER;
+use ecconfigd_http::response::{Body, JSON, empty, full, new_response, text, without_body};
 use ecconfigd_http::{
     ConnectionSlot, Handler, InFlight, RequestBody, Requester, ResponseQuota, WaitingHead,
-    request_bytes,
 };
-use ecconfigd_policy::access::{Action, Actor};
-use ecconfigd_repository::{self as repository, Subcluster, SubclusterName};
+use ecconfigd_repository::{self as repository, Subcluster};
 use ecconfigd_tls::KeyId;
 use headers::{ContentRange, HeaderMapExt};
 use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -30,20 +25,11 @@ use tracing::Instrument;
 
 use crate::auth::{authenticate, cross_site};
 use crate::metrics;
-use crate::request::{accepts, require_get, require_known, require_one_host};
+use crate::request::{accepts, require_known, require_one_host};
 use crate::request_log::RequestLog;
+use crate::routes::files::FileService;
 use crate::routes::files::conditional::X_CONFIG_REVISION;
-use crate::routes::files::directory::DirectoryIndex;
-use crate::routes::files::{self, FileRequest, FileService};
-use crate::routes::git::{info_refs, joint_push, receive_pack, upload_pack};
-use crate::routes::subclusters::{SubclusterResource, SubclustersRoute};
-use crate::routes::{
-    PublicRoute, Resource, Route, health, members, node_keys, nodes, password, saved_files,
-    subclusters, tokens,
-};
-
-/// The query parameter that requests a linearizable read, which sees every change acknowledged by any member.
-pub(crate) const CONSISTENT: &str = "consistent";
+use crate::routes::{self, dispatch, members, node_keys, subclusters};
 
 /// The API and the console of one server, with the state that only they need.
 pub struct Server {
@@ -177,16 +163,16 @@ async fn respond(
     let app = &server.app;
     require_known(&request)?;
     require_one_host(&request)?;
-    let public = PublicRoute::parse(request.uri().path())
-        .filter(|route| app.authorize(Actor::Anonymous(client), route.action()).is_ok());
-    match public {
-        Some(PublicRoute::Live) => return Ok(health::live()),
-        Some(PublicRoute::Ready) => return Ok(health::ready(app)),
-        Some(PublicRoute::Metrics) | None => cross_site::check(&request)?,
+    match dispatch::public_handler(app, client, request.uri().path()) {
+        Some(routes::Handler::Health(handle)) => return Ok(handle(app)),
+        Some(routes::Handler::Metrics) => {
+            cross_site::check(&request)?;
+            // Boxed, like the handlers below, to keep the future of every request small.
+            return Box::pin(metrics::get(server, client, *request)).await;
+        }
+        _ => cross_site::check(&request)?,
     }
-    if public == Some(PublicRoute::Metrics) {
-        return Box::pin(metrics::get(server, client, *request)).await;
-    }
+
     // A joining server does not have the accounts yet, so it cannot authenticate anyone.
     if app.log.is_joining() {
         return Err(Error::Joining);
@@ -204,8 +190,14 @@ async fn respond(
         if app.log.is_witness() {
             return Err(Error::Witness);
         }
-        let client = (&**slot.client(), client);
-        return Box::pin(node_keys::register_with_token(app, &token, client, &request)).await;
+        return Box::pin(node_keys::register_with_token(
+            app,
+            &token,
+            slot.client(),
+            client,
+            &request,
+        ))
+        .await;
     }
     if console::is_page(request.uri().path()) && !app.log.is_witness() {
         let admitted = |caller: &Caller| {
@@ -218,153 +210,8 @@ async fn respond(
     let caller = progress.caller.insert(authenticate(app, &request, client, slot.client()).await?);
     drop(head);
     slot.authenticated();
-    // Parse after authentication, so that anonymous clients cannot probe which URLs exist.
-    let route = Route::parse(request.uri().path(), request.uri().query());
-    if app.log.is_witness()
-        && !(matches!(route, Ok(Route::Members | Route::Metrics)) && require_get(&request).is_ok())
-    {
-        return Err(Error::Witness);
-    }
-    let route = route?;
-    if request.uri().query().is_some_and(|query| query.split('&').any(|word| word == CONSISTENT)) {
-        // Boxed, like the handlers below, to keep the future of every request small.
-        let _share = app.quotas.requests.take(client, request_bytes(&request))?;
-        Box::pin(app.log.catch_up()).await?;
-    }
-    if route.needs_current_state(request.method()) {
-        let _share = app.quotas.requests.take_for(caller, request_bytes(&request))?;
-        Box::pin(caller.catch_up(app)).await?;
-    }
-    let caller = &*caller;
-    // This comes first, so that the response does not reveal whether the subcluster exists.
-    for name in route.subclusters() {
-        app.authorize(caller.actor(), Action::SeeSubcluster(name))?;
-    }
-    if let Err(denial) = authorize(app, caller, &route, request.method()).await {
-        Box::pin(require_existing(app, caller, route, &mut progress.subcluster)).await?;
-        return Err(denial);
-    }
-    match route {
-        Route::ToList => Ok(redirect("/config/")),
-        Route::List => Ok(list(app, caller, &request)),
-        Route::Changes(query) => Box::pin(crate::routes::changes::get(app, caller, query)).await,
-        Route::Search(query) => {
-            let _share = app.quotas.requests.take_for(caller, request_bytes(&request))?;
-            Box::pin(crate::routes::search::get(app, caller, query)).await
-        }
-        Route::Nodes(query) => Box::pin(nodes::get(app, caller, query)).await,
-        Route::Node(name) => Box::pin(nodes::remove(app, &name, caller)).await,
-        Route::Audit => {
-            Box::pin(crate::routes::audit::get(app, caller, request.uri().query())).await
-        }
-        Route::NodeKeys => Ok(node_keys::list(app, caller)),
-        Route::NodeKey(wanted) => {
-            let callers = (caller, &**slot.client());
-            Box::pin(node_keys::handle(app, wanted, callers, &request)).await
-        }
-        Route::Metrics => Box::pin(metrics::get(server, client, *request)).await,
-        Route::OpenApi => {
-            Ok(new_response(hyper::StatusCode::OK, JSON, full(crate::routes::OPENAPI)))
-        }
-        Route::Password => Box::pin(password::put(app, caller, *request)).await,
-        Route::Tokens(route) => Box::pin(tokens::handle(app, route, caller, *request)).await,
-        Route::Accounts
-        | Route::Account(_)
-        | Route::AccountImpact(_)
-        | Route::AccountRole(_)
-        | Route::AccountPassword(_) => {
-            Box::pin(crate::routes::accounts::handle(app, route, caller, *request)).await
-        }
-        Route::Members => Box::pin(members::handle(app, caller, *request)).await,
-        Route::Member(name) => Box::pin(members::remove(app, name, caller)).await,
-        Route::Subclusters(route) => subclusters::handle(app, route, caller, request).await,
-        Route::Subcluster { name, resource } => {
-            let subcluster = app.subcluster(caller, name).await?;
-            progress.subcluster = Some(subcluster.clone());
-            handle_subcluster(server, subcluster, resource, caller, request).await
-        }
-    }
-}
-
-async fn authorize(
-    app: &App,
-    caller: &Caller,
-    route: &Route,
-    method: &Method,
-) -> Result<(), Error> {
-    let action = route.action(method)?;
-    caller.authorize(app, action).await
-}
-
-/// Gives "not found" precedence over a denial. Every caller can list these names, and `eccfg` searches for a proposal
-/// by requesting it from each subcluster.
-async fn require_existing(
-    app: &Arc<App>,
-    caller: &Caller,
-    route: Route,
-    found: &mut Option<Arc<Subcluster>>,
-) -> Result<(), Error> {
-    match route {
-        Route::Subcluster { name, .. } => *found = Some(app.subcluster(caller, name).await?),
-        Route::Subclusters(SubclustersRoute::One(name, SubclusterResource::Proposal(proposal)))
-            if caller.node.is_some() =>
-        {
-            let subcluster = app.subcluster(caller, name).await?;
-            let state = app.log.state();
-            state
-                .changes
-                .named(subcluster.name().as_str(), &proposal)
-                .ok_or_else(|| no_proposal(&proposal))?;
-        }
-        _ => {}
-    }
-    Ok(())
-}
-
-async fn handle_subcluster(
-    server: &Server,
-    subcluster: Arc<Subcluster>,
-    resource: Resource,
-    caller: &Caller,
-    request: Box<Request<RequestBody>>,
-) -> Result<Response<Body>, Error> {
-    let app = &server.app;
-    match resource {
-        Resource::Rpc(Service::UploadPack) => {
-            Box::pin(upload_pack::post(app, subcluster, caller, *request)).await
-        }
-        Resource::Rpc(Service::ReceivePack) if joint_push::is_joint(request.headers()) => {
-            Box::pin(joint_push::post(server, subcluster, caller, *request)).await
-        }
-        Resource::Rpc(Service::ReceivePack) => {
-            Box::pin(receive_pack::post(server, subcluster, caller, *request)).await
-        }
-        Resource::InfoRefs(service) => info_refs::get(&subcluster, service, request.headers()),
-        Resource::File { path, slash: false, revision: None }
-            if *request.method() == Method::PUT =>
-        {
-            Box::pin(saved_files::put(app, subcluster, &path, caller, *request)).await
-        }
-        Resource::File { path, slash, revision } => {
-            let uri = request.uri();
-            let headers = request.headers();
-            let request = FileRequest { path, slash, revision, uri, headers, caller };
-            files::get(server, subcluster, request).await
-        }
-    }
-}
-
-fn list(app: &App, caller: &Caller, request: &Request<RequestBody>) -> Response<Body> {
-    let entry = |name: SubclusterName| IndexEntry {
-        name: name.to_string(),
-        kind: IndexKind::Directory,
-        size: None,
-        id: None,
-    };
-    let names = app.store.names().into_iter().filter(|name| caller.sees(name.as_str()));
-    let entries = names.map(entry).collect();
-    DirectoryIndex { title: "config", revision: None, heading: None, entries }
-        .respond(request.headers())
+    // The URL is parsed only now, so that anonymous clients cannot probe which URLs exist.
+    dispatch::respond(server, caller, slot.client(), request, &mut progress.subcluster).await
 }
 
 /// The response for an error: RFC 9457 problem details, or the rendered message as plain text.
@@ -383,7 +230,8 @@ fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
             headers.insert(WWW_AUTHENTICATE, challenge);
         }
         Error::BadMethod(allowed) => {
-            headers.insert(ALLOW, HeaderValue::from_static(allowed));
+            let allowed = HeaderValue::from_str(allowed).expect("method names are ASCII");
+            headers.insert(ALLOW, allowed);
         }
         Error::TooManyLogins
         | Error::Busy

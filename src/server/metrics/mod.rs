@@ -15,7 +15,6 @@ use prometheus_client::registry::Registry;
 use crate::Server;
 use crate::request::require_get;
 
-pub(crate) const PATH: &str = "/metrics";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Handles a scrape.

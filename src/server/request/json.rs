@@ -81,6 +81,10 @@ pub(crate) fn respond(status: StatusCode, content: &impl Serialize) -> Response<
     new_response(status, JSON, full(line(content)))
 }
 
+pub(crate) fn ok(content: &impl Serialize) -> Response<Body> {
+    respond(StatusCode::OK, content)
+}
+
 /// Serializes a value as JSON, with a trailing newline for terminals.
 pub(crate) fn line(value: &impl Serialize) -> Vec<u8> {
     let mut line = serde_json::to_vec(value).expect("names and numbers can be written as JSON");

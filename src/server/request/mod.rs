@@ -28,7 +28,7 @@ pub(crate) fn require_known<B>(request: &Request<B>) -> Result<(), Error> {
 pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
     match *request.method() {
         Method::GET | Method::HEAD => Ok(()),
-        _ => Err(Error::BadMethod("GET, HEAD")),
+        _ => Err(Error::BadMethod("GET, HEAD".into())),
     }
 }
 

@@ -1,79 +1,68 @@
-//! `/accounts`: lists, creates, changes and removes accounts.
+//! `/accounts` and `/password`: lists, creates, changes and removes accounts.
 
-use std::sync::Arc;
-
-use ecconfigd_api::query::{decode, flag};
-use ecconfigd_api::{NewAccountRequest, PasswordResetRequest, REVOKE_NODES};
+use ecconfigd_api::query::flag;
+use ecconfigd_api::{Done, NewAccountRequest, PasswordRequest, PasswordResetRequest, REVOKE_NODES};
 use ecconfigd_control::credentials::accounts::{self, NewPassword};
 use ecconfigd_control::credentials::{execute, query};
-use ecconfigd_control::{App, Caller, Error};
-use ecconfigd_http::RequestBody;
-use ecconfigd_http::response::Body;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::StatusCode;
 
-use super::Route;
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
-/// Parses what follows `/accounts/`.
-///
-/// # Errors
-/// If the URL is unknown or malformed.
-pub(super) fn parse(below: &str) -> Result<Route, Error> {
-    match below.split_once('/') {
-        None => Ok(Route::Account(decode(below)?)),
-        Some((name, "role")) => Ok(Route::AccountRole(decode(name)?)),
-        Some((name, "password")) => Ok(Route::AccountPassword(decode(name)?)),
-        Some((name, "impact")) => Ok(Route::AccountImpact(decode(name)?)),
-        Some(_) => Err(Error::NoRoute),
-    }
+pub(crate) async fn list(call: Call<'_>) -> HandlerResult {
+    Ok(json::ok(&accounts::list(call.app)))
 }
 
-/// Handles a request for one of the routes of accounts.
-///
-/// # Errors
-/// If the body is invalid, and the errors of the functions in [`accounts`].
-pub(crate) async fn handle(
-    app: &Arc<App>,
-    route: Route,
-    caller: &Caller,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
-    let update = match route {
-        Route::Account(name) => {
-            let revokes_nodes = flag(request.uri().query(), REVOKE_NODES)?;
-            execute(app, caller, move |planner| accounts::remove(planner, &name, revokes_nodes))
-                .await?
-        }
-        Route::AccountImpact(name) => {
-            let impact =
-                query(app, caller, move |planner| accounts::impact(planner, &name)).await?;
-            return Ok(json::respond(StatusCode::OK, &impact));
-        }
-        Route::AccountRole(name) => {
-            let wanted = json::read(app, caller, request).await?;
-            execute(app, caller, move |planner| accounts::set_role(planner, &name, wanted)).await?
-        }
-        Route::AccountPassword(name) => {
-            let wanted: PasswordResetRequest = json::read(app, caller, request).await?;
-            let password = NewPassword::received(app, caller, &name, &wanted.password).await?;
-            execute(app, caller, move |planner| {
-                accounts::set_password(planner, &name, &wanted, password)
-            })
-            .await?
-        }
-        _ if request.method() == Method::POST => {
-            let wanted: NewAccountRequest = json::read(app, caller, request).await?;
-            let password = match &wanted.password {
-                Some(password) => {
-                    Some(NewPassword::received(app, caller, &wanted.name, password).await?)
-                }
-                None => None,
-            };
-            let update =
-                execute(app, caller, |planner| accounts::create(planner, wanted, password)).await?;
-            return Ok(json::respond(StatusCode::CREATED, &update));
-        }
-        _ => return Ok(json::respond(StatusCode::OK, &accounts::list(app))),
+pub(crate) async fn create(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, request, .. } = call;
+    let wanted: NewAccountRequest = json::read(app, caller, request).await?;
+    let password = match &wanted.password {
+        Some(password) => Some(NewPassword::received(app, caller, &wanted.name, password).await?),
+        None => None,
     };
-    Ok(json::respond(StatusCode::OK, &update))
+    let update =
+        execute(app, caller, move |planner| accounts::create(planner, wanted, password)).await?;
+    Ok(json::respond(StatusCode::CREATED, &update))
+}
+
+pub(crate) async fn remove(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, name, request, .. } = call;
+    let revokes_nodes = flag(request.uri().query(), REVOKE_NODES)?;
+    let update =
+        execute(app, caller, move |planner| accounts::remove(planner, &name, revokes_nodes))
+            .await?;
+    Ok(json::ok(&update))
+}
+
+pub(crate) async fn impact(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, name, .. } = call;
+    let impact = query(app, caller, move |planner| accounts::impact(planner, &name)).await?;
+    Ok(json::ok(&impact))
+}
+
+pub(crate) async fn set_role(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, name, request, .. } = call;
+    let wanted = json::read(app, caller, request).await?;
+    let update =
+        execute(app, caller, move |planner| accounts::set_role(planner, &name, wanted)).await?;
+    Ok(json::ok(&update))
+}
+
+pub(crate) async fn set_password(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, name, request, .. } = call;
+    let wanted: PasswordResetRequest = json::read(app, caller, request).await?;
+    let password = NewPassword::received(app, caller, &name, &wanted.password).await?;
+    let update = execute(app, caller, move |planner| {
+        accounts::set_password(planner, &name, &wanted, password)
+    })
+    .await?;
+    Ok(json::ok(&update))
+}
+
+/// The new password is in effect by the time the response is sent.
+pub(crate) async fn change_own_password(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, request, .. } = call;
+    let PasswordRequest { password } = json::read(app, caller, request).await?;
+    accounts::change_own_password(app, caller, &password).await?;
+    Ok(json::ok(&Done {}))
 }

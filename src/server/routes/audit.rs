@@ -1,21 +1,15 @@
 //! `GET /audit`
 
-use std::sync::Arc;
-
 use ecconfigd_api::AuditQuery;
-use ecconfigd_control::{App, AuditLog, Caller, Error};
-use ecconfigd_http::response::Body;
-use hyper::{Response, StatusCode};
+use ecconfigd_control::AuditLog;
 
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
-pub(crate) async fn get(
-    app: &Arc<App>,
-    caller: &Caller,
-    query: Option<&str>,
-) -> Result<Response<Body>, Error> {
-    let query = AuditQuery::parse(query)?;
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, .. } = call;
+    let query = AuditQuery::parse(call.query())?;
     let log = app.log.clone();
-    let search = move || json::respond(StatusCode::OK, &AuditLog::of(&log).query(&query));
+    let search = move || json::ok(&AuditLog::of(&log).query(&query));
     Ok(app.pools.views.run_for(caller, search).await?)
 }

@@ -1,18 +1,18 @@
 //! `/changes`: everything that waits, and for what.
 
-use std::sync::Arc;
-
+use ecconfigd_api::query::parameter;
+use ecconfigd_control::Error;
 use ecconfigd_control::subclusters::change_list::{self, ChangeQuery};
-use ecconfigd_control::{App, Caller, Error};
-use ecconfigd_http::response::Body;
-use hyper::{Response, StatusCode};
 
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
-pub(crate) async fn get(
-    app: &Arc<App>,
-    caller: &Caller,
-    query: ChangeQuery,
-) -> Result<Response<Body>, Error> {
-    Ok(json::respond(StatusCode::OK, &change_list::list(app, caller, query).await?))
+pub(super) fn parse(query: Option<&str>) -> Result<ChangeQuery, Error> {
+    Ok(ChangeQuery { subcluster: parameter(query, "subcluster")?, id: parameter(query, "id")? })
+}
+
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, .. } = call;
+    let query = parse(call.query())?;
+    Ok(json::ok(&change_list::list(app, caller, query).await?))
 }

@@ -6,7 +6,7 @@ use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
 use hyper::{Response, StatusCode};
 
 /// `/livez`: the process is responding.
-pub(crate) fn live() -> Response<Body> {
+pub(crate) fn live(_: &App) -> Response<Body> {
     text(StatusCode::OK, "ok")
 }
 

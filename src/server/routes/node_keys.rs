@@ -3,46 +3,57 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_api::query::parameter;
 use ecconfigd_api::{Done, RegisteredKey};
 use ecconfigd_control::credentials::join_tokens;
 use ecconfigd_control::node_keys::{self, NodeKeyRequest};
-use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_control::{App, Error};
 use ecconfigd_http::ConnectedClient;
-use ecconfigd_http::response::Body;
-use ecconfigd_policy::access::Actor;
+use ecconfigd_policy::access::{Action, Actor};
 use headers::authorization::{Authorization, Bearer};
 use headers::{HeaderMap, HeaderMapExt};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::Request;
 
-use super::Route;
+use super::url::{ParsedUrl, UrlDetails, UrlKind};
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
 /// Lists the nodes that have a key.
-pub(crate) fn list(app: &App, caller: &Caller) -> Response<Body> {
+pub(crate) async fn list(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, .. } = call;
     let state = app.log.state();
     let keys = state.node_keys.valid().map(|(_, key)| key.clone());
     let keys = keys.filter(|key| caller.sees(key.own_subcluster()));
     let mut keys: Vec<_> = keys.map(RegisteredKey::from).collect();
-    keys.sort_by(|a, b| a.node.cmp(&b.node));
-    json::respond(StatusCode::OK, &keys)
+    keys.sort_by(|left, right| left.node.cmp(&right.node));
+    Ok(json::ok(&keys))
 }
 
-/// Registers a node or revokes its key.
-///
-/// # Errors
-/// The errors of [`node_keys::register`] and [`node_keys::revoke`].
-pub(crate) async fn handle<B>(
-    app: &Arc<App>,
-    wanted: NodeKeyRequest,
-    (caller, client): (&Caller, &ConnectedClient),
-    request: &Request<B>,
-) -> Result<Response<Body>, Error> {
-    if request.method() != Method::PUT {
-        let revocation = node_keys::revoke(app, &wanted.node, caller).await?;
-        return Ok(json::respond(StatusCode::OK, &revocation));
-    }
-    node_keys::register(app, &wanted, client.key().map(|key| &**key), caller).await?;
-    Ok(json::respond(StatusCode::OK, &Done {}))
+pub(super) fn parse(node: String, query: Option<&str>) -> Result<NodeKeyRequest, Error> {
+    Ok(NodeKeyRequest {
+        node,
+        subcluster: parameter(query, "subcluster")?,
+        replaces: parameter(query, "replaces")?,
+    })
+}
+
+pub(super) fn registration_action(url: &ParsedUrl) -> Action<'_> {
+    let UrlDetails::NodeKey(subcluster) = &url.details else {
+        unreachable!("the route has the kind NodeKey")
+    };
+    Action::RegisterNode(subcluster)
+}
+
+pub(crate) async fn register(call: Call<'_>) -> HandlerResult {
+    let wanted = parse(call.name.clone(), call.query())?;
+    let key = call.connection().key().map(Arc::as_ref);
+    node_keys::register(call.app, &wanted, key, call.caller).await?;
+    Ok(json::ok(&Done {}))
+}
+
+pub(crate) async fn revoke(call: Call<'_>) -> HandlerResult {
+    let revocation = node_keys::revoke(call.app, &call.name, call.caller).await?;
+    Ok(json::ok(&revocation))
 }
 
 /// The join token that a request sends instead of a password.
@@ -59,14 +70,20 @@ pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<String> {
 pub(crate) async fn register_with_token(
     app: &Arc<App>,
     token: &str,
-    client: (&ConnectedClient, IpAddr),
+    connection: &ConnectedClient,
+    address: IpAddr,
     request: &Request<impl Sized>,
-) -> Result<Response<Body>, Error> {
-    let (client, address) = client;
+) -> HandlerResult {
+    // The token has not been checked yet, so the response must not reveal which other URLs exist.
     let uri = request.uri();
-    let route = Route::parse(uri.path(), uri.query()).map_err(|_| Error::Unauthorized)?;
-    let Route::NodeKey(wanted) = &route else { return Err(Error::Unauthorized) };
-    app.authorize(Actor::TokenHolder, route.action(request.method())?)?;
-    join_tokens::register(app, token, wanted, client.key().map(|key| &**key), address).await?;
-    Ok(json::respond(StatusCode::OK, &Done {}))
+    let url = match ParsedUrl::parse(request.method(), uri.path(), uri.query()) {
+        Ok(url) if matches!(url.route.kind, UrlKind::NodeKey) => url,
+        _ => return Err(Error::Unauthorized),
+    };
+    let operation = url.route.operation(request.method())?;
+    app.authorize(Actor::TokenHolder, (operation.action)(&url))?;
+
+    let wanted = parse(url.name, uri.query())?;
+    join_tokens::register(app, token, &wanted, connection.key().map(Arc::as_ref), address).await?;
+    Ok(json::ok(&Done {}))
 }

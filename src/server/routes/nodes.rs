@@ -1,7 +1,6 @@
 //! `/nodes`: the revision and state of each node.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use ecconfigd_api::query::parameter;
 use ecconfigd_api::{NodeRevision, NodeStatus};
@@ -10,52 +9,34 @@ use ecconfigd_control::node_reports::{AllReports, ReceivedReport, now};
 use ecconfigd_control::{App, Caller, Error, node_keys};
 use ecconfigd_fleet::rollout::groups_of;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_http::response::{Body, JSON, full, new_response};
+use ecconfigd_http::response::{JSON, full, new_response};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::browse;
+use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue};
-use hyper::{Response, StatusCode};
 
 use crate::request::json;
+use crate::routes::url::has_word;
+use crate::routes::{Call, HandlerResult};
 
 /// The header that lists the members whose node reports could not be fetched.
 const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
 
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct NodesQuery {
-    /// Restricts the list to one subcluster.
-    pub(super) subcluster: Option<String>,
-    /// Whether to use only the reports that this member received.
-    is_local: bool,
+pub(super) fn selected_subcluster(query: Option<&str>) -> Result<Option<String>, Error> {
+    Ok(parameter(query, "subcluster")?)
 }
 
-impl NodesQuery {
-    /// Parses `subcluster=` and `local`.
-    ///
-    /// # Errors
-    /// `invalid-request` if a value is malformed.
-    pub(crate) fn parse(query: Option<&str>) -> Result<Self, Error> {
-        let is_local = query.is_some_and(|query| query.split('&').any(|word| word == "local"));
-        Ok(Self { subcluster: parameter(query, "subcluster")?, is_local })
-    }
-}
-
-/// Lists all nodes, or the nodes of one subcluster.
-///
-/// # Errors
-/// If the subcluster does not exist, or no worker becomes free in time.
-pub(crate) async fn get(
-    app: &Arc<App>,
-    caller: &Caller,
-    query: NodesQuery,
-) -> Result<Response<Body>, Error> {
-    if let Some(name) = &query.subcluster
+/// Lists all nodes, or the nodes of one subcluster. With `local`, only the reports that this member received count.
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, .. } = call;
+    let subcluster = selected_subcluster(call.query())?;
+    if let Some(name) = &subcluster
         && let Some(Err(error)) = app.store.get_if_open(name)
     {
         return Err(error.into());
     }
-    let all = if query.is_local {
+    let all = if has_word(call.query(), "local") {
         AllReports { reports: app.nodes.local.all(), silent: Vec::new() }.into()
     } else {
         app.nodes.collect().await
@@ -64,7 +45,7 @@ pub(crate) async fn get(
     let worker = app.clone();
     let reader = caller.clone();
     // Revision numbers may have to be read from disk.
-    let list = move || write_list(&worker, &reader, &all.reports, query.subcluster.as_deref());
+    let list = move || write_list(&worker, &reader, &all.reports, subcluster.as_deref());
     let list = app.pools.reads.run_for(caller, list).await?;
     let mut response = new_response(StatusCode::OK, JSON, full(list));
     if let Some(silent) = silent.filter(|silent| !silent.is_empty()) {
@@ -75,15 +56,9 @@ pub(crate) async fn get(
 
 /// `DELETE /nodes/NAME`: removes a node from all members. The response indicates whether this member knew the node, and
 /// which members were unreachable.
-///
-/// # Errors
-/// The errors of [`node_keys::remove_node`].
-pub(crate) async fn remove(
-    app: &Arc<App>,
-    node: &str,
-    caller: &Caller,
-) -> Result<Response<Body>, Error> {
-    Ok(json::respond(StatusCode::OK, &node_keys::remove_node(app, node, caller).await?))
+pub(crate) async fn remove(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, name, .. } = call;
+    Ok(json::ok(&node_keys::remove_node(app, &name, caller).await?))
 }
 
 /// Serializes the list of nodes as JSON. Blocks.

@@ -8,34 +8,23 @@ use std::sync::Arc;
 use ecconfigd_api::SavedCommit;
 use ecconfigd_changes::SavedFile;
 use ecconfigd_control::limits::MAX_SAVED_FILE;
-use ecconfigd_control::{App, Caller, Error, node_identity};
-use ecconfigd_http::RequestBody;
-use ecconfigd_http::response::Body;
+use ecconfigd_control::{Error, node_identity};
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_momentum::masking::{mask_bytes, mask_patch};
 use ecconfigd_repository::Subcluster;
-use hyper::{Request, Response, StatusCode};
 
 use crate::request::json;
 use crate::request::upload::Upload;
-
-/// Files can only be saved on the `running` branch.
-pub(super) const BRANCH: &str = "running/";
+use crate::routes::{Call, HandlerResult};
 
 /// Responds with the commit that contains the file, or `null` if the content is unchanged.
 ///
 /// # Errors
 /// [`Error::BadRequest`] if the path does not start with a node name, [`Error::TooLarge`], and the errors of a push.
-pub(crate) async fn put(
-    app: &Arc<App>,
-    subcluster: Arc<Subcluster>,
-    path: &str,
-    caller: &Caller,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
-    let path = path.strip_prefix(BRANCH).ok_or(Error::NoRoute)?;
-    let (node, path) = match path.split_once('/') {
-        Some((node, _)) if is_node_name(node) => (node.to_owned(), path.to_owned()),
+pub(crate) async fn put(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerResult {
+    let Call { app, caller, name: path, request, .. } = call;
+    let node = match path.split_once('/') {
+        Some((node, _)) if is_node_name(node) => node.to_owned(),
         _ => {
             return Err(Error::BadRequest(
                 "the path of a saved file must start with the node's name".into(),
@@ -55,7 +44,7 @@ pub(crate) async fn put(
         .saves
         .save(app, subcluster, committer, caller.submission().authority, (file, share))
         .await?;
-    Ok(json::respond(StatusCode::OK, &SavedCommit { commit }))
+    Ok(json::ok(&SavedCommit { commit }))
 }
 
 /// eccfg masks keys and passwords, but a script may not, and they could never be removed from the history.

@@ -1,15 +1,13 @@
 //! `GET /search`: the lines of committed files that match a pattern.
 
-use std::sync::Arc;
-
 use ecconfigd_api::query::{flag, parameter, parameters};
+use ecconfigd_control::Error;
 use ecconfigd_control::subclusters::search::{SearchQuery, search};
-use ecconfigd_control::{App, Caller, Error};
-use ecconfigd_http::response::Body;
+use ecconfigd_http::request_bytes;
 use ecconfigd_repository::browse::{PatternOptions, SearchMode};
-use hyper::{Response, StatusCode};
 
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
 pub(super) fn parse(query: Option<&str>) -> Result<SearchQuery, Error> {
     Ok(SearchQuery {
@@ -22,13 +20,12 @@ pub(super) fn parse(query: Option<&str>) -> Result<SearchQuery, Error> {
     })
 }
 
-pub(crate) async fn get(
-    app: &Arc<App>,
-    caller: &Caller,
-    query: Box<SearchQuery>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, .. } = call;
+    let query = parse(call.query())?;
+    let _share = app.quotas.requests.take_for(caller, request_bytes(&call.request))?;
     let worker = app.clone();
     let reader = caller.clone();
-    let respond = move || Ok(json::respond(StatusCode::OK, &search(&worker, &reader, &query)?));
+    let respond = move || Ok(json::ok(&search(&worker, &reader, &query)?));
     app.pools.views.run_for(caller, respond).await?
 }

@@ -2,7 +2,7 @@
 
 mod cache;
 pub(crate) mod conditional;
-pub(crate) mod directory;
+mod directory;
 mod large;
 
 use std::sync::Arc;
@@ -26,6 +26,8 @@ use self::conditional::{FileContent, Representation, add_commit};
 use self::directory::{DirectoryIndex, index_entry};
 use self::large::LargeFiles;
 use crate::Server;
+use crate::routes::url::FileUrl;
+use crate::routes::{Call, HandlerResult};
 
 const BINARY: &str = "application/octet-stream";
 
@@ -44,14 +46,28 @@ impl FileService {
 
 /// A request for a path below a subcluster's URL.
 pub(crate) struct FileRequest<'a> {
-    /// The branch, followed by the path within it.
-    pub(crate) path: String,
-    /// Whether the URL ended in a slash.
-    pub(crate) slash: bool,
-    pub(crate) revision: Option<String>,
+    pub(crate) file: &'a FileUrl,
     pub(crate) uri: &'a Uri,
     pub(crate) headers: &'a HeaderMap,
     pub(crate) caller: &'a Caller,
+}
+
+pub(crate) async fn redirect_to_list(_: Call<'_>) -> HandlerResult {
+    Ok(redirect("/config/"))
+}
+
+pub(crate) async fn list_repositories(call: Call<'_>) -> HandlerResult {
+    let visible = call.app.store.names().into_iter().filter(|name| call.caller.sees(name.as_str()));
+    let entries = visible
+        .map(|name| IndexEntry {
+            name: name.to_string(),
+            kind: IndexKind::Directory,
+            size: None,
+            id: None,
+        })
+        .collect();
+    let index = DirectoryIndex { title: "config", revision: None, heading: None, entries };
+    Ok(index.respond(call.request.headers()))
 }
 
 /// Responds with a file, a directory listing, the list of branches, or a redirect.
@@ -62,17 +78,18 @@ pub(crate) async fn get(
     server: &Server,
     subcluster: Arc<Subcluster>,
     request: FileRequest<'_>,
-) -> Result<Response<Body>, Error> {
-    if request.path.is_empty() {
-        return if request.slash {
+) -> HandlerResult {
+    if request.file.path.is_empty() {
+        return if request.file.has_trailing_slash {
             Ok(branches(&subcluster, request.headers))
         } else {
             Ok(add_slash(request.uri))
         };
     }
     let snapshot = subcluster.snapshot();
-    let (branch, path) = split_branch(&snapshot, &request.path)?;
-    let newest = newest(&snapshot, branch).filter(|_| request.revision.is_none() && !request.slash);
+    let (branch, path) = split_branch(&snapshot, &request.file.path)?;
+    let newest = newest(&snapshot, branch)
+        .filter(|_| request.file.revision.is_none() && !request.file.has_trailing_slash);
     if let Some((commit, revision)) = newest
         && let Some(file) = server.files.cache.get(&(commit, revision, path.to_owned()))
     {
@@ -89,11 +106,11 @@ async fn read(
     request: &FileRequest<'_>,
     branch: &str,
     path: &str,
-) -> Result<Response<Body>, Error> {
+) -> HandlerResult {
     let (resolved, found, author) = {
         let branch = branch.to_owned();
         let path = path.to_owned();
-        let revision = request.revision.clone();
+        let revision = request.file.revision.clone();
         let subcluster = subcluster.clone();
         let read = move || {
             let resolved = subcluster.resolve_revision(&branch, revision.as_deref())?;
@@ -107,24 +124,24 @@ async fn read(
         server.app.pools.reads.run_for(request.caller, read).await??
     };
     let mut response = match found {
-        PathContent::Directory(_) if !request.slash => add_slash(request.uri),
+        PathContent::Directory(_) if !request.file.has_trailing_slash => add_slash(request.uri),
         PathContent::Directory(entries) => DirectoryIndex {
-            title: &request.path,
-            revision: request.revision.as_deref(),
+            title: &request.file.path,
+            revision: request.file.revision.as_deref(),
             heading: author.map(|author| heading(&server.app, &subcluster, &resolved, &author)),
             entries: entries.into_iter().map(index_entry).collect(),
         }
         .respond(request.headers),
-        PathContent::File(_) | PathContent::Large(..) if request.slash => {
+        PathContent::File(_) | PathContent::Large(..) if request.file.has_trailing_slash => {
             let text = format!(
                 "\"{}\" is a file, not a directory (remove the trailing slash)",
-                request.path.escape_default()
+                request.file.path.escape_default()
             );
             return Err(repository::Error::NotFound(text).into());
         }
         PathContent::File(blob) => {
             let file = Arc::new(file(path, blob, &resolved));
-            if request.revision.is_none() {
+            if request.file.revision.is_none() {
                 let key = (resolved.commit, resolved.revision, path.to_owned());
                 server.files.cache.insert(key, &file);
             }
@@ -160,7 +177,7 @@ async fn large(
     resolved: &ResolvedRevision,
     (id, length): (Id, u64),
     path: &str,
-) -> Result<Response<Body>, Error> {
+) -> HandlerResult {
     let represent = |content_type, content| {
         Representation::new(content_type, content, id, resolved.time)
             .at(resolved.commit, resolved.revision)

@@ -3,11 +3,21 @@
 use ecconfigd_control::Error;
 use ecconfigd_git::protocol::{Service, Version, advertise, advertise_v2};
 use ecconfigd_http::response::{Body, full};
+use ecconfigd_policy::access::Action;
 use ecconfigd_repository::{BOOT, Subcluster};
 use hyper::Response;
 use hyper::header::HeaderMap;
 
 use crate::routes::git;
+use crate::routes::url::{ParsedUrl, UrlDetails};
+
+/// The action of the fetch or the push that follows.
+pub(crate) fn action(url: &ParsedUrl) -> Action<'_> {
+    match url.details {
+        UrlDetails::Advertisement(Service::UploadPack) => Action::ReadFiles(url.subcluster()),
+        _ => Action::Push(url.subcluster()),
+    }
+}
 
 /// Lists the references for a fetch or a push.
 ///

@@ -6,21 +6,19 @@ use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::MAX_FINDINGS;
 use ecconfigd_control::limits::MAX_PUSH_BODY;
 use ecconfigd_control::push::{JointPush, Push, RolloutNotice};
-use ecconfigd_control::{Caller, Error};
 use ecconfigd_git::protocol::{JOINT_PUSH_TYPE, Service};
+use ecconfigd_http::WorkPermit;
 use ecconfigd_http::limits::SMALL_RESPONSE;
-use ecconfigd_http::response::{Body, full};
-use ecconfigd_http::{RequestBody, WorkPermit};
+use ecconfigd_http::response::full;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::Subcluster;
 use hyper::header::{CONTENT_TYPE, HeaderMap};
-use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
-use crate::Server;
 use crate::request::upload::Upload;
 use crate::routes::git;
+use crate::routes::{Call, HandlerResult};
 
 /// Whether a request to `git-receive-pack` is a joint push.
 pub(crate) fn is_joint(headers: &HeaderMap) -> bool {
@@ -32,12 +30,8 @@ pub(crate) fn is_joint(headers: &HeaderMap) -> bool {
 /// # Errors
 /// `forbidden` unless the caller is an administrator. Also fails if the pushes cannot be received. Problems
 /// with the commits are in the reports.
-pub(crate) async fn post(
-    Server { app, response_quota, .. }: &Server,
-    subcluster: Arc<Subcluster>,
-    caller: &Caller,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerResult {
+    let Call { server, app, caller, request, .. } = call;
     caller.authorize(app, Action::Commit).await?;
     caller.authorize(app, Action::Push(GLOBAL)).await?;
     let global = app.subcluster(caller, GLOBAL.to_owned()).await?;
@@ -46,7 +40,7 @@ pub(crate) async fn post(
     METRICS.receive_pack_bytes.inc_by(upload.bytes());
     caller.check_revocation(app)?;
     // Reserved up front, because the reports must be sent once the pushes have been applied.
-    let report_share = response_quota.reserve(caller, SMALL_RESPONSE + 2 * MAX_FINDINGS)?;
+    let report_share = server.response_quota.reserve(caller, SMALL_RESPONSE + 2 * MAX_FINDINGS)?;
     let notice = RolloutNotice::new(app, subcluster.name().as_str());
     let worker = app.clone();
     let pusher = caller.clone();

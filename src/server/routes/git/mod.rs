@@ -1,7 +1,7 @@
 //! Helpers shared by the routes of git's protocol.
 
 pub(crate) mod info_refs;
-pub(crate) mod joint_push;
+mod joint_push;
 mod pack_body;
 pub(crate) mod receive_pack;
 pub(crate) mod upload_pack;

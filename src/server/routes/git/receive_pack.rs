@@ -6,29 +6,27 @@ use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::MAX_FINDINGS;
 use ecconfigd_control::limits::MAX_PUSH_BODY;
 use ecconfigd_control::push::{Push, RolloutNotice};
-use ecconfigd_control::{Caller, Error};
 use ecconfigd_git::protocol::Service;
+use ecconfigd_http::WorkPermit;
 use ecconfigd_http::limits::SMALL_RESPONSE;
-use ecconfigd_http::response::{Body, full};
-use ecconfigd_http::{RequestBody, WorkPermit};
+use ecconfigd_http::response::full;
 use ecconfigd_repository::Subcluster;
-use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
-use crate::Server;
 use crate::request::upload::Upload;
-use crate::routes::git;
+use crate::routes::git::{self, joint_push};
+use crate::routes::{Call, HandlerResult};
 
 /// Receives a push and responds with git's status report.
 ///
 /// # Errors
 /// If the push cannot be received. Problems with the push itself are in the report.
-pub(crate) async fn post(
-    Server { app, response_quota, .. }: &Server,
-    subcluster: Arc<Subcluster>,
-    caller: &Caller,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerResult {
+    if joint_push::is_joint(call.request.headers()) {
+        return joint_push::post(call, subcluster).await;
+    }
+
+    let Call { server, app, caller, request, .. } = call;
     let (head, body) = request.into_parts();
     git::check_content_type(&head.headers, Service::ReceivePack)?;
     let received = Upload::receive_partial(&head.headers, body, MAX_PUSH_BODY, app, caller);
@@ -36,7 +34,7 @@ pub(crate) async fn post(
     METRICS.receive_pack_bytes.inc_by(upload.bytes());
     caller.check_revocation(app)?;
     // Reserved up front, because the report must be sent once the push has been applied.
-    let report_share = response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
+    let report_share = server.response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
     let notice = RolloutNotice::new(app, subcluster.name().as_str());
     let worker = app.clone();
     let pusher = caller.clone();

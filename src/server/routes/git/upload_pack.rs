@@ -10,15 +10,14 @@ use ecconfigd_git::protocol::{
     self, BatchEnd, FetchRequest, Id, LsRefs, Service, V2Command, Version, parse_fetch_v0,
     parse_v2, pkt,
 };
-use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, full};
 use ecconfigd_repository::{self as repository, BOOT, FetchResponse, Subcluster};
-use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
 use super::pack_body;
 use crate::request::upload::Upload;
 use crate::routes::git;
+use crate::routes::{Call, HandlerResult};
 
 /// A parsed upload-pack request.
 enum FetchCommand {
@@ -32,12 +31,8 @@ enum FetchCommand {
 ///
 /// # Errors
 /// If the request is malformed or the pack cannot be built. Errors that git can display are sent in the response body.
-pub(crate) async fn post(
-    app: &Arc<App>,
-    subcluster: Arc<Subcluster>,
-    caller: &Caller,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerResult {
+    let Call { app, caller, request, .. } = call;
     let (head, body) = request.into_parts();
     git::check_content_type(&head.headers, Service::UploadPack)?;
     let limit = MAX_FETCH_BODY as u64;

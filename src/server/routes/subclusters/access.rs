@@ -1,32 +1,24 @@
 //! `GET /subclusters/NAME/access?account=NAME&path=PATH`: whether an account may change a file, and why.
 
-use std::sync::Arc;
-
 use ecconfigd_api::query::parameter;
 use ecconfigd_changes::active_settings;
-use ecconfigd_control::{App, Caller, Error};
-use ecconfigd_http::response::Body;
+use ecconfigd_control::Error;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::explain;
-use hyper::{Response, StatusCode};
 
 use crate::request::json;
+use crate::routes::url::is_plain_path;
+use crate::routes::{Call, HandlerResult};
 
 /// Responds with the explanation.
-///
-/// # Errors
-/// If a parameter is missing or invalid, the subcluster does not exist, or the caller may not see the account's role.
-pub(super) async fn get(
-    app: &Arc<App>,
-    caller: &Caller,
-    name: String,
-    query: Option<&str>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, request, .. } = call;
+    let query = request.uri().query();
     let (Some(account), Some(path)) = (parameter(query, "account")?, parameter(query, "path")?)
     else {
         return Err(Error::BadRequest("the parameters account and path are required".into()));
     };
-    if path.split('/').any(|part| matches!(part, "" | "." | "..")) {
+    if !is_plain_path(&path) {
         return Err(Error::BadRequest("the path must be relative to the subcluster".into()));
     }
     if account != caller.account.name {
@@ -39,5 +31,5 @@ pub(super) async fn get(
         active_settings(&shared.store)
             .map(|active| explain(&active, &account, rights.as_ref(), &name, &path))
     };
-    Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, work).await??))
+    Ok(json::ok(&app.pools.reads.run_for(caller, work).await??))
 }

@@ -1,60 +1,41 @@
 //! `GET /subclusters/NAME/eval` and `GET /subclusters/NAME/files`: effective values, and the files that nodes read.
 
-use std::sync::Arc;
-
 use ecconfigd_api::query::{parameter, parameters};
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_changes::{InspectionRequest, known_nodes};
-use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_control::Error;
 use ecconfigd_evaluate::OptionQuery;
-use ecconfigd_http::response::{Body, JSON, full, new_response};
+use ecconfigd_http::response::{JSON, full, new_response};
 use ecconfigd_validation::{InspectionError, SiteQuery};
-use hyper::{Response, StatusCode};
+use hyper::StatusCode;
 
 use crate::request::json;
+use crate::routes::url::has_word;
+use crate::routes::{Call, HandlerResult};
 
-/// Parses `word=`, once for each argument of `eccfg eval`.
-///
-/// # Errors
-/// `invalid-request` if the words are not a query.
-pub(super) fn values(query: Option<&str>) -> Result<SiteQuery, Error> {
-    let words: Vec<String> = parameters(query, "word").collect::<Result<_, _>>()?;
+/// The query has `word=` once for each argument of `eccfg eval`.
+pub(crate) async fn values(call: Call<'_>) -> HandlerResult {
+    let words: Vec<String> = parameters(call.query(), "word").collect::<Result<_, _>>()?;
     let query = OptionQuery::parse(&words).map_err(|error| problem(error.into()))?;
-    Ok(SiteQuery::Values(Box::new(query)))
+    inspect(call, SiteQuery::Values(Box::new(query))).await
 }
 
-/// Parses `unused`.
-pub(super) fn files(query: Option<&str>) -> SiteQuery {
-    if query.unwrap_or_default().split('&').any(|it| matches!(it, "unused" | "unused=1")) {
-        SiteQuery::Unused
-    } else {
-        SiteQuery::Files
-    }
+pub(crate) async fn files(call: Call<'_>) -> HandlerResult {
+    let wants_unused = has_word(call.query(), "unused") || has_word(call.query(), "unused=1");
+    inspect(call, if wants_unused { SiteQuery::Unused } else { SiteQuery::Files }).await
 }
 
-/// Responds with the result of the query.
-///
-/// # Errors
-/// If a parameter is invalid or names something that does not exist, or no worker becomes free in time.
-pub(super) async fn get(
-    app: &Arc<App>,
-    caller: &Caller,
-    name: String,
-    query: SiteQuery,
-    parameters: Option<&str>,
-) -> Result<Response<Body>, Error> {
+async fn inspect(call: Call<'_>, query: SiteQuery) -> HandlerResult {
+    let Call { app, caller, subcluster: name, .. } = call;
+    let url_query = call.request.uri().query();
     let number = |key| {
         let invalid = |_| Error::BadRequest(format!("{key}= must be a revision number"));
-        parameter(parameters, key)?.map(|text| text.parse().map_err(invalid)).transpose()
+        parameter(url_query, key)?.map(|text| text.parse().map_err(invalid)).transpose()
     };
     let revision = number("r")?;
     let global_revision = number("global_r")?;
-    let request = InspectionRequest {
-        query,
-        node: parameter(parameters, "node")?,
-        revision,
-        global_revision,
-    };
+    let request =
+        InspectionRequest { query, node: parameter(url_query, "node")?, revision, global_revision };
     app.subcluster(caller, name.clone()).await?;
     let shared = app.clone();
     let reports = app.nodes.recent().await;

@@ -7,23 +7,15 @@ use ecconfigd_api::{Followers, Impairment, Leader, OverrideRequest};
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
-use ecconfigd_http::RequestBody;
-use ecconfigd_http::response::Body;
 use ecconfigd_state::Operation;
-use hyper::{Request, Response, StatusCode};
 
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
 /// `GET /subclusters/NAME/leader`
-///
-/// # Errors
-/// If the subcluster does not exist or cannot be read, or there is no leader.
-pub(super) async fn leader(
-    app: &Arc<App>,
-    caller: &Caller,
-    name: String,
-) -> Result<Response<Body>, Error> {
-    Ok(json::respond(StatusCode::OK, &leader_of(app, caller, name).await?))
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, .. } = call;
+    Ok(json::ok(&leader_of(app, caller, name).await?))
 }
 
 async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Leader, Error> {
@@ -42,34 +34,28 @@ async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Lead
 }
 
 /// `GET /subclusters/NAME/followers`
-///
-/// # Errors
-/// Same as [`leader`].
-pub(super) async fn followers(
-    app: &Arc<App>,
-    caller: &Caller,
-    name: String,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn followers(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, .. } = call;
     let Leader { leader, .. } = leader_of(app, caller, name).await?;
     let behind: BTreeMap<String, u64> =
         app.log.members().followers(&leader).await.into_iter().collect();
     let followers = behind.keys().cloned().collect();
-    Ok(json::respond(StatusCode::OK, &Followers { followers, behind }))
+    Ok(json::ok(&Followers { followers, behind }))
 }
 
-/// `PUT` and `DELETE /subclusters/NAME/override`. `change` builds the operation from the member's name.
-///
-/// # Errors
-/// If the subcluster or the member does not exist, or the change cannot be committed.
-pub(super) async fn change(
-    app: &Arc<App>,
-    caller: &Caller,
-    name: String,
-    request: Request<RequestBody>,
-    change: fn(String) -> Operation,
-) -> Result<Response<Body>, Error> {
-    let administrator = Administrator::check(app, caller)?;
+pub(crate) async fn pin(call: Call<'_>) -> HandlerResult {
+    change_override(call, |node| Operation::Pin { node }).await
+}
+
+pub(crate) async fn unpin(call: Call<'_>) -> HandlerResult {
+    change_override(call, |node| Operation::Resume { node }).await
+}
+
+/// `change` builds the operation from the member's name.
+async fn change_override(call: Call<'_>, change: fn(String) -> Operation) -> HandlerResult {
+    let Call { app, caller, subcluster: name, request, .. } = call;
     let OverrideRequest { node } = json::read(app, caller, request).await?;
-    subclusters::override_leader(administrator, name.clone(), &node, change).await?;
-    leader(app, caller, name).await
+    subclusters::override_leader(Administrator::check(app, caller)?, name.clone(), &node, change)
+        .await?;
+    Ok(json::ok(&leader_of(app, caller, name).await?))
 }

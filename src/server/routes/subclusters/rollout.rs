@@ -4,29 +4,29 @@ use std::sync::Arc;
 
 use ecconfigd_api::{NodeSample, RolloutOutcome, RolloutPhase, RolloutStatus, query};
 use ecconfigd_control::{App, Caller, Error, included, rollouts};
-use ecconfigd_http::RequestBody;
-use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
-use hyper::{Method, Request, Response, StatusCode};
 
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
-/// Responds with the rollout status. For POST, executes the command first.
-///
-/// # Errors
-/// If the subcluster does not exist. For POST, the errors of [`rollouts::execute`].
-pub(super) async fn handle(
-    app: &Arc<App>,
-    name: String,
-    caller: &Caller,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, .. } = call;
     app.subcluster(caller, name.clone()).await?;
-    if *request.method() == Method::POST {
-        let command = json::read(app, caller, request).await?;
-        rollouts::execute(app, caller, &name, command).await?;
-    }
-    let mut status = rollouts::status(app, &name).await;
+    Ok(json::ok(&status_for(app, caller, &name).await))
+}
+
+/// Executes a command, and responds with the new status.
+pub(crate) async fn control(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, request, .. } = call;
+    app.subcluster(caller, name.clone()).await?;
+    let command = json::read(app, caller, request).await?;
+    rollouts::execute(app, caller, &name, command).await?;
+    Ok(json::ok(&status_for(app, caller, &name).await))
+}
+
+/// The status with the revisions that are not stable yet, as far as the caller may see it.
+async fn status_for(app: &Arc<App>, caller: &Caller, name: &str) -> RolloutStatus {
+    let mut status = rollouts::status(app, name).await;
     if status.state != RolloutPhase::None && status.queued.or(status.release) != status.stable {
         let worker = app.clone();
         let range = status.clone();
@@ -40,18 +40,12 @@ pub(super) async fn handle(
             app.pools.reads.run_for(caller, read).await.unwrap_or_default();
     }
     restrict(&mut status, &|name| caller.may(app, Action::ReadFiles(name)));
-    Ok(json::respond(StatusCode::OK, &status))
+    status
 }
 
 /// Responds with the last finished rollouts.
-///
-/// # Errors
-/// If the subcluster does not exist.
-pub(super) async fn history(
-    app: &Arc<App>,
-    name: String,
-    caller: &Caller,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn history(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, .. } = call;
     app.subcluster(caller, name.clone()).await?;
     let mut records = rollouts::history(app, &name);
     // A reason can quote the nodes of another subcluster.
@@ -62,19 +56,13 @@ pub(super) async fn history(
             record.reason = Some(format!("in {other}: nodes failed"));
         }
     }
-    Ok(json::respond(StatusCode::OK, &records))
+    Ok(json::ok(&records))
 }
 
 /// Responds with the time series of a rollout with gates, by default the latest one.
-///
-/// # Errors
-/// If the subcluster does not exist, or a parameter is not a number.
-pub(super) async fn traffic(
-    app: &Arc<App>,
-    name: String,
-    caller: &Caller,
-    query: Option<&str>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn traffic(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, request, .. } = call;
+    let query = request.uri().query();
     app.subcluster(caller, name.clone()).await?;
     let number = |key: &str| {
         let text = query::parameter(query, key).map_err(Error::Problem)?;
@@ -82,7 +70,7 @@ pub(super) async fn traffic(
         number.map_err(|_| Error::BadRequest(format!("{key}= must be a number")))
     };
     let points = rollouts::traffic(app, &name, number("revision")?, number("started")?);
-    Ok(json::respond(StatusCode::OK, &points))
+    Ok(json::ok(&points))
 }
 
 /// Removes the details that come from subclusters that the caller may not read. The overall state remains.

@@ -1,25 +1,16 @@
 //! `GET /subclusters/NAME/selection`: the whole changes that a revert, a rollback or a cherry-pick acts on.
 
-use std::sync::Arc;
-
 use ecconfigd_api::ChangeSelector;
+use ecconfigd_control::Error;
 use ecconfigd_control::push::select;
-use ecconfigd_control::{App, Caller, Error};
-use ecconfigd_http::response::Body;
-use hyper::{Response, StatusCode};
 
 use crate::request::json;
+use crate::routes::{Call, HandlerResult};
 
 /// Responds with the revisions of the changes that the query names.
-///
-/// # Errors
-/// If the query is malformed, and the errors of [`select`].
-pub(super) async fn get(
-    app: &Arc<App>,
-    caller: &Caller,
-    name: String,
-    query: Option<&str>,
-) -> Result<Response<Body>, Error> {
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let Call { app, caller, subcluster: name, request, .. } = call;
+    let query = request.uri().query();
     let selector = query.and_then(ChangeSelector::parse).ok_or_else(|| {
         Error::BadRequest(
             "the query must be one of revision=NUMBER, after=NUMBER and stop=ID".into(),
@@ -32,5 +23,5 @@ pub(super) async fn get(
     let reader = caller.clone();
     let work = move || select(&worker, &reader, &name, &selector);
     let selection = app.pools.reads.run_for(caller, work).await??;
-    Ok(json::respond(StatusCode::OK, &selection.changes))
+    Ok(json::ok(&selection.changes))
 }

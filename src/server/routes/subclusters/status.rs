@@ -10,14 +10,14 @@ use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::rollouts::SubclusterRollout;
 use ecconfigd_control::{App, Error, unreadable};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{RUNNING, Snapshot};
-use hyper::{Request, Response, StatusCode};
+use hyper::StatusCode;
 use tokio::time::{Instant, sleep};
 
 use crate::request::json;
 use crate::routes::files::conditional::TaggedContent;
+use crate::routes::{Call, HandlerResult};
 
 /// How long an order to revert waits if the node seems to have nothing to revert. A stop ends the long polls of all
 /// nodes, and their responses and new reports would delay the nodes that run the stopped release. The order cannot be
@@ -118,19 +118,18 @@ fn load(app: &App, name: &str) -> Result<SubclusterHead, Error> {
 ///
 /// # Errors
 /// If the subcluster does not exist.
-pub(super) fn respond(app: &App, status: StatusCode, name: &str) -> Result<Response<Body>, Error> {
+pub(super) fn respond(app: &App, status: StatusCode, name: &str) -> HandlerResult {
     Ok(json::respond(status, &load(app, name)?))
 }
 
 /// Handles `GET /subclusters/NAME`. For each `commit=ID`, the response includes who pushed it and any reason given for
 /// `force-invalid`.
-///
-/// # Errors
-/// If the subcluster does not exist, and [`Error::BadRequest`] if a commit ID is malformed.
-pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Response<Body>, Error> {
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let app = call.app;
+    let name = &call.subcluster;
     let invalid =
         || Error::BadRequest("invalid commit= parameter: expected a full commit ID".into());
-    let commits = parameters(request.uri().query(), "commit");
+    let commits = parameters(call.query(), "commit");
     let commits = commits.map(|text| Id::from_hex(text?.as_bytes()).ok_or_else(invalid));
     let commits: Vec<Id> = commits.collect::<Result<_, _>>()?;
     let pushers =
@@ -143,7 +142,7 @@ pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Resp
         commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.approvers(name, id)?)));
     let approved_by = approvers.collect();
     let status = SubclusterHead { pushed_by, approved_by, forced, ..load(app, name)? };
-    Ok(json::respond(StatusCode::OK, &status))
+    Ok(json::ok(&status))
 }
 
 /// The status of the named subclusters (default: all) as JSON. With `node`, it shows the revisions assigned to that

@@ -17,8 +17,9 @@ use hyper::{Method, Request, Response};
 use super::event_stream;
 use super::status::{PollingNode, status_list, wait_for_change};
 use crate::request::report;
+use crate::routes::dispatch::CONSISTENT;
 use crate::routes::members;
-use crate::service::CONSISTENT;
+use crate::routes::url::has_word;
 
 /// The header with the sender's machine ID.
 const MACHINE: &str = "ecconfigd-machine";
@@ -40,7 +41,7 @@ impl StatusQuery {
     ///
     /// # Errors
     /// [`Error::BadRequest`] if a value is malformed or there are too many subclusters.
-    pub(super) fn parse(query: Option<&str>) -> Result<Self, Error> {
+    pub(crate) fn parse(query: Option<&str>) -> Result<Self, Error> {
         let names: Vec<String> = parameters(query, "name").collect::<Result<_, _>>()?;
         let wait = parameter(query, "wait")?.map_or(Ok(Duration::ZERO), |text| seconds(&text))?;
         let wants_newest = parameter(query, "newest")?.is_some_and(|value| value == "1");
@@ -49,8 +50,7 @@ impl StatusQuery {
             wants_newest,
             current: None,
         });
-        let is_consistent =
-            query.is_some_and(|query| query.split('&').any(|word| word == CONSISTENT));
+        let is_consistent = has_word(query, CONSISTENT);
         Ok(Self { names: distinct(names)?, wait, node, is_consistent })
     }
 
@@ -58,7 +58,7 @@ impl StatusQuery {
     ///
     /// # Errors
     /// If a subcluster does not exist, and [`Error::Busy`] if there are too many long polls.
-    pub(super) async fn handle(
+    pub(crate) async fn handle(
         self,
         app: &Arc<App>,
         caller: &Caller,

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use ecconfigd_accounts::{Role, SubclusterScope};
-use ecconfigd_policy::access::{Actor, authorize};
+use ecconfigd_policy::access::{Action, Actor, authorize};
 use ecconfigd_policy::tokens::TokenLimits;
 use ecconfigd_settings::{ActiveSettings, Settings};
-use strum::VariantNames;
 
-use super::*;
+use crate::routes::table;
+use crate::routes::url::ParsedUrl;
 
 const RULES: &str = r#"
     writers "*"      { accounts = ( admin ) }
@@ -134,23 +134,29 @@ const TABLE: &str = "
 const METHODS: [&str; 9] =
     ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "PROPFIND"];
 
-/// The marks, the method and the URL of each row.
-fn rows() -> impl Iterator<Item = (String, &'static str, &'static str)> {
-    TABLE.lines().filter_map(|line| match &Vec::from_iter(line.split_whitespace())[..] {
+struct Row {
+    marks: String,
+    method: &'static str,
+    url: &'static str,
+}
+
+fn rows() -> impl Iterator<Item = Row> {
+    TABLE.lines().filter_map(|line| match Vec::from_iter(line.split_whitespace())[..] {
         [] | ["#", ..] => None,
-        [marks @ .., method, url] => Some((marks.join(" "), *method, *url)),
+        [ref marks @ .., method, url] => Some(Row { marks: marks.join(" "), method, url }),
         _ => panic!("malformed row: {line}"),
     })
 }
 
-fn parse(url: &str) -> Route {
-    let (path, query) = url.split_once('?').map_or((url, None), |(path, it)| (path, Some(it)));
-    Route::parse(path, query).unwrap()
+fn parse(method: &str, url: &str) -> ParsedUrl {
+    let (path, query) = url.split_once('?').unwrap_or((url, ""));
+    ParsedUrl::parse(&method.parse().unwrap(), path, Some(query)).unwrap()
 }
 
-/// The public route, unless the URL also has a [`Route`] for those who authenticate.
-fn only_public(url: &str) -> Option<PublicRoute> {
-    PublicRoute::parse(url).filter(|_| Route::parse(url, None).is_err())
+/// `None` if the route does not support the method.
+fn action<'a>(method: &str, url: &'a ParsedUrl) -> Option<Action<'a>> {
+    let operation = url.route.operation(&method.parse().unwrap()).ok()?;
+    Some((operation.action)(url))
 }
 
 #[test]
@@ -162,14 +168,13 @@ fn every_actor_may_make_exactly_the_listed_requests() {
         let mark = |actor| if authorize(actor, action, &active).is_ok() { "x" } else { "-" };
         ACTORS.map(mark).join(" ")
     };
-    for ((_, _, url), method) in rows().flat_map(|row| METHODS.map(|it| (row.clone(), it))) {
-        let listed_as = [method, "ANY", if method == "HEAD" { "GET" } else { method }];
-        let row = rows().find(|row| row.2 == url && listed_as.contains(&row.1));
-        let actual = match only_public(url) {
-            Some(route) => Some(marks(route.action())),
-            None => parse(url).action(&method.parse().unwrap()).ok().map(marks),
-        };
-        assert_eq!(actual, row.map(|row| row.0), "{method} {url}");
+    for Row { url, .. } in rows() {
+        for method in METHODS {
+            let listed_as = [method, "ANY", if method == "HEAD" { "GET" } else { method }];
+            let row = rows().find(|row| row.url == url && listed_as.contains(&row.method));
+            let actual = action(method, &parse(method, url)).map(marks);
+            assert_eq!(actual, row.map(|row| row.marks), "{method} {url}");
+        }
     }
 }
 
@@ -190,39 +195,22 @@ fn credential_of_another_subcluster_is_denied_every_request_that_names_west() {
         Actor::ApiToken { limits, role, subclusters },
         Actor::Account { name: "admin", role, subclusters },
     ];
-    let may = |action| actors.iter().any(|actor| authorize(*actor, action, &active).is_ok());
+    let may =
+        |action: Action<'_>| actors.iter().any(|actor| authorize(*actor, action, &active).is_ok());
     // Removing a node is authorized by the subcluster that it is in, not by a parameter.
     let is_removal = |method: &str, url: &str| method == "DELETE" && url.starts_with("/nodes/");
-    let rows = rows().filter(|(_, method, url)| url.contains("west") && !is_removal(method, url));
-    let routes = Vec::from_iter(rows.map(|(_, method, url)| (parse(url), method, url)));
-    for (route, method, url) in &routes {
-        let sees = route.subclusters().iter().all(|name| may(Action::SeeSubcluster(name)));
-        assert!(!(sees && may(route.action(&method.parse().unwrap()).unwrap())), "{method} {url}");
-    }
-}
-
-/// The variants of the route enums that a URL is parsed into.
-fn variants_of(url: &str) -> Vec<(&'static str, &'static str)> {
-    let mut found = Vec::from_iter(PublicRoute::parse(url).map(|it| ("PublicRoute", it.into())));
-    if only_public(url).is_some() {
-        return found;
-    }
-    let route = parse(url);
-    found.push(("Route", (&route).into()));
-    if let Route::Subcluster { resource, .. } = &route {
-        found.push(("Resource", resource.into()));
-    }
-    if let Route::Subclusters(route) = &route {
-        found.push(("SubclustersRoute", route.into()));
-        if let SubclustersRoute::One(_, resource) = route {
-            found.push(("SubclusterResource", resource.into()));
+    for Row { method, url, .. } in rows() {
+        if !url.contains("west") || is_removal(method, url) {
+            continue;
         }
+        let parsed = parse(method, url);
+        let sees = parsed.subclusters().iter().all(|name| may(Action::SeeSubcluster(name)));
+        assert!(!(sees && may(action(method, &parsed).unwrap())), "{method} {url}");
     }
-    found
 }
 
 /// Whether a path of the OpenAPI document describes the URL.
-fn describes(template: &str, url: &str) -> bool {
+fn describes(method: &str, template: &str, url: &str) -> bool {
     let (path, query) = url.split_at(url.find('?').unwrap_or(url.len()));
     let count = template.split('/').count();
     let parts = path.splitn(if template.ends_with("{path}") { count } else { usize::MAX }, '/');
@@ -230,7 +218,7 @@ fn describes(template: &str, url: &str) -> bool {
     parts.clone().count() == count
         && template.split('/').zip(parts).all(fits)
         // The template for files also fits URLs that have a route of their own.
-        && variants_of(&format!("{template}{query}")) == variants_of(url)
+        && parse(method, &format!("{template}{query}")).route.path == parse(method, url).route.path
 }
 
 #[test]
@@ -242,30 +230,22 @@ fn openapi_document_has_exactly_the_listed_requests() {
     });
     let operations: Vec<_> = operations.collect();
     let is_same = |(method, template): &(String, &String), listed: &str, url: &str| {
-        *method == listed.replace("ANY", "GET") && describes(template, url)
+        *method == listed.replace("ANY", "GET") && describes(method, template, url)
     };
-    for (_, method, url) in rows() {
-        let is_described = operations.iter().any(|it| is_same(it, method, url));
-        assert!(is_described, "add {method} {url} to src/api/openapi/operations.rs");
+    for Row { method, url, .. } in rows() {
+        let is_described = operations.iter().any(|operation| is_same(operation, method, url));
+        assert!(is_described, "docs/openapi.json lacks {method} {url}");
     }
     for operation in &operations {
-        let exists = rows().any(|(_, method, url)| is_same(operation, method, url));
+        let exists = rows().any(|row| is_same(operation, row.method, row.url));
         assert!(exists, "the server has no route for {operation:?}");
     }
 }
 
 #[test]
 fn every_route_has_a_row() {
-    let listed: BTreeSet<_> = rows().flat_map(|(_, _, url)| variants_of(url)).collect();
-    for (kind, variants) in [
-        ("PublicRoute", PublicRoute::VARIANTS),
-        ("Route", Route::VARIANTS),
-        ("Resource", Resource::VARIANTS),
-        ("SubclustersRoute", SubclustersRoute::VARIANTS),
-        ("SubclusterResource", SubclusterResource::VARIANTS),
-    ] {
-        for variant in variants {
-            assert!(listed.contains(&(kind, *variant)), "{kind}::{variant} has no row");
-        }
+    let listed: BTreeSet<_> = rows().map(|row| parse(row.method, row.url).route.path).collect();
+    for route in table::all() {
+        assert!(listed.contains(route.path), "{} has no row", route.path);
     }
 }
