@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 /// Maximum number of changes, and of notes, in the short form.
 const MAX_SHORT_CHANGES: usize = 5;
 const MAX_SHORT_NOTES: usize = 3;
+/// The lines that stanzas get however many values change, so that neither kind crowds out the other.
+const MIN_SHORT_STANZAS: usize = 2;
 
 /// What a change means to the mail servers. Passwords and private keys are masked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -104,36 +106,53 @@ impl EffectiveDiff {
         if !self.has_changes() {
             return Vec::new();
         }
-        // Neither kind may crowd out the other.
-        let stanzas = MAX_SHORT_CHANGES.saturating_sub(self.changes.len()).max(2);
-        let stanzas = self.stanzas.iter().take(stanzas).map(StanzaChange::line);
-        let changes = self.changes.iter().map(|it| format!("{} {}", it.line(), it.extent()));
+
+        let stanza_lines =
+            MAX_SHORT_CHANGES.saturating_sub(self.changes.len()).max(MIN_SHORT_STANZAS);
+        let stanzas = self.stanzas.iter().take(stanza_lines).map(StanzaChange::line);
+        let changes =
+            self.changes.iter().map(|change| format!("{} {}", change.line(), change.extent()));
         let mut lines: Vec<_> = stanzas.chain(changes).take(MAX_SHORT_CHANGES).collect();
         let rest = self.changes.len() + self.stanzas.len() + self.omitted - lines.len();
-        lines.extend((rest > 0).then(|| format!("and {rest} more")));
-        let notes: Vec<_> = self.notes.iter().filter(|it| it.code != DiffNote::UNCHANGED).collect();
+        if rest > 0 {
+            lines.push(format!("and {rest} more"));
+        }
+
+        let notes: Vec<_> =
+            self.notes.iter().filter(|note| note.code != DiffNote::UNCHANGED).collect();
         lines.extend(notes.iter().take(MAX_SHORT_NOTES).map(|note| note.text.clone()));
         let rest = notes.len().saturating_sub(MAX_SHORT_NOTES);
-        lines.extend((rest > 0).then(|| format!("further notes: {rest}")));
+        if rest > 0 {
+            lines.push(format!("further notes: {rest}"));
+        }
+
         lines
+    }
+}
+
+impl ComparedValue {
+    fn describe(&self) -> String {
+        match &self.value {
+            None => "not set".to_owned(),
+            Some(value) if self.location.is_none() => format!("{value} (default)"),
+            Some(value) => value.clone(),
+        }
     }
 }
 
 impl ValueChange {
     /// The option and its values, such as `max_retries: 4 -> 30`.
     pub fn line(&self) -> String {
-        let [before, after] = [&self.before, &self.after].map(|side| match &side.value {
-            None => "not set".to_owned(),
-            Some(value) if side.location.is_none() => format!("{value} (default)"),
-            Some(value) => value.clone(),
-        });
-        let detail = self.detail.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
+        let before = self.before.describe();
+        let after = self.after.describe();
+        let detail = self.detail.as_ref().map(|detail| format!(" ({detail})")).unwrap_or_default();
         format!("{}: {before} -> {after}{detail}", self.option)
     }
 
     /// Where the change applies, such as `for binding b1, all domains, on all nodes`.
     pub fn extent(&self) -> String {
-        let parts = self.scopes.iter().chain(&self.targets).map(|it| format!("{}, ", it.text));
+        let parts =
+            self.scopes.iter().chain(&self.targets).map(|names| format!("{}, ", names.text));
         let parts: String = parts.collect();
         let start = if parts.is_empty() { "" } else { "for " };
         let end = if self.has_exceptions { ", with exceptions" } else { "" };

@@ -118,20 +118,26 @@ impl NodeFailure {
 
     /// How the command ended, such as `exited with status 1`.
     pub fn outcome(&self) -> String {
-        match (self.exit_status, self.signal, self.timeout) {
-            (Some(status), ..) => format!("exited with status {status}"),
-            (_, Some(signal), _) => format!("was killed by signal {signal}"),
-            (.., Some(seconds)) => format!("timed out after {seconds} s"),
-            _ => "could not be run".to_owned(),
+        if let Some(status) = self.exit_status {
+            format!("exited with status {status}")
+        } else if let Some(signal) = self.signal {
+            format!("was killed by signal {signal}")
+        } else if let Some(seconds) = self.timeout {
+            format!("timed out after {seconds} s")
+        } else {
+            "could not be run".to_owned()
         }
     }
 
     /// The command's output, followed by the command and its outcome unless the output already explains the failure.
     pub fn details(&self) -> Vec<String> {
         let is_explained = self.exit_status.is_some() && !self.output.is_empty();
-        let outcome = (!is_explained && !self.command.is_empty())
-            .then(|| format!("`{}` {}", self.command, self.outcome()));
-        self.output.iter().cloned().chain(outcome).chain(self.notes.iter().cloned()).collect()
+        let mut details = self.output.clone();
+        if !is_explained && !self.command.is_empty() {
+            details.push(format!("`{}` {}", self.command, self.outcome()));
+        }
+        details.extend_from_slice(&self.notes);
+        details
     }
 
     /// The details on one line.
@@ -155,9 +161,11 @@ impl NodeFailure {
         self.limited_to(MAX_EXCERPT, MAX_EXCERPT_LINES)
     }
 
-    fn limited_to(&self, max_bytes: usize, max_lines: usize) -> Self {
+    /// The first line is shortened if necessary. Later ones are kept whole or omitted.
+    fn limited_output(&self, max_bytes: usize, max_lines: usize) -> Vec<String> {
         let mut output = Vec::new();
         let mut remaining = max_bytes;
+        // Masked as one text, because a private key spans several lines.
         let lines: String = self.output.iter().map(|line| printable_line(line) + "\n").collect();
         for (index, line) in mask(&lines).lines().enumerate() {
             if index > 0 && (index == max_lines || line.len() > remaining) {
@@ -167,6 +175,10 @@ impl NodeFailure {
             output.push(shorten_to_bytes(line, remaining));
             remaining = remaining.saturating_sub(line.len());
         }
+        output
+    }
+
+    fn limited_to(&self, max_bytes: usize, max_lines: usize) -> Self {
         let revisions =
             self.revisions.iter().take(MAX_REVISIONS).map(|rejected| SubclusterRevision {
                 subcluster: shorten_to_bytes(&printable_line(&rejected.subcluster), MAX_NAME),
@@ -180,7 +192,7 @@ impl NodeFailure {
         Self {
             revisions: revisions.collect(),
             command: shorten_to_bytes(&mask(&printable_line(&self.command)), MAX_COMMAND),
-            output,
+            output: self.limited_output(max_bytes, max_lines),
             notes: notes.collect(),
             ..*self
         }

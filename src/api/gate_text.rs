@@ -7,49 +7,67 @@ use crate::{GateFigures, GateMetric, GateResult};
 /// For example, `deferred: 21.4 % on 2 updated nodes, 2.1 % on 38 others (1,204 and 22,310 messages)`.
 impl fmt::Display for GateResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { metric, updated, others, baseline, .. } = self;
+        let Self { metric, updated, .. } = self;
         let estimated = if self.is_estimate { " (estimated)" } else { "" };
         write!(f, "{}{estimated}: ", <&str>::from(metric))?;
         if updated.nodes == 0 {
             return f.write_str("no counters from the updated nodes");
         }
-        let on_updated = counted(updated.nodes as u64, "updated node");
-        let on_others = counted(others.nodes as u64, "other");
-        if matches!(metric, GateMetric::Received | GateMetric::Delivered) {
-            let messages = counted(updated.events, "message");
-            write!(f, "{messages} in {} s on {on_updated}, ", updated.seconds)?;
-            match others.nodes {
-                0 => f.write_str(NO_OTHERS)?,
-                _ => write!(f, "{} on {on_others}", grouped(others.events))?,
-            }
-            return match baseline.seconds {
-                0 => Ok(()),
-                time => write!(f, " ({} in {time} s before the change)", grouped(baseline.events)),
-            };
+        match metric {
+            GateMetric::Received | GateMetric::Delivered => self.write_counts(f),
+            _ => self.write_shares(f),
         }
-        write!(f, "{} on {on_updated}, ", share(updated))?;
-        let compared = match (others.nodes, baseline.messages) {
-            (0, 0) => return write!(f, "{NO_OTHERS} ({})", counted(updated.messages, "message")),
-            (0, _) => {
-                write!(f, "{} before the change, {NO_OTHERS}", share(baseline))?;
-                baseline
-            }
-            _ => {
-                write!(f, "{} on {on_others}", share(others))?;
-                others
-            }
-        };
-        write!(f, " ({} and {} messages", grouped(updated.messages), grouped(compared.messages))?;
-        // Otherwise the verdict could seem to contradict the two shares.
-        let difference = percent(baseline).zip(percent(compared)).map(|(a, b)| (a - b).abs());
-        if difference.is_some_and(|points| points >= 5.0) {
-            write!(f, "; the updated nodes had {} before", share(baseline))?;
-        }
-        f.write_str(")")
     }
 }
 
 impl GateResult {
+    fn write_counts(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { updated, others, baseline, .. } = self;
+        let on_updated = counted(updated.nodes as u64, "updated node");
+        let on_others = counted(others.nodes as u64, "other");
+        let messages = counted(updated.events, "message");
+        write!(f, "{messages} in {} s on {on_updated}, ", updated.seconds)?;
+        if others.nodes == 0 {
+            f.write_str(NO_OTHERS)?;
+        } else {
+            write!(f, "{} on {on_others}", grouped(others.events))?;
+        }
+        if baseline.seconds > 0 {
+            write!(
+                f,
+                " ({} in {} s before the change)",
+                grouped(baseline.events),
+                baseline.seconds
+            )?;
+        }
+        Ok(())
+    }
+
+    fn write_shares(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { updated, others, baseline, .. } = self;
+        let on_updated = counted(updated.nodes as u64, "updated node");
+        let on_others = counted(others.nodes as u64, "other");
+        write!(f, "{} on {on_updated}, ", share(updated))?;
+        let compared = if others.nodes > 0 {
+            write!(f, "{} on {on_others}", share(others))?;
+            others
+        } else if baseline.messages > 0 {
+            write!(f, "{} before the change, {NO_OTHERS}", share(baseline))?;
+            baseline
+        } else {
+            return write!(f, "{NO_OTHERS} ({})", counted(updated.messages, "message"));
+        };
+
+        write!(f, " ({} and {} messages", grouped(updated.messages), grouped(compared.messages))?;
+        if let Some(before) = percent(baseline)
+            && let Some(reference) = percent(compared)
+            && (before - reference).abs() >= NOTABLE_BASELINE_POINTS
+        {
+            write!(f, "; the updated nodes had {} before", share(baseline))?;
+        }
+        f.write_str(")")
+    }
+
     /// The line that quotes [`Self::reply`].
     pub fn example(&self) -> Option<String> {
         self.reply.as_ref().map(|reply| format!("for example \"{reply}\""))
@@ -59,8 +77,10 @@ impl GateResult {
 impl GateFigures {
     /// The figures for a cell of a table, such as `2.1 % of 22,310` or `1,204 in 60 s`.
     pub fn summary_of(&self, metric: GateMetric) -> String {
+        if self.nodes == 0 {
+            return "no data".to_owned();
+        }
         match metric {
-            _ if self.nodes == 0 => "no data".to_owned(),
             GateMetric::Received | GateMetric::Delivered => {
                 format!("{} in {} s", grouped(self.events), self.seconds)
             }
@@ -71,6 +91,9 @@ impl GateFigures {
 }
 
 const NO_OTHERS: &str = "no other nodes to compare with";
+/// A baseline that differs from the other nodes by this many percentage points is shown. Otherwise the verdict could
+/// seem to contradict the two shares.
+const NOTABLE_BASELINE_POINTS: f64 = 5.0;
 
 /// Without messages there is no share, and `0.0 %` would look like a good result.
 fn share(figures: &GateFigures) -> String {

@@ -35,10 +35,14 @@ pub fn parameter(query: Option<&str>, key: &str) -> Result<Option<String>, Probl
 pub fn flag(query: Option<&str>, key: &str) -> Result<bool, Problem> {
     let invalid =
         || Problem::new(ErrorCode::InvalidRequest, format!("{key} must be true or false"));
+    // Without a value, the parameter would silently count as false.
     if query.is_some_and(|query| query.split('&').any(|word| word == key)) {
         return Err(invalid());
     }
-    parameter(query, key)?.map_or(Ok(false), |value| value.parse().map_err(|_| invalid()))
+    match parameter(query, key)? {
+        Some(value) => value.parse().map_err(|_| invalid()),
+        None => Ok(false),
+    }
 }
 
 /// All values of a query parameter, each decoded by [`decode`].

@@ -104,11 +104,11 @@ pub struct WindowStatus {
 impl WindowStatus {
     /// Completes the phrase "the maintenance window".
     pub fn summary(&self) -> String {
-        match (self.is_open, &self.local_time) {
-            (true, Some(time)) => format!("is open until {time}"),
-            (true, None) => "is always open".to_owned(),
-            (false, Some(time)) => format!("opens {time}"),
-            (false, None) => {
+        match &self.local_time {
+            Some(time) if self.is_open => format!("is open until {time}"),
+            Some(time) => format!("opens {time}"),
+            None if self.is_open => "is always open".to_owned(),
+            None => {
                 format!("stays closed, because the server cannot read time zone {}", self.time_zone)
             }
         }
@@ -233,9 +233,12 @@ impl NodeSample {
     /// Lists the nodes, such as `mta1, mta2 and 30 more`. Without names, only counts them. `clean` makes a name
     /// safe to show.
     pub fn describe(&self, clean: fn(&str) -> String) -> String {
-        let listed = Vec::from_iter(self.names.iter().take(Self::MAX_NAMES).map(|it| clean(it)));
+        let listed =
+            Vec::from_iter(self.names.iter().take(Self::MAX_NAMES).map(|name| clean(name)));
+        if listed.is_empty() {
+            return counted(self.count as u64, "node");
+        }
         match self.count.saturating_sub(listed.len()) {
-            _ if listed.is_empty() => counted(self.count as u64, "node"),
             0 => listed.join(", "),
             more => format!("{} and {more} more", listed.join(", ")),
         }
@@ -500,13 +503,13 @@ impl RolloutStatus {
 
     /// How many of the oldest revisions [`Self::includes`] leaves out.
     pub fn omitted_revisions(&self) -> usize {
-        let Some((stable, newest)) = self.stable.zip(self.queued.or(self.release)) else {
-            return 0;
-        };
+        let Some(stable) = self.stable else { return 0 };
+        let Some(newest) = self.queued.or(self.release) else { return 0 };
         let omitted = |stable: NumberedCommit, newest: NumberedCommit| {
             (newest.revision.saturating_sub(stable.revision) as usize)
                 .saturating_sub(Self::MAX_INCLUDES)
         };
+        // In `global`, both halves are the same revisions, which must count once.
         let own = if newest.own == newest.global { 0 } else { omitted(stable.own, newest.own) };
         own + omitted(stable.global, newest.global)
     }
@@ -569,10 +572,11 @@ impl WaveVerdict {
         if self.lacks_counters() {
             return vec!["no counters from the updated nodes".to_owned()];
         }
-        let is_cause =
-            |it: &&GateResult| it.verdict == self.verdict && it.verdict != GateVerdict::Passed;
+        if self.verdict == GateVerdict::Passed {
+            return Vec::new();
+        }
         let mut causes = Vec::new();
-        for result in self.results.iter().filter(is_cause) {
+        for result in self.results.iter().filter(|result| result.verdict == self.verdict) {
             causes.push(result.to_string());
             causes.extend(result.example());
         }
@@ -586,12 +590,14 @@ impl WaveVerdict {
             causes.push(format!("updated nodes: {}", self.nodes.describe(str::to_owned)));
         }
         let causes = causes.join("; ");
-        match (self.verdict, causes.is_empty()) {
-            (GateVerdict::Passed, _) => "the gates passed".to_owned(),
-            (GateVerdict::Inconclusive, true) => "the gates were inconclusive".to_owned(),
-            (GateVerdict::Inconclusive, false) => format!("the gates were inconclusive: {causes}"),
-            (GateVerdict::Failed, true) => "the gates failed".to_owned(),
-            (GateVerdict::Failed, false) => causes,
+        match self.verdict {
+            GateVerdict::Passed => "the gates passed".to_owned(),
+            GateVerdict::Inconclusive if causes.is_empty() => {
+                "the gates were inconclusive".to_owned()
+            }
+            GateVerdict::Inconclusive => format!("the gates were inconclusive: {causes}"),
+            GateVerdict::Failed if causes.is_empty() => "the gates failed".to_owned(),
+            GateVerdict::Failed => causes,
         }
     }
 }
@@ -621,21 +627,22 @@ impl RolloutStop {
     pub fn selector(&self) -> (&str, ChangeSelector) {
         let own = self.own_range().map(|range| (self.subcluster.as_str(), range));
         let global = self.global_range(&[]).map(|range| (GLOBAL, range));
+        let by_stop = || ChangeSelector::Stop(format!("{:.7}", self.change));
         match own.or(global) {
             Some((name, range)) if self.changes == 1 && range.is_single() => {
                 (name, ChangeSelector::Revision(range.newest))
             }
-            first => (
-                first.map_or(&self.subcluster, |(name, _)| name),
-                ChangeSelector::Stop(format!("{:.7}", self.change)),
-            ),
+            Some((name, _)) => (name, by_stop()),
+            None => (&self.subcluster, by_stop()),
         }
     }
 
     /// The stopped revisions of `subcluster`, unless that is `global`.
     pub fn own_range(&self) -> Option<StoppedRange> {
+        if self.subcluster == GLOBAL {
+            return None;
+        }
         StoppedRange::new(self.base.own.revision, self.release.own.revision)
-            .filter(|_| self.subcluster != GLOBAL)
     }
 
     /// The stopped revisions of `global`. Given [`RolloutStatus::includes`], this leaves out the changes to the
@@ -648,7 +655,9 @@ impl RolloutStop {
         let included = includes.iter().filter(|included| included.subcluster == GLOBAL);
         let numbers = included.map(|included| included.revision);
         let numbers = numbers.filter(|number| range.base < *number && *number <= range.newest);
-        StoppedRange::new(numbers.clone().min()? - 1, numbers.max()?)
+        let oldest = numbers.clone().min()?;
+        let newest = numbers.max()?;
+        StoppedRange::new(oldest - 1, newest)
     }
 
     /// The cause on one line.
@@ -659,15 +668,16 @@ impl RolloutStop {
         if let Some(gates) = &self.gates {
             return gates.reason();
         }
-        let named = self.nodes.iter().map(|node| format!("{}: {}", node.node, node.reason));
+        if self.nodes.is_empty() && self.failed > 0 {
+            return format!("{} of the updated nodes stopped reporting", self.failed);
+        }
+
+        let mut causes: Vec<_> =
+            self.nodes.iter().map(|node| format!("{}: {}", node.node, node.reason)).collect();
         let more = self.failed.saturating_sub(self.nodes.len());
-        let more = (more > 0).then(|| {
-            if self.nodes.is_empty() {
-                format!("{more} of the updated nodes stopped reporting")
-            } else {
-                format!("and {more} more")
-            }
-        });
-        named.chain(more).collect::<Vec<_>>().join("; ")
+        if more > 0 {
+            causes.push(format!("and {more} more"));
+        }
+        causes.join("; ")
     }
 }

@@ -206,7 +206,11 @@ impl ProposalStatus {
 
     /// The subclusters that the proposal changes, such as `west` or `west and global`.
     pub fn target(&self) -> String {
-        format!("{}{}", self.subcluster, self.global_commit.map_or("", |_| " and global"))
+        if self.global_commit.is_some() {
+            format!("{} and global", self.subcluster)
+        } else {
+            self.subcluster.clone()
+        }
     }
 }
 

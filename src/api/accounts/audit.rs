@@ -169,7 +169,9 @@ impl AuditQuery {
         ];
         let mut url = format!("/audit?count={}", self.count);
         for (key, value) in filters {
-            url.extend(value.map(|value| format!("&{key}={}", encode(&value))));
+            if let Some(value) = value {
+                url += &format!("&{key}={}", encode(&value));
+            }
         }
         url
     }

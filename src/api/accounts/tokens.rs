@@ -125,9 +125,13 @@ pub struct TokenStatus {
 impl TokenStatus {
     /// The role with the permissions, such as `administrator, read-secrets` or `administrator, login`.
     pub fn describe_role(&self) -> String {
-        let permissions = self.permissions.iter().map(|permission| permission.as_str());
-        let more = if self.login { vec!["login"] } else { permissions.collect() };
-        [&[self.role.as_str()], &more[..]].concat().join(", ")
+        let mut words = vec![self.role.as_str()];
+        if self.login {
+            words.push("login");
+        } else {
+            words.extend(self.permissions.iter().map(|permission| permission.as_str()));
+        }
+        words.join(", ")
     }
 }
 
@@ -193,9 +197,10 @@ pub struct CreatedJoinToken {
 impl CreatedJoinToken {
     /// The command that sets up the node with the server at this address.
     pub fn bootstrap_command(&self, server: &str, fingerprint: &str) -> String {
-        let JoinTokenStatus { node, subcluster, .. } = &self.status;
-        let [token, node, subcluster, server] =
-            [self.token.as_str(), node, subcluster, server].map(quote);
+        let token = quote(&self.token);
+        let node = quote(&self.status.node);
+        let subcluster = quote(&self.status.subcluster);
+        let server = quote(server);
         // Unlike an argument, a variable does not appear in the process list.
         format!(
             "ECCFG_TOKEN={token} eccfg bootstrap --node-name {node} --clustername {subcluster} \

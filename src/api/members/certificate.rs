@@ -44,8 +44,13 @@ impl CertificateDates {
             Some(_) => (self.expires, expires, "The server has failed to renew it; see its log."),
             None => (self.expires, expires, "Install a new one in /var/ecconfigd/apache."),
         };
-        (time.saturating_sub(now) <= NOTICE_DAYS * DAY).then(|| CertificateNotice {
-            days_left: time.saturating_sub(now).div_euclid(DAY),
+
+        let seconds_left = time.saturating_sub(now);
+        if seconds_left > NOTICE_DAYS * DAY {
+            return None;
+        }
+        Some(CertificateNotice {
+            days_left: seconds_left.div_euclid(DAY),
             event: format!("{verb} on {}", format_utc("%F %R UTC", time)),
             advice,
         })

@@ -13,6 +13,8 @@ pub use self::certificate::{CertificateDates, CertificateNotice};
 
 const TABLE_WIDTH: usize = 80;
 const COLUMNS: [&str; 6] = ["NAME", "ADDRESS", "ROLE", "STATUS", "LOG", "BEHIND"];
+const COLUMN_GAP: &str = "  ";
+const NAME_COLUMN: usize = 0;
 const ADDRESS_COLUMN: usize = 1;
 
 type TableRow = [String; COLUMNS.len()];
@@ -103,13 +105,11 @@ impl MemberStatus {
 
     /// Describes the member's problem; `None` if it is reachable and healthy.
     pub fn problem(&self) -> Option<String> {
-        match &self.own {
-            Some(own) => {
-                let impairment = own.impairment.map(|impairment| impairment.to_string());
-                impairment.or_else(|| Some(format!("{CLOCK_SKEW}: {}", self.clock_problem()?)))
-            }
-            None => Some("unreachable".to_owned()),
+        let Some(own) = &self.own else { return Some("unreachable".to_owned()) };
+        if let Some(impairment) = own.impairment {
+            return Some(impairment.to_string());
         }
+        self.clock_problem().map(|problem| format!("{CLOCK_SKEW}: {problem}"))
     }
 
     /// `ok`, `unreachable`, `clock-skew`, or the word of the member's impairment.
@@ -187,18 +187,21 @@ impl fmt::Display for MemberList {
         let mut details: Vec<String> =
             self.members.iter().flat_map(MemberStatus::details).collect();
         details.extend(self.admitted.iter().flat_map(Admitted::details));
-        if column_widths(&rows).iter().map(|width| width + 2).sum::<usize>() > TABLE_WIDTH + 2 {
+
+        let gaps = COLUMN_GAP.len() * (COLUMNS.len() - 1);
+        if column_widths(&rows).iter().sum::<usize>() + gaps > TABLE_WIDTH {
             for row in rows[1..].iter_mut().filter(|row| !row[ADDRESS_COLUMN].is_empty()) {
                 let address = std::mem::replace(&mut row[ADDRESS_COLUMN], "(below)".into());
-                details.push(format!("{}: address {address}", row[0]));
+                details.push(format!("{}: address {address}", row[NAME_COLUMN]));
             }
         }
         details.extend(self.versions());
+
         let widths = column_widths(&rows);
         for row in &rows {
             let cells = row.iter().map(|cell| if cell.is_empty() { "-" } else { cell.as_str() });
             let cells = cells.zip(widths).map(|(cell, width)| format!("{cell:<width$}"));
-            writeln!(f, "{}", cells.collect::<Vec<_>>().join("  ").trim_end())?;
+            writeln!(f, "{}", cells.collect::<Vec<_>>().join(COLUMN_GAP).trim_end())?;
         }
         write!(f, "\n{}", details.join("\n"))
     }
@@ -230,10 +233,10 @@ impl Admitted {
     /// Why the server is not a member yet, and how to revoke its admission.
     pub fn details(&self) -> [String; 2] {
         let Self { name, announced, listed, .. } = self;
-        let reason = match (announced, listed) {
-            (_, None) => "not listed in global/msgc_server.conf".to_owned(),
-            (false, _) => "has not contacted the cluster yet".to_owned(),
-            (true, Some(listed)) => format!("no response at its listed address {listed}"),
+        let reason = match listed {
+            None => "not listed in global/msgc_server.conf".to_owned(),
+            Some(_) if !announced => "has not contacted the cluster yet".to_owned(),
+            Some(listed) => format!("no response at its listed address {listed}"),
         };
         [
             format!("{name}: admitted, but {reason}"),

@@ -60,9 +60,12 @@ impl Problem {
 
     /// Decodes the reason of an `ng` or `ERR` line. An unknown code remains part of the detail.
     pub fn from_git_reason(reason: &str) -> Self {
-        let coded =
-            reason.split_once(": ").and_then(|(code, rest)| Some((code.parse().ok()?, rest)));
-        match coded.or_else(|| GIT_REASONS.into_iter().find(|(_, own)| *own == reason)) {
+        if let Some((code, detail)) = reason.split_once(": ")
+            && let Ok(code) = code.parse()
+        {
+            return Self::new(code, detail);
+        }
+        match GIT_REASONS.into_iter().find(|(_, text)| *text == reason) {
             Some((code, detail)) => Self::new(code, detail),
             None => Self { detail: reason.to_owned(), ..Self::default() },
         }

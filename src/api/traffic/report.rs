@@ -22,18 +22,18 @@ impl TrafficCounts {
         let attempts =
             |other: Option<u64>| Some(self.delivered?.saturating_add(other.unwrap_or(0)));
         match metric {
-            GateMetric::Rejected => self.rejected.zip(self.received),
-            GateMetric::Deferred => self.deferred.zip(attempts(self.failed)),
-            GateMetric::Failed => self.failed.zip(attempts(self.deferred)),
-            GateMetric::Received => self.received.zip(Some(0)),
-            GateMetric::Delivered => self.delivered.zip(Some(0)),
+            GateMetric::Rejected => Some((self.rejected?, self.received?)),
+            GateMetric::Deferred => Some((self.deferred?, attempts(self.failed)?)),
+            GateMetric::Failed => Some((self.failed?, attempts(self.deferred)?)),
+            GateMetric::Received => Some((self.received?, 0)),
+            GateMetric::Delivered => Some((self.delivered?, 0)),
             GateMetric::Backlog | GateMetric::Unaccounted | GateMetric::Unknown => None,
         }
     }
 
     /// Adds two periods. A number that is unknown in either is unknown in the sum.
     pub fn plus(self, other: Self) -> Self {
-        let add = |one: Option<u64>, other: Option<u64>| Some(one?.saturating_add(other?));
+        let add = |left: Option<u64>, right: Option<u64>| Some(left?.saturating_add(right?));
         Self {
             received: add(self.received, other.received),
             rejected: add(self.rejected, other.rejected),
@@ -45,44 +45,43 @@ impl TrafficCounts {
 }
 
 impl TrafficInterval {
-    fn numbers(&self) -> [Option<u64>; 8] {
+    fn is_plausible(&self) -> bool {
         let TrafficCounts { received, rejected, delivered, deferred, failed } = self.counts;
-        let from = Some(self.from.into());
-        let to = Some(self.to.into());
-        [from, to, received, rejected, delivered, deferred, failed, self.queue]
+        let counts = [received, rejected, delivered, deferred, failed, self.queue];
+        self.from > self.to && counts.into_iter().flatten().all(|count| count <= MAX_COUNT)
     }
 }
 
 impl TrafficReport {
     /// Replaces the series with one total: that of its last five minutes, or since the last gap or reload.
     pub fn recent_total(&self) -> Self {
-        let mut earlier = self.intervals.iter().rev();
-        let total = earlier.next().map(|&last| {
-            let mut total = last;
-            for interval in earlier {
-                let is_reload = self.loaded == Some(total.from);
-                if interval.to != total.from
-                    || is_reload
-                    || interval.from.saturating_sub(total.to) > RECENT
-                {
-                    break;
-                }
-                (total.from, total.counts) = (interval.from, total.counts.plus(interval.counts));
-            }
-            total
-        });
-        let intervals = Vec::from_iter(total);
+        let intervals = Vec::from_iter(self.recent_interval());
         Self { intervals, replies: BTreeMap::new(), error: self.error.clone(), ..*self }
+    }
+
+    fn recent_interval(&self) -> Option<TrafficInterval> {
+        let (last, earlier) = self.intervals.split_last()?;
+        let mut total = *last;
+        for interval in earlier.iter().rev() {
+            let is_gap = interval.to != total.from;
+            let is_reload = self.loaded == Some(total.from);
+            let is_too_old = interval.from.saturating_sub(total.to) > RECENT;
+            if is_gap || is_reload || is_too_old {
+                break;
+            }
+            total.from = interval.from;
+            total.counts = total.counts.plus(interval.counts);
+        }
+        Some(total)
     }
 
     /// Labels and values for display. `age` is the seconds since the report was sent.
     pub fn facts(&self, age: u64) -> Vec<(&'static str, String)> {
         let ago = |seconds: u32| duration(age.saturating_add(seconds.into()));
-        let number = |count: Option<u64>| count.map_or("unknown".to_owned(), |it| it.to_string());
+        let number =
+            |count: Option<u64>| count.map_or("unknown".to_owned(), |count| count.to_string());
         let mut facts = Vec::new();
-        if let Some(&TrafficInterval { from, to, counts, queue }) =
-            self.recent_total().intervals.first()
-        {
+        if let Some(TrafficInterval { from, to, counts, queue }) = self.recent_interval() {
             let period = duration(from.saturating_sub(to).into());
             let estimate = if self.estimates_deferrals && counts.deferred.is_some() {
                 " (estimated from the growth of the delayed queue)"
@@ -109,14 +108,11 @@ impl TrafficReport {
 
     /// Masks and shortens the texts. A series that is too long, out of order or has absurd numbers becomes an error.
     pub(crate) fn validated(mut self) -> Self {
-        let is_valid = |interval: &TrafficInterval| {
-            interval.from > interval.to
-                && interval.numbers().into_iter().flatten().all(|number| number <= MAX_COUNT)
-        };
-        if self.intervals.len() > Self::MAX_INTERVALS
-            || !self.intervals.iter().all(is_valid)
-            || self.intervals.windows(2).any(|pair| pair[0].to < pair[1].from)
-        {
+        // Times count backward from the report, so a later one is smaller.
+        let is_plausible = self.intervals.len() <= Self::MAX_INTERVALS
+            && self.intervals.iter().all(TrafficInterval::is_plausible)
+            && self.intervals.is_sorted_by(|earlier, later| earlier.to >= later.from);
+        if !is_plausible {
             self.intervals.clear();
             self.error = Some("the node reported implausible numbers".to_owned());
         }
