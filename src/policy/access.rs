@@ -11,6 +11,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{ActiveSettings, SETTINGS_NAME, Settings};
 
 pub use crate::actor::Actor;
+use crate::change::check_unlocked;
 use crate::{PolicyRejection, approval, tokens, writers};
 
 /// What a request does. A variant with a single field holds the name of the subcluster that it acts on.
@@ -109,15 +110,22 @@ enum Requirement<'a> {
 impl<'a> Action<'a> {
     /// Whether the decision for an administrator depends on the settings, which must then be up to date.
     pub fn depends_on_rules(self) -> bool {
-        matches!(self.requirement().0, Requirement::WriterOf(_) | Requirement::Unrestricted)
+        let (requirement, _) = self.requirement();
+        matches!(requirement, Requirement::WriterOf(_) | Requirement::Unrestricted)
+    }
+
+    fn phrase(self) -> &'static str {
+        let (_, phrase) = self.requirement();
+        phrase
     }
 
     /// What an account needs, and the action as a phrase for error messages.
     fn requirement(self) -> (Requirement<'a>, &'static str) {
         use Requirement::{Administrator, AnyRole, NotReader, NotService, Unrestricted, WriterOf};
         match self {
-            Self::ReadPublic | Self::ReadStatus => (AnyRole, "read the status"),
-            Self::SeeSubcluster(_) => (AnyRole, "read the status"),
+            Self::ReadPublic | Self::ReadStatus | Self::SeeSubcluster(_) => {
+                (AnyRole, "read the status")
+            }
             Self::ReadOwnTokens => (AnyRole, "list API tokens"),
             Self::ChangeOwnTokens => (NotService, "create or revoke API tokens"),
             Self::ReadAllTokens => (Unrestricted, "list the API tokens of other accounts"),
@@ -158,9 +166,6 @@ impl<'a> Action<'a> {
 
 /// Authorizes an action. Whatever is not listed for a kind of actor is denied. Allowing a poll or a fetch allocates
 /// nothing.
-///
-/// # Errors
-/// The reason for the denial.
 pub fn authorize(
     actor: Actor<'_>,
     action: Action<'_>,
@@ -175,13 +180,13 @@ pub fn authorize(
         (Actor::Anonymous(_) | Actor::TokenHolder, _) => Err(PolicyRejection::NeedsAccount),
         (Actor::Node { name, subcluster }, _) => authorize_node(name, subcluster, action, settings),
         (Actor::Account { name, role, .. }, _) => {
-            actor.check_confinement(action, action.requirement().1, settings)?;
+            actor.check_confinement(action, action.phrase(), settings)?;
             authorize_account(name, role, action, active)
         }
         (Actor::ApiToken { limits, role, .. }, _) => {
             let phrase = match action {
                 Action::ReviewProposal => "approve proposals",
-                _ => action.requirement().1,
+                _ => action.phrase(),
             };
             // Clients prompt for the password after this denial, so it comes first.
             if tokens::needs_password(action) {
@@ -190,6 +195,7 @@ pub fn authorize(
             actor.check_confinement(action, phrase, settings)?;
             match authorize_account(limits.account, role, action, active) {
                 Ok(()) => limits.check(action, phrase, settings),
+                // The account may have a higher role than its token, so the error names the token.
                 Err(_) if role != Role::Administrator => Err(PolicyRejection::TokenRole {
                     token: limits.to_string(),
                     action: phrase,
@@ -232,13 +238,17 @@ fn authorize_node(
             }
         }
         _ => {
-            let (requirement, action) = action.requirement();
+            let (requirement, phrase) = action.requirement();
             let account = format!("node {node}");
             Err(match requirement {
                 Requirement::AnyRole | Requirement::NotReader | Requirement::NotService => {
                     PolicyRejection::NeedsAccount
                 }
-                _ => PolicyRejection::NotAnAdministrator { action, account, role: Role::Service },
+                _ => PolicyRejection::NotAnAdministrator {
+                    action: phrase,
+                    account,
+                    role: Role::Service,
+                },
             })
         }
     }
@@ -294,11 +304,6 @@ fn authorize_account(
             }
         }
     }
-}
-
-fn check_unlocked(active: &ActiveSettings) -> Result<(), PolicyRejection> {
-    let problem = active.problem.as_ref().filter(|_| active.is_locked());
-    problem.map_or(Ok(()), |problem| Err(PolicyRejection::SettingsLocked(problem.clone())))
 }
 
 /// Whether a change to the rules needs an approval or a signature, which it does as soon as any change does.

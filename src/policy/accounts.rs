@@ -23,10 +23,12 @@ pub fn authorize_account_change(
     if change.name == SERVICE && actor != Actor::Root {
         return Err(PolicyRejection::ServiceAccount { command: command_of(change) });
     }
-    let approver = change.planned().filter(StoredAccount::can_approve);
-    let Some(approver) = approver.filter(|_| needs_more_than_a_password(&active.settings)) else {
+
+    let Some(approver) = change.planned().filter(StoredAccount::can_approve) else { return Ok(()) };
+    if !needs_more_than_a_password(&active.settings) {
         return Ok(());
-    };
+    }
+
     let action = match &change.from {
         None => "create an administrator",
         Some(before) if before.rights.role != Role::Administrator => {
@@ -39,6 +41,8 @@ pub fn authorize_account_change(
     if actor != Actor::Root {
         return Err(PolicyRejection::NeedsRoot { action, command: command_of(change) });
     }
+
+    // Not even root may create an approver whose password another account may know.
     match approver.known_to().next() {
         None => Ok(()),
         Some(setter) => Err(PolicyRejection::PasswordOfOther {
@@ -52,7 +56,8 @@ pub fn authorize_account_change(
 /// The other accounts that may know the new password of account `name`, when `setter` sets it.
 pub fn password_known_to(
     name: &str,
-    (setter_name, setter): (&str, &StoredAccount),
+    setter_name: &str,
+    setter: &StoredAccount,
     active: &ActiveSettings,
 ) -> BTreeSet<String> {
     // Changing an initial password is how a colleague takes over an account. Once a second person matters, the server
@@ -97,6 +102,7 @@ fn subcluster_options(rights: &Rights) -> Option<String> {
     Some(names.iter().map(|name| format!("--subcluster {name} ")).collect())
 }
 
+/// Keeps a name that starts with a dash from being read as an option.
 fn argument(name: &str) -> String {
     if name.starts_with('-') { format!("-- {name}") } else { name.to_owned() }
 }
@@ -197,7 +203,7 @@ mod tests {
     fn knowledge_of_a_password_is_passed_on() {
         let netops = account(Rights::ALL, Some(password(&["admin"])));
         let known_to = |name, rules| {
-            Vec::from_iter(password_known_to(name, ("netops", &netops), &active(rules)))
+            Vec::from_iter(password_known_to(name, "netops", &netops, &active(rules)))
         };
         assert_eq!(known_to("editor", ""), ["admin", "netops"]);
         assert_eq!(known_to("netops", "approval { }"), ["admin"]);

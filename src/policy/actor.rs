@@ -68,9 +68,10 @@ impl<'a> Actor<'a> {
     /// # Errors
     /// [`PolicyRejection::OutsideTokenLimits`] or [`PolicyRejection::OutsideAccountLimits`].
     pub fn check_change(self, subcluster: &str) -> Result<(), PolicyRejection> {
-        self.require(self.covers(subcluster), || {
-            format!("change subcluster {}", subcluster.escape_debug())
-        })
+        if self.covers(subcluster) {
+            return Ok(());
+        }
+        Err(self.outside_limits(format!("change subcluster {}", subcluster.escape_debug())))
     }
 
     /// Checks an action against the limit to subclusters. Whatever is not listed is denied to a confined actor.
@@ -81,23 +82,31 @@ impl<'a> Actor<'a> {
         phrase: &str,
         settings: &Settings,
     ) -> Result<(), PolicyRejection> {
+        if !self.is_confined() {
+            return Ok(());
+        }
         match action {
-            _ if !self.is_confined() => Ok(()),
             Action::SeeSubcluster(name) | Action::ReadFiles(name) => {
-                self.require(self.sees(name), || format!("read subcluster {}", name.escape_debug()))
+                if self.sees(name) {
+                    return Ok(());
+                }
+                Err(self.outside_limits(format!("read subcluster {}", name.escape_debug())))
             }
             // The new node's key could read every subcluster.
             Action::RegisterNode(_) if settings.cluster.keys_access_all_subclusters => {
-                self.require(false, || "register nodes while node_access = all".into())
+                Err(self.outside_limits("register nodes while node_access = all".into()))
             }
             Action::Push(name)
             | Action::DirectRollout(name)
             | Action::RegisterNode(name)
             | Action::EvictNode(name)
             | Action::ChangeSecretKeys(name)
-            | Action::ReadSecrets(name) => self.require(self.covers(name), || {
-                format!("{phrase} in subcluster {}", name.escape_debug())
-            }),
+            | Action::ReadSecrets(name) => {
+                if self.covers(name) {
+                    return Ok(());
+                }
+                Err(self.outside_limits(format!("{phrase} in subcluster {}", name.escape_debug())))
+            }
             // These name no subcluster. Each also takes one of the actions above, or has its response filtered by one.
             Action::ReadStatus
             | Action::ReadSecretKeys
@@ -109,7 +118,7 @@ impl<'a> Actor<'a> {
             | Action::RemoveNode
             | Action::ManageJoinTokens => Ok(()),
             Action::ChangePassword | Action::ReadOwnTokens | Action::ChangeOwnTokens => Ok(()),
-            _ => self.require(false, || phrase.into()),
+            _ => Err(self.outside_limits(phrase.into())),
         }
     }
 
@@ -126,26 +135,19 @@ impl<'a> Actor<'a> {
         self.confinement().is_none_or(|scope| scope.covers(subcluster))
     }
 
-    fn require(
-        self,
-        is_within_limits: bool,
-        action: impl FnOnce() -> String,
-    ) -> Result<(), PolicyRejection> {
+    fn outside_limits(self, action: String) -> PolicyRejection {
         match self {
-            _ if is_within_limits => Ok(()),
-            Self::ApiToken { limits, subclusters, .. } => {
-                Err(PolicyRejection::OutsideTokenLimits {
-                    token: limits.to_string(),
-                    action: action(),
-                    subclusters: subclusters.to_string(),
-                })
-            }
-            Self::Account { name, subclusters, .. } => Err(PolicyRejection::OutsideAccountLimits {
-                account: name.to_owned(),
-                action: action(),
+            Self::ApiToken { limits, subclusters, .. } => PolicyRejection::OutsideTokenLimits {
+                token: limits.to_string(),
+                action,
                 subclusters: subclusters.to_string(),
-            }),
-            _ => Err(PolicyRejection::NeedsAccount),
+            },
+            Self::Account { name, subclusters, .. } => PolicyRejection::OutsideAccountLimits {
+                account: name.to_owned(),
+                action,
+                subclusters: subclusters.to_string(),
+            },
+            _ => PolicyRejection::NeedsAccount,
         }
     }
 }

@@ -17,8 +17,10 @@ pub(crate) fn check(
     change: &ConfigChange<'_>,
     paths: &[String],
 ) -> Result<(), PolicyRejection> {
+    if change.is_proposal {
+        return Ok(());
+    }
     let approvals = match change.source {
-        _ if change.is_proposal => return Ok(()),
         ChangeSource::Approved(proposal) => {
             proposal.approved_by.len().saturating_sub(proposal.extra_approvals)
         }
@@ -46,6 +48,7 @@ pub(crate) fn deciding_rule<'a>(
 ) -> Option<ApprovalRule<'a>> {
     let matching =
         rules(settings, subcluster).filter(|rule| rule.pattern.restricts(subcluster, path));
+    // Of equally strict rules, this reports the first. `max_by_key` would report the last.
     matching.min_by_key(|rule| Reverse(rule.required))
 }
 
@@ -53,7 +56,8 @@ pub(crate) fn deciding_rule<'a>(
 /// `extra` is [`ChangeProposal::extra_approvals`]. A proposal needs one even if no file is protected.
 pub fn required_for_proposal(by_rules: usize, extra: usize, is_scheduled: bool) -> usize {
     match by_rules {
-        0 => usize::from(!is_scheduled),
+        0 if is_scheduled => 0,
+        0 => 1,
         _ => by_rules + extra,
     }
 }
@@ -72,6 +76,7 @@ pub(crate) struct ApprovalRule<'a> {
     pub required: u32,
 }
 
+/// The patterns of the subcluster's stanza, followed by [`CRITICAL_FILES`].
 fn rules<'a>(
     settings: &'a Settings,
     subcluster: &str,
@@ -83,13 +88,13 @@ fn rules<'a>(
     };
     let own =
         settings.approval.explicit_for(subcluster).into_iter().flat_map(move |(name, stanza)| {
-            let patterns = stanza
-                .paths
-                .iter()
-                .map(String::as_str)
-                .chain(stanza.paths.is_empty().then_some("*"));
+            // A stanza without paths protects every file.
+            let all_files = stanza.paths.is_empty().then_some("*");
+            let patterns = stanza.paths.iter().map(String::as_str).chain(all_files);
             patterns.map(move |pattern| rule(name, pattern, stanza.required))
         });
+
+    // With fewer approvals for these files, the strictest rule could be removed more easily than it is met.
     let strictest = settings.approval.stanzas().max_by_key(|(_, stanza)| stanza.required);
     let critical = strictest.into_iter().flat_map(move |(name, stanza)| {
         CRITICAL_FILES.map(|file| rule(name, file, stanza.required))
@@ -147,7 +152,10 @@ mod tests {
         let settings = r#"approval { required = 2  paths = ( "*/relay.conf" ) }
             approval "bank" { }
             approval "west" { paths = ( "lists" ) }"#;
-        assert_eq!(["bank", "west", "east"].map(|it| approvals(settings, it, "a.conf")), [2, 0, 0]);
+        assert_eq!(
+            ["bank", "west", "east"].map(|name| approvals(settings, name, "a.conf")),
+            [2, 0, 0]
+        );
         assert_eq!(approvals(settings, "west", "lists/a"), 2);
     }
 

@@ -46,8 +46,10 @@ impl ConfigChange<'_> {
 
     /// The commit that must be signed, together with its ancestors that are not live yet.
     pub fn signed_commit(&self, settings: &Settings) -> Option<Id> {
+        if !settings.cluster.requires_signatures {
+            return None;
+        }
         match self.source {
-            _ if !settings.cluster.requires_signatures => None,
             ChangeSource::Push | ChangeSource::Server => Some(self.commit),
             ChangeSource::Approved(proposal) => Some(proposal.commit),
         }
@@ -94,19 +96,25 @@ impl ConfigChange<'_> {
         signed: impl IntoIterator<Item = (Id, CommitSignature)>,
     ) -> Result<(), PolicyRejection> {
         let is_settings_path = |path: &String| path.split('/').next() == Some(SETTINGS_NAME);
-        if self.subcluster != GLOBAL || !paths.iter().all(is_settings_path) {
+        // Locked settings must not block the commit that repairs them.
+        let changes_only_settings = self.subcluster == GLOBAL && paths.iter().all(is_settings_path);
+        if !changes_only_settings {
             check_unlocked(active)?;
         }
+
         let settings = &active.settings;
         let check_writer =
             |account: &str| writers::check(settings, self.subcluster, account, paths);
         match self.source {
             // The rules may be newer than the proposal.
             ChangeSource::Approved(proposal) => {
-                proposal.proposed_by.iter().try_for_each(|proposer| check_writer(proposer))?
+                for proposer in &proposal.proposed_by {
+                    check_writer(proposer)?;
+                }
             }
             ChangeSource::Push | ChangeSource::Server => check_writer(self.account)?,
         }
+
         if settings.cluster.requires_signatures && matches!(self.source, ChangeSource::Server) {
             return Err(PolicyRejection::UnsignedCopy { subcluster: self.subcluster.to_owned() });
         }
@@ -119,13 +127,15 @@ impl ConfigChange<'_> {
 
 /// Whether both settings authorize the same changes.
 pub fn have_same_rules(first: &ActiveSettings, second: &ActiveSettings) -> bool {
-    let a = &first.settings;
-    let b = &second.settings;
+    let left = &first.settings;
+    let right = &second.settings;
     first.is_locked() == second.is_locked()
-        && a.cluster.allows_shared_password == b.cluster.allows_shared_password
-        && a.cluster.keys_access_all_subclusters == b.cluster.keys_access_all_subclusters
-        && a.cluster.requires_signatures == b.cluster.requires_signatures
-        && (&a.approval, &a.writers, &a.signers) == (&b.approval, &b.writers, &b.signers)
+        && left.cluster.allows_shared_password == right.cluster.allows_shared_password
+        && left.cluster.keys_access_all_subclusters == right.cluster.keys_access_all_subclusters
+        && left.cluster.requires_signatures == right.cluster.requires_signatures
+        && left.approval == right.approval
+        && left.writers == right.writers
+        && left.signers == right.signers
 }
 
 /// Whether any rule could keep this account's password from changing a file in the subcluster.
@@ -136,8 +146,12 @@ pub(crate) fn is_protected(active: &ActiveSettings, subcluster: &str, account: &
 }
 
 pub(crate) fn check_unlocked(active: &ActiveSettings) -> Result<(), PolicyRejection> {
-    let problem = active.problem.as_ref().filter(|_| active.is_locked());
-    problem.map_or(Ok(()), |problem| Err(PolicyRejection::SettingsLocked(problem.clone())))
+    match &active.problem {
+        Some(problem) if active.is_locked() => {
+            Err(PolicyRejection::SettingsLocked(problem.clone()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Whether a `writers` or `approval` rule could restrict this account anywhere in the subcluster.

@@ -17,15 +17,7 @@ pub fn explain(
     subcluster: &str,
     path: &str,
 ) -> AccessExplanation {
-    let decision = rights.map(|Rights { role, subclusters }| {
-        let actor = Actor::Account { name: account, role: *role, subclusters };
-        access::authorize(actor, Action::Commit, active)?;
-        actor.check_change(subcluster)?;
-        let source = ChangeSource::Push;
-        let change =
-            ConfigChange { subcluster, account, source, is_proposal: false, commit: Id::ZERO };
-        change.authorize(active, &[path.to_owned()], [])
-    });
+    let decision = rights.map(|rights| authorize_push(active, account, rights, subcluster, path));
     let (verdict, reason) = match decision {
         None => (AccessVerdict::Denied, Some(format!("account {account} does not exist"))),
         Some(Ok(())) => (AccessVerdict::Allowed, None),
@@ -48,6 +40,7 @@ pub fn explain(
         subcluster: rule.stanza.map(str::to_owned),
         accounts: Vec::new(),
     });
+
     AccessExplanation {
         account: account.to_owned(),
         role: rights.map(|rights| rights.role.to_string()),
@@ -61,6 +54,27 @@ pub fn explain(
         requires_signature: settings.cluster.requires_signatures,
         settings_problem: active.problem.as_ref().map(ToString::to_string),
     }
+}
+
+fn authorize_push(
+    active: &ActiveSettings,
+    account: &str,
+    rights: &Rights,
+    subcluster: &str,
+    path: &str,
+) -> Result<(), PolicyRejection> {
+    let actor =
+        Actor::Account { name: account, role: rights.role, subclusters: &rights.subclusters };
+    access::authorize(actor, Action::Commit, active)?;
+    actor.check_change(subcluster)?;
+    let change = ConfigChange {
+        subcluster,
+        account,
+        source: ChangeSource::Push,
+        is_proposal: false,
+        commit: Id::ZERO,
+    };
+    change.authorize(active, &[path.to_owned()], [])
 }
 
 #[cfg(test)]

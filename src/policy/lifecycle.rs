@@ -42,9 +42,11 @@ impl NewSubcluster<'_> {
         if self.was_deleted {
             check_unprotected(active, "restore or recreate deleted", name, account)?;
         }
+
         let Some(original) = self.copied_from else { return Ok(()) };
         let settings = &active.settings;
         writers::check(settings, name, account, paths)?;
+        // Otherwise files could be committed where they need no approval, and then copied to where they do.
         let required = |subcluster, path| approval::required(settings, subcluster, path);
         match paths.iter().find(|path| required(name, path) > required(original, path)) {
             None => Ok(()),

@@ -54,7 +54,7 @@ proptest! {
         settings.subclusters = known.into_iter().map(String::from).collect();
         for (subcluster, path) in files() {
             let is_denied = [glob::covers, glob::covers_star_only].into_iter().any(|covers| {
-                let last = rules.iter().rfind(|(it, _)| matches_either_way(covers, it, subcluster, &path));
+                let last = rules.iter().rfind(|(pattern, _)| matches_either_way(covers, pattern, subcluster, &path));
                 last.is_some_and(|(_, is_listed)| !is_listed)
             });
             let paths = std::slice::from_ref(&path);
@@ -82,11 +82,12 @@ proptest! {
         );
         let settings = Settings::parse(text.as_bytes()).unwrap();
         for (subcluster, path) in files() {
-            let (patterns, required) = match subcluster == named {
-                true => (own.as_ref().unwrap_or(&general), required),
-                false => (&general, 1),
+            let (patterns, required) = if subcluster == named {
+                (own.as_ref().unwrap_or(&general), required)
+            } else {
+                (&general, 1)
             };
-            if patterns.iter().any(|it| matches_either_way(glob::covers, it, subcluster, &path)) {
+            if patterns.iter().any(|pattern| matches_either_way(glob::covers, pattern, subcluster, &path)) {
                 prop_assert!(approval::required(&settings, subcluster, &path) >= required);
                 prop_assert!(required == 0 || approval::protects(&settings, subcluster));
             }

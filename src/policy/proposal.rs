@@ -24,16 +24,21 @@ pub struct PatchDigest(String);
 impl PatchDigest {
     /// The digest of the changes to each subcluster. Their order does not matter.
     pub fn of<'a>(halves: impl IntoIterator<Item = (&'a str, &'a [PatchEntry])>) -> Self {
-        let halves = halves.into_iter();
-        let mut entries: Vec<(&str, &PatchEntry)> =
-            halves.flat_map(|(name, all)| all.iter().map(move |entry| (name, entry))).collect();
+        let mut entries = Vec::new();
+        for (subcluster, patch) in halves {
+            entries.extend(patch.iter().map(|entry| (subcluster, entry)));
+        }
         entries.sort_unstable();
-        let version = |version: Option<(Id, u32)>| {
-            version.map(|(blob, mode)| format!("{mode:o} {blob}").into_bytes()).unwrap_or_default()
-        };
-        Self(hash(entries.into_iter().flat_map(|(subcluster, PatchEntry { path, old, new })| {
-            [subcluster.into(), path.clone(), version(*old), version(*new)]
-        })))
+
+        let fields = entries.into_iter().flat_map(|(subcluster, entry)| {
+            [
+                subcluster.into(),
+                entry.path.clone(),
+                version_field(entry.old),
+                version_field(entry.new),
+            ]
+        });
+        Self(hash(fields))
     }
 
     /// The digest of these changes with their time and push options, so that an approval covers those too.
@@ -54,6 +59,14 @@ impl PatchDigest {
 impl fmt::Display for PatchDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.0)
+    }
+}
+
+/// The mode and blob of one side of a patch entry; empty if the file does not exist on that side.
+fn version_field(version: Option<(Id, u32)>) -> Vec<u8> {
+    match version {
+        Some((blob, mode)) => format!("{mode:o} {blob}").into_bytes(),
+        None => Vec::new(),
     }
 }
 
@@ -82,20 +95,22 @@ impl ApprovalRecord {
 
     /// An approval of this patch by an account with this [`StoredAccount::stamp`].
     pub fn new(account: &str, stamp: &str, digest: &PatchDigest) -> Self {
-        let stamp = hash([account, stamp, &digest.0]);
-        Self { account: account.to_owned(), binding: format!("{digest}-{stamp:.32}") }
+        // The digest also stays readable, so that `lapse` can tell a changed patch from a changed account.
+        let account_hash = hash([account, stamp, &digest.0]);
+        Self { account: account.to_owned(), binding: format!("{digest}-{account_hash:.32}") }
     }
 
     fn lapse(&self, digest: &PatchDigest, account: Option<StoredAccount>) -> Option<LapseReason> {
-        let is_current = |account: StoredAccount| {
-            account.can_approve() && *self == Self::new(&self.account, &account.stamp(), digest)
-        };
-        match self.binding.as_str() {
-            Self::SUPERSEDED => Some(LapseReason::Superseded),
-            binding if !binding.starts_with(&digest.0) => Some(LapseReason::PatchChanged),
-            _ if account.is_some_and(is_current) => None,
-            _ => Some(LapseReason::AccountChanged),
+        if self.binding == Self::SUPERSEDED {
+            return Some(LapseReason::Superseded);
         }
+        if !self.binding.starts_with(&digest.0) {
+            return Some(LapseReason::PatchChanged);
+        }
+        let is_current = account.is_some_and(|account| {
+            account.can_approve() && *self == Self::new(&self.account, &account.stamp(), digest)
+        });
+        if is_current { None } else { Some(LapseReason::AccountChanged) }
     }
 }
 
@@ -229,7 +244,8 @@ impl ProposalFacts {
     /// Counts the approvals.
     pub fn tally(&self, people: People<'_>) -> ApprovalTally {
         let mut tally = ApprovalTally::default();
-        for record @ ApprovalRecord { account, .. } in &self.approvals {
+        for record in &self.approvals {
+            let account = &record.account;
             if tally.approved_by.contains(account) {
                 continue;
             }
@@ -240,6 +256,7 @@ impl ProposalFacts {
                 }
                 lapse => lapse,
             };
+            // An account's later approval replaces its lapsed one.
             tally.lapsed.retain(|(other, _)| other != account);
             match lapse {
                 None => tally.approved_by.push(account.clone()),
@@ -253,12 +270,14 @@ impl ProposalFacts {
     /// change, if any has. Any approver may have run a program, unless signatures show who wrote its change.
     pub fn extra_approvals(&self, token: Option<TokenLimits<'_>>, people: People<'_>) -> usize {
         let Some(program) = token.filter(|token| !token.is_login) else { return 0 };
+
         // A signer without an account could be any approver, and whoever can run a program can also use its key.
         let is_person = |signer: &str| {
             signer != program.account
                 && (people.account)(signer).is_some_and(|account| account.password.is_some())
         };
         let has_known_author = |signature| people.signer(signature).is_some_and(is_person);
+
         // Creating a token must not be a way to propose without becoming an author.
         let is_approved_by_creator = program.creator.is_some_and(|creator| {
             self.tally(people)
@@ -267,7 +286,7 @@ impl ProposalFacts {
                 .any(|approver| people.common_holder(approver, creator).is_some())
         });
         let is_vouched_for = self.is_first_seen && self.signatures.iter().all(has_known_author);
-        usize::from(!is_vouched_for || is_approved_by_creator)
+        if is_vouched_for && !is_approved_by_creator { 0 } else { 1 }
     }
 
     /// The names of those who have pushed, written or signed a commit.
@@ -290,6 +309,7 @@ impl ProposalFacts {
         let others = self.contributors(&people).chain(approvers.iter().map(String::as_str));
         for other in others.filter(|other| *other != account) {
             if let Some(holder) = people.common_holder(account, other) {
+                // The account whose password the holder has set, and which needs a new one.
                 let affected = if holder == account { other } else { account };
                 return Err(PolicyRejection::SamePerson {
                     proposal: self.name.clone(),

@@ -44,27 +44,32 @@ impl<'a> PushRights<'a> {
     /// # Errors
     /// If a path is in another node's directory, or replaces that directory.
     pub fn check_paths(self, paths: &[String]) -> Result<(), PolicyRejection> {
-        let owner = |path: &str| path.split('/').next().unwrap_or_default().to_ascii_lowercase();
-        let rejection = match self {
-            Self::All => None,
-            Self::RunningExcept(keyed) => {
-                let node = paths
-                    .iter()
-                    .map(|path| owner(path))
-                    .find(|node| keyed.binary_search(node).is_ok());
-                node.map(|node| PolicyRejection::OtherNodeDirectory { node })
+        for path in paths {
+            match self {
+                Self::All => break,
+                Self::RunningExcept(keyed) => {
+                    let node = owner(path);
+                    if keyed.binary_search(&node).is_ok() {
+                        return Err(PolicyRejection::OtherNodeDirectory { node });
+                    }
+                }
+                Self::RunningOf(node) => {
+                    if !owner(path).eq_ignore_ascii_case(node) {
+                        return Err(PolicyRejection::OutsideOwnDirectory {
+                            node: node.to_owned(),
+                            path: path.clone(),
+                        });
+                    }
+                }
             }
-            Self::RunningOf(node) => {
-                let path =
-                    paths.iter().find(|path| !owner(path).eq_ignore_ascii_case(node)).cloned();
-                path.map(|path| PolicyRejection::OutsideOwnDirectory {
-                    node: node.to_owned(),
-                    path,
-                })
-            }
-        };
-        rejection.map_or(Ok(()), Err)
+        }
+        Ok(())
     }
+}
+
+/// The node whose directory on `running` has this path.
+fn owner(path: &str) -> String {
+    path.split('/').next().unwrap_or_default().to_ascii_lowercase()
 }
 
 /// Authorizes a login with the password that all nodes share.
@@ -72,9 +77,11 @@ impl<'a> PushRights<'a> {
 /// # Errors
 /// If the settings disable the shared password or are invalid.
 pub fn check_shared_password(active: &ActiveSettings) -> Result<(), PolicyRejection> {
-    match active.settings.cluster.allows_shared_password {
-        true => Ok(()),
-        false if active.is_locked() => Err(PolicyRejection::SharedPasswordLocked),
-        false => Err(PolicyRejection::SharedPasswordOff),
+    if active.settings.cluster.allows_shared_password {
+        Ok(())
+    } else if active.is_locked() {
+        Err(PolicyRejection::SharedPasswordLocked)
+    } else {
+        Err(PolicyRejection::SharedPasswordOff)
     }
 }

@@ -19,6 +19,11 @@ const MAX_ROOT_BYTES: usize = 512 << 10;
 const MIN_CHARGE: u64 = 4 << 10;
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
+// How fast the history may grow, as docs/limits.md lists it: for one node, and for the nodes of one subcluster.
+const NODE_BYTES_PER_DAY: u64 = 32 << 20;
+const KEYED_NODES_BYTES_PER_DAY: u64 = 1 << 30;
+const KEYLESS_NODES_BYTES_PER_DAY: u64 = 256 << 20;
+
 /// The content of a node's directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DirectorySize {
@@ -62,9 +67,9 @@ enum Allowance {
 impl Allowance {
     fn bytes_per_day(&self) -> u64 {
         match self {
-            Self::Node { .. } => 32 << 20,
-            Self::Subcluster { has_key: true, .. } => 1 << 30,
-            Self::Subcluster { has_key: false, .. } => 256 << 20,
+            Self::Node { .. } => NODE_BYTES_PER_DAY,
+            Self::Subcluster { has_key: true, .. } => KEYED_NODES_BYTES_PER_DAY,
+            Self::Subcluster { has_key: false, .. } => KEYLESS_NODES_BYTES_PER_DAY,
         }
     }
 
@@ -92,6 +97,17 @@ impl Allowance {
 /// What one change has taken from each allowance, in bytes.
 #[derive(Debug, Default)]
 pub struct RunningCharge(HashMap<Allowance, u64>);
+
+impl RunningCharge {
+    fn add(&mut self, subcluster: &str, node: Option<&str>, has_key: bool, bytes: u64) {
+        let bytes = bytes.max(MIN_CHARGE);
+        if let Some(node) = node {
+            *self.0.entry(Allowance::Node { name: node.to_owned(), has_key }).or_default() += bytes;
+        }
+        let shared = Allowance::Subcluster { name: subcluster.to_owned(), has_key };
+        *self.0.entry(shared).or_default() += bytes;
+    }
+}
 
 /// The allowances that are partly used. Each refills evenly within a day.
 #[derive(Debug, Default)]
@@ -138,6 +154,8 @@ impl RunningBudget {
                 return Err(allowance.exceeded(bytes, excess));
             }
         }
+
+        // Only after all checks, so that a rejected change uses up no allowance.
         for (allowance, bytes) in &charge.0 {
             *self.used.entry(allowance.clone()).or_default() += bytes * SECONDS_PER_DAY;
         }
@@ -177,6 +195,7 @@ fn check_size(directory: &ChangedDirectory) -> Result<(), Problem> {
     )))
 }
 
+/// Divides the bytes of a change among the allowances that pay for it.
 fn split(
     subcluster: &str,
     change: &RunningChange,
@@ -184,22 +203,17 @@ fn split(
     has_key: impl Fn(&str) -> bool,
 ) -> RunningCharge {
     let mut charge = RunningCharge::default();
-    let mut add = |node: Option<&str>, has_key: bool, bytes: u64| {
-        let node = node.map(|name| Allowance::Node { name: name.to_owned(), has_key });
-        let subcluster = Allowance::Subcluster { name: subcluster.to_owned(), has_key };
-        for allowance in node.into_iter().chain([subcluster]) {
-            *charge.0.entry(allowance).or_default() += bytes.max(MIN_CHARGE);
-        }
-    };
+
     if sender.is_some() || change.changed.is_empty() {
-        add(sender, sender.is_some(), change.stored_bytes);
+        charge.add(subcluster, sender, sender.is_some(), change.stored_bytes);
     } else {
+        // The extra byte keeps the total above zero if all files are empty.
         let weight = |directory: &ChangedDirectory| directory.size.bytes + 1;
         let total: u64 = change.changed.iter().map(weight).sum();
         for directory in &change.changed {
             let share = change.stored_bytes * weight(directory) / total;
             let node = directory.node.to_ascii_lowercase();
-            add(Some(&node), has_key(&node), share);
+            charge.add(subcluster, Some(&node), has_key(&node), share);
         }
     }
     charge

@@ -89,18 +89,34 @@ pub enum CancelReason {
 impl ScheduleFacts {
     /// Nothing is cancelled early, because a conflict can be reverted and an approval can still arrive.
     pub fn decide(&self, now: i64) -> ScheduleDecision {
-        let given = self.approvals;
-        let required = self.required;
-        ScheduleDecision::Cancel(match &self.conflict {
-            _ if now < self.at => return ScheduleDecision::Wait,
-            _ if now.saturating_sub(self.at) > GRACE_PERIOD => CancelReason::Missed,
-            _ if !self.is_authorized => CancelReason::Unauthorized,
-            _ if self.has_pending_predecessor => return ScheduleDecision::Wait,
-            Some(conflict) => CancelReason::Conflict(conflict.clone()),
-            None if self.is_deployed => CancelReason::Empty,
-            None if given < required => CancelReason::Unapproved { given, required },
-            None => return ScheduleDecision::Deploy,
-        })
+        use ScheduleDecision::{Cancel, Deploy, Wait};
+
+        if now < self.at {
+            return Wait;
+        }
+        if now.saturating_sub(self.at) > GRACE_PERIOD {
+            return Cancel(CancelReason::Missed);
+        }
+        if !self.is_authorized {
+            return Cancel(CancelReason::Unauthorized);
+        }
+        // This precedes the conflict, which may disappear once the predecessor is deployed.
+        if self.has_pending_predecessor {
+            return Wait;
+        }
+        if let Some(conflict) = &self.conflict {
+            return Cancel(CancelReason::Conflict(conflict.clone()));
+        }
+        if self.is_deployed {
+            return Cancel(CancelReason::Empty);
+        }
+        if self.approvals < self.required {
+            return Cancel(CancelReason::Unapproved {
+                given: self.approvals,
+                required: self.required,
+            });
+        }
+        Deploy
     }
 }
 
@@ -162,13 +178,23 @@ pub fn expiry_times(mut cancelled: Vec<CancelledChange<'_>>) -> BTreeMap<&str, i
 /// The time until `at`, such as `in 5 h 12 min`.
 pub fn countdown(at: i64, now: i64) -> String {
     let seconds = at.saturating_sub(now);
-    let minutes = seconds.saturating_add(30) / 60;
-    match (minutes / (24 * 60), minutes / 60 % 24, minutes % 60) {
-        _ if seconds <= 0 => "due now".to_owned(),
-        _ if seconds < 60 => format!("in {seconds} s"),
-        (0, 0, minutes) => format!("in {minutes} min"),
-        (0, hours, minutes) => format!("in {hours} h {minutes} min"),
-        (days, hours, _) => format!("in {days} d {hours} h"),
+    if seconds <= 0 {
+        return "due now".to_owned();
+    }
+    if seconds < 60 {
+        return format!("in {seconds} s");
+    }
+
+    let rounded_minutes = seconds.saturating_add(30) / 60;
+    let days = rounded_minutes / (24 * 60);
+    let hours = rounded_minutes / 60 % 24;
+    let minutes = rounded_minutes % 60;
+    if days > 0 {
+        format!("in {days} d {hours} h")
+    } else if hours > 0 {
+        format!("in {hours} h {minutes} min")
+    } else {
+        format!("in {minutes} min")
     }
 }
 

@@ -38,6 +38,7 @@ pub(crate) fn deciding_rule<'a>(
     account: &'a str,
     path: &str,
 ) -> Option<WritersRule<'a>> {
+    // An ambiguous pattern is read narrowly as a grant and widely as a restriction, so that doubt never gives access.
     rules(settings, account).find(|rule| {
         if rule.is_grant {
             rule.pattern.grants(subcluster, path, &settings.subclusters)

@@ -66,7 +66,7 @@ impl NewPassword {
         let lineage = setter.ancestors().map(String::as_str).chain([name]);
         Password {
             hash: self.0,
-            known_to: password_known_to(account, (name, setter), planner.settings),
+            known_to: password_known_to(account, name, setter, planner.settings),
             ancestors: lineage.filter(|ancestor| *ancestor != account).map(str::to_owned).collect(),
         }
     }
