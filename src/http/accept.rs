@@ -63,13 +63,11 @@ impl<H: Handler> Acceptor<H> {
     }
 
     /// Accepts connections until shutdown, then waits up to [`DRAIN_TIMEOUT`] for them to close.
-    ///
-    /// # Errors
-    /// If the socket cannot be used.
     pub async fn run(mut self, listener: Listener) -> io::Result<()> {
         listener.socket.set_nonblocking(true)?;
         let socket = TcpListener::from_std(listener.socket)?;
         self.accept(&socket).await;
+
         let socket = socket.into_std()?;
         if !listener.is_shared {
             self.accept_backlog(&socket);
@@ -117,11 +115,13 @@ impl<H: Handler> Acceptor<H> {
         const EMFILE: i32 = 24;
         const ENFILE: i32 = 23;
         if !matches!(error.raw_os_error(), Some(EMFILE | ENFILE)) {
-            return tracing::debug!("cannot accept a connection: {error}");
+            tracing::debug!("cannot accept a connection: {error}");
+            return;
         }
         if !self.out_of_descriptors {
             tracing::error!(
-                "cannot accept connections until others close: {error}; raise LimitNOFILE in the service unit",
+                "cannot accept connections until others close: {error}; \
+                 raise LimitNOFILE in the service unit",
             );
         }
         self.out_of_descriptors = true;
@@ -159,6 +159,7 @@ async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
     let slot = connection.slot.clone();
     let client = connection.client;
     let mut drain = connection.drain.clone();
+
     // An anonymous client must not be able to prolong a restart by stalling in the handshake or in a request.
     let drain_deadline = async {
         drain.requested().await;
@@ -181,6 +182,7 @@ async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
     }
 }
 
+/// Waits for a slot first, so that a connection stays in the kernel's backlog instead of being accepted and closed.
 async fn accept_one(
     slots: ConnectionSlots,
     socket: &TcpListener,

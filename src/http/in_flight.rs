@@ -9,8 +9,14 @@ use tokio::time::timeout;
 
 use crate::connection::read_ahead::ReadAhead;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HttpVersion {
+    Http1,
+    Http2,
+}
+
 pub(crate) struct RequestsInFlight {
-    is_http2: bool,
+    version: HttpVersion,
     read_ahead: Arc<ReadAhead>,
     count: AtomicUsize,
     /// Whether the newest request is a long poll.
@@ -20,11 +26,15 @@ pub(crate) struct RequestsInFlight {
 }
 
 impl RequestsInFlight {
-    pub(crate) fn new(is_http2: bool, read_ahead: Arc<ReadAhead>) -> Arc<Self> {
-        let started = Notify::new();
-        let ended = Notify::new();
-        let (count, is_long_poll) = Default::default();
-        Arc::new(Self { is_http2, read_ahead, count, is_long_poll, started, ended })
+    pub(crate) fn new(version: HttpVersion, read_ahead: Arc<ReadAhead>) -> Arc<Self> {
+        Arc::new(Self {
+            version,
+            read_ahead,
+            count: AtomicUsize::new(0),
+            is_long_poll: AtomicBool::new(false),
+            started: Notify::new(),
+            ended: Notify::new(),
+        })
     }
 
     /// Counts a request until the last clone of the returned guard is dropped.
@@ -47,6 +57,7 @@ impl RequestsInFlight {
     /// Completes once the connection has been idle for this long.
     pub(crate) async fn idle_for(&self, limit: Duration) {
         loop {
+            // Created before the count is read, so that a change in between is not missed.
             let started = self.started.notified();
             let ended = self.ended.notified();
             if self.count() > 0 {
@@ -63,7 +74,7 @@ pub struct InFlight(Arc<RequestsInFlight>);
 
 impl InFlight {
     pub(crate) fn is_http2(&self) -> bool {
-        self.0.is_http2
+        self.0.version == HttpVersion::Http2
     }
 
     /// Records that body bytes have been consumed.
@@ -84,7 +95,8 @@ impl InFlight {
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        if self.0.count.fetch_sub(1, Ordering::Relaxed) == 1 {
+        let was_last = self.0.count.fetch_sub(1, Ordering::Relaxed) == 1;
+        if was_last {
             self.0.read_ahead.reset();
         }
         self.0.ended.notify_waiters();

@@ -61,7 +61,8 @@ pub trait Handler: Send + Sync + 'static {
         &self,
         client: IpAddr,
         slot: &ConnectionSlot,
-        request: (Box<Request<RequestBody>>, Option<WaitingHead>),
+        request: Box<Request<RequestBody>>,
+        head: Option<WaitingHead>,
         in_flight: &InFlight,
     ) -> impl Future<Output = Response<Body>> + Send;
 

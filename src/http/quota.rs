@@ -119,22 +119,27 @@ impl QuotaShare {
             return Ok(());
         }
         let mut taken = self.quota.taken.lock();
-        let others = taken.total - self.amount;
-        let network_total = taken.by_network.get(&self.network).copied().unwrap_or_default();
-        let network_total = network_total - self.amount;
+        let network_taken = taken.by_network.get(&self.network).copied().unwrap_or_default();
+        let new_total = taken.total - self.amount + amount;
+        let new_network_total = network_taken - self.amount + amount;
+
         let Quota { total, per_address, reserved, .. } = *self.quota;
         let exceeds_limit = if self.is_privileged {
-            others + amount > total
+            new_total > total
         } else {
-            others + amount > total - reserved || network_total + amount > per_address
+            new_total > total - reserved || new_network_total > per_address
         };
+        // Shrinking must succeed even above the limit, where the shares of administrators can take the totals.
         if amount > self.amount && exceeds_limit {
             return Err(Error::Busy);
         }
-        taken.total = others + amount;
-        match network_total + amount {
-            0 => drop(taken.by_network.remove(&self.network)),
-            some => drop(taken.by_network.insert(self.network, some)),
+
+        taken.total = new_total;
+        if new_network_total == 0 {
+            // Otherwise the map would grow with every address that has ever had a share.
+            taken.by_network.remove(&self.network);
+        } else {
+            taken.by_network.insert(self.network, new_network_total);
         }
         drop(taken);
         self.amount = amount;

@@ -39,6 +39,7 @@ impl RequestBody {
 
 /// The memory that a waiting request holds, including any buffered part of its body.
 pub fn request_bytes<B: Body>(request: &Request<B>) -> usize {
+    // Flow control keeps the client from sending more than one window of an unread body.
     let window = u64::from(HTTP2_WINDOW);
     let body = request.body().size_hint().upper().map_or(window, |length| length.min(window));
     head_bytes(request.headers()) + body as usize
@@ -59,14 +60,10 @@ impl Body for RequestBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        match &mut self.body {
-            Some(body) => {
-                let frame = ready!(Pin::new(body).poll_frame(context));
-                self.in_flight.record_consumed(data_length(&frame));
-                Poll::Ready(frame)
-            }
-            None => Poll::Ready(None),
-        }
+        let Some(body) = &mut self.body else { return Poll::Ready(None) };
+        let frame = ready!(Pin::new(body).poll_frame(context));
+        self.in_flight.record_consumed(data_length(&frame));
+        Poll::Ready(frame)
     }
 
     fn is_end_stream(&self) -> bool {
@@ -80,9 +77,10 @@ impl Body for RequestBody {
 
 impl Drop for RequestBody {
     fn drop(&mut self) {
-        let rest =
-            self.body.take().filter(|body| self.in_flight.is_http2() && !body.is_end_stream());
-        if let Some(rest) = rest {
+        if let Some(rest) = self.body.take()
+            && self.in_flight.is_http2()
+            && !rest.is_end_stream()
+        {
             let in_flight = self.in_flight.clone();
             // Not supervised: the task is scoped to this request.
             tokio::spawn(async move {
@@ -106,6 +104,6 @@ async fn discard(mut body: Incoming, in_flight: &InFlight) {
 }
 
 fn data_length(frame: &Option<Result<Frame<Bytes>, hyper::Error>>) -> usize {
-    let data = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
-    data.map_or(0, Bytes::len)
+    let Some(Ok(frame)) = frame else { return 0 };
+    frame.data_ref().map_or(0, Bytes::len)
 }

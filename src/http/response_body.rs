@@ -33,14 +33,15 @@ impl ResponseBody {
     }
 
     fn split_chunk(&mut self, mut data: Bytes) -> Bytes {
-        let unwatched = if self.in_flight.is_http2() { 1 } else { HTTP1_BUFFER };
-        let length = match data.len() {
-            length if length > RESPONSE_CHUNK => RESPONSE_CHUNK,
+        // This much may stay in hyper after the body is dropped. An HTTP/1 connection has its buffer anyway.
+        let max_last_chunk = if self.in_flight.is_http2() { 1 } else { HTTP1_BUFFER };
+        let length = if data.len() > RESPONSE_CHUNK {
+            RESPONSE_CHUNK
+        } else if data.len() > max_last_chunk && hyper::body::Body::is_end_stream(&self.body) {
+            data.len() - 1
+        } else {
             // For a streamed response, the last chunk is either small or already requested by the client.
-            length if length > unwatched && hyper::body::Body::is_end_stream(&self.body) => {
-                length - 1
-            }
-            length => length,
+            data.len()
         };
         let chunk = data.split_to(length);
         self.rest = Some(data).filter(|rest| !rest.is_empty());
@@ -56,12 +57,12 @@ impl hyper::body::Body for ResponseBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let rest = self.rest.take().map(|rest| Some(Ok(Frame::data(rest))));
-        let polled = match rest {
-            Some(rest) => Poll::Ready(rest),
+        let polled = match self.rest.take() {
+            Some(rest) => Poll::Ready(Some(Ok(Frame::data(rest)))),
             None => Pin::new(&mut self.body).poll_frame(context),
         };
         let Poll::Ready(Some(Ok(frame))) = polled else {
+            // Nothing is on offer, so the time that follows must not count as a stalled client.
             self.delivery.taken();
             return polled;
         };
@@ -99,12 +100,12 @@ mod tests {
     use http_body_util::BodyExt;
     use hyper::body::Body as _;
 
-    use super::super::in_flight::RequestsInFlight;
+    use super::super::in_flight::{HttpVersion, RequestsInFlight};
     use super::super::response::full;
     use super::*;
 
-    async fn chunks(is_http2: bool, length: usize) -> Vec<usize> {
-        let in_flight = RequestsInFlight::new(is_http2, Arc::default()).start();
+    async fn chunks(version: HttpVersion, length: usize) -> Vec<usize> {
+        let in_flight = RequestsInFlight::new(version, Arc::default()).start();
         let mut body = ResponseBody::new(full(vec![0; length]), Arc::default(), in_flight);
         let mut chunks = Vec::new();
         while !body.is_end_stream() {
@@ -115,9 +116,9 @@ mod tests {
 
     #[tokio::test]
     async fn last_byte_is_sent_as_a_separate_chunk() {
-        assert_eq!(chunks(true, 100).await, [99, 1]);
-        assert_eq!(chunks(true, RESPONSE_CHUNK + 10).await, [RESPONSE_CHUNK, 9, 1]);
-        assert_eq!(chunks(false, HTTP1_BUFFER).await, [HTTP1_BUFFER]);
-        assert_eq!(chunks(false, HTTP1_BUFFER + 1).await, [HTTP1_BUFFER, 1]);
+        assert_eq!(chunks(HttpVersion::Http2, 100).await, [99, 1]);
+        assert_eq!(chunks(HttpVersion::Http2, RESPONSE_CHUNK + 10).await, [RESPONSE_CHUNK, 9, 1]);
+        assert_eq!(chunks(HttpVersion::Http1, HTTP1_BUFFER).await, [HTTP1_BUFFER]);
+        assert_eq!(chunks(HttpVersion::Http1, HTTP1_BUFFER + 1).await, [HTTP1_BUFFER, 1]);
     }
 }

@@ -80,6 +80,7 @@ impl ResponseQuota {
         if let Some(Reserved(share)) = extensions.remove() {
             return Ok(counted(response, share, None));
         }
+
         let stream = extensions.remove::<CountedStream>().map(|CountedStream(share)| share);
         let is_streamed = extensions.remove::<StreamedBody>().is_some();
         let content = match response.body().size_hint().exact() {
@@ -91,6 +92,8 @@ impl ResponseQuota {
         if is_small && !in_flight.is_http2() {
             return Ok(response);
         }
+
+        // The long-poll quota covers the overhead of its streams, and the connection's slot that of a single one.
         let bytes = if stream.is_some() || in_flight.is_only_request() {
             content
         } else {

@@ -41,7 +41,7 @@ impl WorkPool {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let permit = WorkPermit { _any: self.all.take(client).await?, _unreserved: None };
-        permit.run(|sender| _ = sender.send(work())).await
+        permit.run(sending_result(work)).await
     }
 
     /// Runs blocking work for a caller, whose role determines whether it may use a reserved permit.
@@ -53,7 +53,7 @@ impl WorkPool {
         caller: &impl Requester,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
-        self.run_with_sender(caller, |sender| _ = sender.send(work())).await
+        self.run_with_sender(caller, sending_result(work)).await
     }
 
     /// Like [`WorkPool::run_for`], for work that sends its own result. The work can detect cancellation with
@@ -74,6 +74,7 @@ impl WorkPool {
     /// # Errors
     /// [`Error::Busy`] if none becomes free in time.
     pub async fn acquire_for(&self, caller: &impl Requester) -> Result<WorkPermit, Error> {
+        // In the other order, callers that wait for an unreserved permit would hold the reserved ones.
         let unreserved = if caller.is_privileged() {
             None
         } else {
@@ -105,6 +106,13 @@ impl WorkPool {
     }
 }
 
+fn sending_result<T>(work: impl FnOnce() -> T) -> impl FnOnce(Sender<T>) {
+    move |sender| {
+        // The request may have been cancelled.
+        let _ = sender.send(work());
+    }
+}
+
 /// The right to run one piece of blocking work, released on drop.
 pub struct WorkPermit {
     _any: OwnedSemaphorePermit,
@@ -129,6 +137,7 @@ impl WorkPermit {
     ) -> Result<T, Error> {
         let (sender, result) = oneshot::channel();
         let span = tracing::Span::current();
+        // The thread owns the permit. Otherwise a client could exceed the limit by cancelling its requests.
         task::spawn_blocking(move || span.in_scope(|| work(sender, &mut self)));
         result.await.map_err(|_| Error::Panicked)
     }
@@ -171,11 +180,12 @@ impl FairSemaphore {
         let mut gates = self.gates.lock();
         gates.retain(|_, gate| gate.strong_count() > 0);
         let known = gates.entry(network(client)).or_default();
-        known.upgrade().unwrap_or_else(|| {
-            let gate = Arc::new(Semaphore::new(1));
-            *known = Arc::downgrade(&gate);
-            gate
-        })
+        if let Some(gate) = known.upgrade() {
+            return gate;
+        }
+        let gate = Arc::new(Semaphore::new(1));
+        *known = Arc::downgrade(&gate);
+        gate
     }
 }
 
@@ -271,7 +281,9 @@ mod tests {
                 let pool = pool.clone();
                 let ended = ended.clone();
                 // Blocks until the sender is dropped.
-                let work = move || _ = ended.lock().recv();
+                let work = move || {
+                    let _ = ended.lock().recv();
+                };
                 tokio::spawn(async move { pool.run_for(&HERE, work).await })
             })
             .collect();

@@ -59,13 +59,14 @@ impl Server {
     fn failure(
         &self,
         error: &Error,
-        as_problem: bool,
+        format: ErrorFormat,
         requester: &dyn Requester,
         in_flight: &InFlight,
     ) -> Response<Body> {
         let counted =
-            self.response_quota.count(error_response(error, as_problem), requester, in_flight);
-        counted.unwrap_or_else(|busy| error_response(&busy.into(), false).map(|_| empty()))
+            self.response_quota.count(error_response(error, format), requester, in_flight);
+        counted
+            .unwrap_or_else(|busy| error_response(&busy.into(), ErrorFormat::Text).map(|_| empty()))
     }
 }
 
@@ -76,7 +77,7 @@ impl Handler for Server {
         error: ecconfigd_http::Error,
         in_flight: &InFlight,
     ) -> Response<Body> {
-        self.failure(&error.into(), false, &client, in_flight)
+        self.failure(&error.into(), ErrorFormat::Text, &client, in_flight)
     }
 
     fn member_tls(&self) -> Arc<ServerConfig> {
@@ -96,36 +97,41 @@ impl Handler for Server {
         &self,
         client: IpAddr,
         slot: &ConnectionSlot,
-        (request, head): (Box<Request<RequestBody>>, Option<WaitingHead>),
+        request: Box<Request<RequestBody>>,
+        head: Option<WaitingHead>,
         in_flight: &InFlight,
     ) -> Response<Body> {
         slot.client().record_activity();
         let log = RequestLog::new(client, &request);
         let is_head = *request.method() == Method::HEAD;
-        let as_problem = wants_problem(&request);
+        let format = error_format(&request);
         let known_members = members::known_list(request.headers());
+
         let mut progress = Progress::default();
-        let result = respond(self, client, (slot, head), request, &mut progress)
-            .instrument(log.span())
-            .await;
-        let requester: &dyn Requester = progress.caller.as_ref().map_or(&client, |caller| caller);
+        let result =
+            respond(self, client, slot, head, request, &mut progress).instrument(log.span()).await;
+        let requester: &dyn Requester = match &progress.caller {
+            Some(caller) => caller,
+            None => &client,
+        };
         let result = result
             .and_then(|response| Ok(self.response_quota.count(response, requester, in_flight)?));
         let mut response = result.unwrap_or_else(|error| {
             log.failed(&error);
-            self.failure(&error, as_problem, requester, in_flight)
+            self.failure(&error, format, requester, in_flight)
         });
+
         if !response.headers().contains_key(X_CONFIG_REVISION)
-            && let Some(head) =
-                progress.subcluster.and_then(|subcluster| subcluster.snapshot().head)
+            && let Some(subcluster) = progress.subcluster
+            && let Some(newest) = subcluster.snapshot().head
         {
-            response.headers_mut().insert(X_CONFIG_REVISION, head.revision.into());
+            response.headers_mut().insert(X_CONFIG_REVISION, newest.revision.into());
         }
-        if let Some(list) = progress
-            .caller
-            .as_ref()
-            .and(known_members)
-            .and_then(|known| self.app.member_list.update(known)?.parse().ok())
+        // Only authenticated clients may learn the members.
+        if progress.caller.is_some()
+            && let Some(known) = known_members
+            && let Some(list) = self.app.member_list.update(known)
+            && let Ok(list) = list.parse()
         {
             response.headers_mut().insert(MEMBERS_HEADER, list);
         }
@@ -134,14 +140,41 @@ impl Handler for Server {
     }
 }
 
-/// Whether an error is sent as problem details. git prints the body of an error only if it is plain text, and
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ErrorFormat {
+    /// RFC 9457 problem details.
+    Problem,
+    Text,
+}
+
+/// The format that the client can show. git prints the body of an error only if it is plain text, and
 /// browsers may offer other types as a download.
-fn wants_problem<B>(request: &Request<B>) -> bool {
+fn error_format<B>(request: &Request<B>) -> ErrorFormat {
     let accepts = |media_type| accepts(request.headers(), media_type);
     let is_api = request.uri().path().split('/').nth(1) != Some("config");
-    accepts(PROBLEM_JSON)
-        || accepts(JSON)
-        || is_api && accepts("*/*") && !accepts("text/plain") && !accepts("text/html")
+    let has_no_preference = || accepts("*/*") && !accepts("text/plain") && !accepts("text/html");
+    if accepts(PROBLEM_JSON) || accepts(JSON) || (is_api && has_no_preference()) {
+        ErrorFormat::Problem
+    } else {
+        ErrorFormat::Text
+    }
+}
+
+fn require_serving<B>(app: &App, request: &Request<B>) -> Result<(), Error> {
+    // A joining server does not have the accounts yet, so it cannot authenticate anyone.
+    if app.log.is_joining() {
+        return Err(Error::Joining);
+    }
+    if app.log.is_removed() {
+        return Err(Error::Removed);
+    }
+    // Before authentication, because an impaired server may not know a new password or key.
+    if members::can_fail_over(request.headers())
+        && let Some(impairment) = app.log.health().poll_rejection(true)
+    {
+        return Err(Error::Impaired(impairment));
+    }
+    Ok(())
 }
 
 /// The information gathered while a request is handled, which is needed whether it succeeds or fails.
@@ -156,7 +189,8 @@ struct Progress {
 async fn respond(
     server: &Server,
     client: IpAddr,
-    (slot, head): (&ConnectionSlot, Option<WaitingHead>),
+    slot: &ConnectionSlot,
+    head: Option<WaitingHead>,
     request: Box<Request<RequestBody>>,
     progress: &mut Progress,
 ) -> Result<Response<Body>, Error> {
@@ -173,19 +207,8 @@ async fn respond(
         _ => cross_site::check(&request)?,
     }
 
-    // A joining server does not have the accounts yet, so it cannot authenticate anyone.
-    if app.log.is_joining() {
-        return Err(Error::Joining);
-    }
-    if app.log.is_removed() {
-        return Err(Error::Removed);
-    }
-    // Before authentication, because an impaired server may not know a new password or key.
-    if members::can_fail_over(request.headers())
-        && let Some(impairment) = app.log.health().poll_rejection(true)
-    {
-        return Err(Error::Impaired(impairment));
-    }
+    require_serving(app, &request)?;
+
     if let Some(token) = node_keys::bearer_token(request.headers()) {
         if app.log.is_witness() {
             return Err(Error::Witness);
@@ -207,6 +230,7 @@ async fn respond(
         };
         return Box::pin(console::handle(&server.console, client, *request, admitted)).await;
     }
+
     let caller = progress.caller.insert(authenticate(app, &request, client, slot.client()).await?);
     drop(head);
     slot.authenticated();
@@ -215,8 +239,8 @@ async fn respond(
 }
 
 /// The response for an error: RFC 9457 problem details, or the rendered message as plain text.
-fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
-    let mut response = if as_problem {
+fn error_response(error: &Error, format: ErrorFormat) -> Response<Body> {
+    let mut response = if format == ErrorFormat::Problem {
         let document = serde_json::to_string(&error.problem().document()).unwrap_or_default();
         new_response(error.status(), PROBLEM_JSON, full(document + "\n"))
     } else {

@@ -136,6 +136,7 @@ impl ConnectedClient {
         }
         let bytes = head_bytes(request.headers());
         let before = self.waiting_heads.fetch_add(bytes, Ordering::Relaxed);
+        // Created before the check, so that dropping it also uncounts a rejected head.
         let head = WaitingHead { client: self.clone(), bytes };
         // A single head is always allowed, because it has already passed the connection's size limit.
         if before == 0 || before + bytes <= MAX_UNAUTHENTICATED_HEADS {

@@ -26,6 +26,9 @@ use crate::quota::network;
 
 pub use self::client::{ConnectedClient, WaitingHead};
 
+/// Lets the server accept connections even if [`RESERVED_DESCRIPTORS`] uses up the descriptor limit.
+const MIN_SLOTS: u64 = 16;
+
 /// The connection slots, shared by all acceptors in the process.
 #[derive(Clone)]
 pub struct ConnectionSlots(Arc<Shared>);
@@ -55,7 +58,8 @@ enum Admission {
 impl ConnectionSlots {
     /// Creates as many slots as the file descriptor limit allows.
     pub fn new(descriptors: u64) -> Self {
-        let slots = descriptors.saturating_sub(RESERVED_DESCRIPTORS).clamp(16, MAX_CONNECTIONS);
+        let slots =
+            descriptors.saturating_sub(RESERVED_DESCRIPTORS).clamp(MIN_SLOTS, MAX_CONNECTIONS);
         Self::with_limits(slots as usize, MAX_UNAUTHENTICATED)
     }
 
@@ -68,6 +72,7 @@ impl ConnectionSlots {
     /// Waits until a slot is free or an unauthenticated connection could be evicted.
     pub(crate) async fn available(&self) {
         loop {
+            // Created before the check, so that a release in between is not missed.
             let released = self.0.released.notified();
             let is_available = {
                 let table = self.lock();
@@ -97,6 +102,7 @@ impl ConnectionSlots {
             });
             return None;
         }
+
         table.connections += 1;
         table.networks.entry(network).or_default().connections += 1;
         Some(ConnectionSlot { slots: self.clone(), client: ConnectedClient::new(network) })
@@ -120,11 +126,13 @@ impl ConnectionSlot {
             Admission::Rejected => return false,
             Admission::Waiting(ready) => ready,
         };
+
+        // No event signals that another connection has become idle, so check at intervals.
         let deadline = Instant::now() + HANDSHAKE_TIMEOUT.get();
         while Instant::now() < deadline {
-            if let Ok(ready) = timeout(EVICTION_IDLE_TIME, &mut ready).await {
+            if let Ok(signal) = timeout(EVICTION_IDLE_TIME, &mut ready).await {
                 self.client.record_activity();
-                return ready.is_ok();
+                return signal.is_ok();
             }
             self.evict_idle();
         }
@@ -143,18 +151,20 @@ impl ConnectionSlot {
     fn admit(&self) -> Admission {
         let network = self.client.network;
         let mut table = self.slots.lock();
+        // A newcomer must not take a free slot ahead of the clients that are waiting.
         let is_free =
             table.unauthenticated < self.slots.0.max_unauthenticated && table.waiting == 0;
         if is_free || table.evict_for(network, Shortage::Unauthenticated) {
             table.admit(self.client.clone());
             return Admission::Admitted;
         }
-        let network = table.networks.entry(network).or_default();
-        if network.waiting.len() >= MAX_WAITING_UNAUTHENTICATED {
+
+        let queue = &mut table.networks.entry(network).or_default().waiting;
+        if queue.len() >= MAX_WAITING_UNAUTHENTICATED {
             return Admission::Rejected;
         }
         let (sender, ready) = oneshot::channel();
-        network.waiting.push_back((self.client.clone(), sender));
+        queue.push_back((self.client.clone(), sender));
         table.waiting += 1;
         Admission::Waiting(ready)
     }

@@ -99,11 +99,15 @@ impl SlotTable {
             self.networks.iter().filter(|(_, network)| !network.unauthenticated.is_empty());
         let (address, largest) = candidates.max_by_key(|(_, network)| shortage.count(network))?;
         let oldest = largest.unauthenticated.iter().min_by_key(|client| client.last_active())?;
+
         let most = shortage.count(largest);
         let own = self.networks.get(&newcomer).map_or(0, |network| shortage.count(network));
         let is_idle = || oldest.last_active().elapsed() >= EVICTION_IDLE_TIME;
-        let may_be_busy = *address == newcomer && shortage == Shortage::Connections;
-        (most > own + 1 || most >= own && (may_be_busy || is_idle())).then(|| oldest.clone())
+        let replaces_own = *address == newcomer && shortage == Shortage::Connections;
+        // With a difference of one, an eviction would only swap the two networks' counts.
+        let evens_out = most > own + 1;
+        let is_fair = evens_out || (most >= own && (replaces_own || is_idle()));
+        is_fair.then(|| oldest.clone())
     }
 
     /// Admits waiting clients while slots are free, starting with the networks that hold the fewest slots.
@@ -116,6 +120,7 @@ impl SlotTable {
                 return;
             };
             self.waiting -= 1;
+            // Sending fails if the client has stopped waiting, and it must not hold a slot then.
             if ready.send(()).is_ok() {
                 self.admit(client);
             }

@@ -48,6 +48,7 @@ impl Delivery {
     /// Returns when a chunk has remained unread for `limit`.
     pub(crate) async fn stalled(&self, limit: Duration) {
         loop {
+            // Copied, so that the lock is not held while waiting.
             let offered = *self.offered.lock();
             match offered {
                 None => self.started.notified().await,

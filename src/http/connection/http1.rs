@@ -16,7 +16,7 @@ use super::parking::{self, Parking, PendingResponse};
 use super::poll_once::poll_once;
 use super::{Connection, Stream, all_responses_sent};
 use crate::Handler;
-use crate::in_flight::RequestsInFlight;
+use crate::in_flight::{HttpVersion, RequestsInFlight};
 use crate::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
@@ -56,7 +56,8 @@ impl<H: Handler> Connection<H> {
         has_unsent: &Arc<AtomicBool>,
         delivery: &Delivery,
     ) -> hyper::Result<Option<Parked>> {
-        let requests = RequestsInFlight::new(false, self.slot.client().read_ahead.clone());
+        let requests =
+            RequestsInFlight::new(HttpVersion::Http1, self.slot.client().read_ahead.clone());
         let parking = Parking::new(requests.clone(), has_unsent.clone());
         let service = self.service(&requests);
         let offering = parking.clone();
@@ -69,6 +70,7 @@ impl<H: Handler> Connection<H> {
             .header_read_timeout(HEAD_TIMEOUT)
             .max_buf_size(HTTP1_BUFFER)
             .serve_connection(TokioIo::new(stream), service);
+
         let served = async {
             tokio::select! {
                 result = &mut connection => return result,
@@ -89,6 +91,8 @@ impl<H: Handler> Connection<H> {
                 () = all_responses_sent(&requests, has_unsent) => Ok(()),
             }
         };
+
+        // Biased, because `taken` has no waker: polled before hyper, it would miss the response that hyper hands over.
         let pending_response = tokio::select! {
             biased;
             result = served => return result.map(|()| None),
@@ -110,20 +114,27 @@ impl<H: Handler> Connection<H> {
             result = pending_response => result,
             () = parking::closed(&mut stream) => return Ok(None),
         };
+
         if has_lost_input {
             response.headers_mut().insert(CONNECTION, CLOSE);
         }
         let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == CLOSE);
         Box::pin(parking::write_response(&mut stream, response)).await?;
+
         // Stay parked: all nodes receive their responses at the same time, and update their files before polling again.
-        let is_needed = !is_last
-            && tokio::select! {
-                sent = timeout(HEAD_TIMEOUT, stream.fill_buf()) => matches!(sent, Ok(Ok([_, ..]))),
+        if !is_last {
+            let needs_hyper = tokio::select! {
+                received = timeout(HEAD_TIMEOUT, stream.fill_buf()) => {
+                    matches!(received, Ok(Ok(input)) if !input.is_empty())
+                }
+                // `until_parked` gives a request that is in transit time to arrive.
                 () = self.drain.requested() => true,
             };
-        if !is_needed {
-            let _ = stream.shutdown().await;
+            if needs_hyper {
+                return Ok(Some(stream));
+            }
         }
-        Ok(is_needed.then_some(stream))
+        let _ = stream.shutdown().await;
+        Ok(None)
     }
 }

@@ -33,7 +33,7 @@ use self::socket::Socket;
 use crate::Handler;
 use crate::admission::ConnectionSlot;
 use crate::drain::Drain;
-use crate::in_flight::RequestsInFlight;
+use crate::in_flight::{HttpVersion, RequestsInFlight};
 use crate::limits::{
     HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, HTTP2_WINDOW, LAST_REQUEST_TIMEOUT, MAX_HEAD, MAX_STREAMS,
 };
@@ -65,18 +65,24 @@ impl<H: Handler> Connection<H> {
         let stream = match timeout(HANDSHAKE_TIMEOUT.get(), handshake).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
-                return tracing::debug!(%client, "TLS handshake with {client} failed: {error}");
+                tracing::debug!(%client, "TLS handshake with {client} failed: {error}");
+                return;
             }
-            Err(_) => return tracing::debug!(%client, "TLS handshake with {client} timed out"),
+            Err(_) => {
+                tracing::debug!(%client, "TLS handshake with {client} timed out");
+                return;
+            }
         };
-        if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) {
+
+        if negotiated_protocol(&stream) == Some(MEMBER_PROTOCOL) {
             return self.serve_member(*stream);
         }
         if let Some(key) = client_key(&stream) {
             self.slot.client().set_key(&key);
         }
         self.slot.client().record_activity();
-        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+
+        let is_http2 = negotiated_protocol(&stream) == Some(b"h2");
         let result = if is_http2 {
             // Boxed, so that nodes, which use HTTP/1, do not pay for the larger HTTP/2 future.
             Box::pin(self.http2(stream, &has_unsent)).await
@@ -96,10 +102,12 @@ impl<H: Handler> Connection<H> {
         let offers = |wanted| {
             hello.alpn().is_some_and(|mut offered| offered.any(|protocol| protocol == wanted))
         };
-        let config = match () {
-            () if offers(MEMBER_PROTOCOL) => self.handler.member_tls(),
-            () if offers(NODE_PROTOCOL) => self.tls.config_for_nodes(),
-            () => self.tls.config(),
+        let config = if offers(MEMBER_PROTOCOL) {
+            self.handler.member_tls()
+        } else if offers(NODE_PROTOCOL) {
+            self.tls.config_for_nodes()
+        } else {
+            self.tls.config()
         };
         start.into_stream(config).await.map(Box::new)
     }
@@ -119,7 +127,7 @@ impl<H: Handler> Connection<H> {
     async fn http2(mut self, stream: Stream, has_unsent: &AtomicBool) -> hyper::Result<()> {
         let read_ahead = &self.slot.client().read_ahead;
         read_ahead.limit();
-        let requests = RequestsInFlight::new(true, read_ahead.clone());
+        let requests = RequestsInFlight::new(HttpVersion::Http2, read_ahead.clone());
         let all_stalled = Arc::new(Notify::new());
         let service = self.service(&requests);
         let executor = StreamExecutor {
@@ -138,6 +146,7 @@ impl<H: Handler> Connection<H> {
             // Makes hyper poll for the next chunk only after everything before it has been sent.
             .max_send_buf_size(1)
             .serve_connection(TokioIo::new(stream), service);
+
         tokio::pin!(connection);
         tokio::select! {
             result = &mut connection => return result,
@@ -145,6 +154,7 @@ impl<H: Handler> Connection<H> {
             () = requests.idle_for(HEAD_TIMEOUT) => {}
             () = all_stalled.notified() => self.log_stalled(),
         }
+
         connection.as_mut().graceful_shutdown();
         tokio::select! {
             result = &mut connection => result,
@@ -184,7 +194,9 @@ impl<H: Handler> Connection<H> {
             });
             async move {
                 let mut response = match counted {
-                    Ok(request) => handler.serve(client, &slot, request, &in_flight).await,
+                    Ok((request, head)) => {
+                        handler.serve(client, &slot, request, head, &in_flight).await
+                    }
                     Err(error) => handler.reject(client, error, &in_flight),
                 };
                 if drain.is_requested() && !in_flight.is_http2() {
@@ -197,19 +209,24 @@ impl<H: Handler> Connection<H> {
     }
 }
 
+fn negotiated_protocol(stream: &TlsStream<Socket>) -> Option<&[u8]> {
+    let (_, session) = stream.get_ref();
+    session.alpn_protocol()
+}
+
 /// The key of the client certificate, if one was requested.
 fn client_key(stream: &TlsStream<Socket>) -> Option<KeyId> {
-    let certificate = stream.get_ref().1.peer_certificates()?.first()?;
+    let (_, session) = stream.get_ref();
+    let certificate = session.peer_certificates()?.first()?;
     KeyId::of(certificate).ok()
 }
 
 /// Returns when all responses have been sent completely and no new request has arrived for a moment.
 async fn all_responses_sent(requests: &RequestsInFlight, has_unsent: &AtomicBool) {
-    let has_unsent = || has_unsent.load(Ordering::Relaxed);
     loop {
-        let is_sent = !has_unsent();
+        let had_unsent = has_unsent.load(Ordering::Relaxed);
         requests.idle_for(LAST_REQUEST_TIMEOUT).await;
-        if is_sent && !has_unsent() {
+        if !had_unsent && !has_unsent.load(Ordering::Relaxed) {
             return;
         }
     }

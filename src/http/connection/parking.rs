@@ -43,13 +43,11 @@ impl Parking {
 
     /// Whether hyper needs no state for this request, because the response is framed as for a plain GET.
     pub(super) fn allows(request: &Request<impl Body>) -> bool {
-        request.version() == Version::HTTP_11
-            && request.method() != Method::HEAD
-            && request
-                .headers()
-                .get_all(CONNECTION)
-                .iter()
-                .all(|value| value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
+        if request.version() != Version::HTTP_11 || request.method() == Method::HEAD {
+            return false;
+        }
+        let mut options = request.headers().get_all(CONNECTION).iter();
+        options.all(|option| option.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
     }
 
     /// Wraps the response future for hyper. Once the future moves to [`Parking::taken`], the wrapper never completes.
@@ -63,9 +61,8 @@ impl Parking {
     {
         let mut pending_response = Some(pending_response);
         poll_fn(move |context| {
-            let polled = pending_response
-                .as_mut()
-                .map_or(Poll::Pending, |future| Pin::new(future).poll(context));
+            let Some(future) = &mut pending_response else { return Poll::Pending };
+            let polled = Pin::new(future).poll(context);
             // Do not park while the previous response is unsent, or its tail would be lost with hyper's buffer.
             if polled.is_pending()
                 && is_allowed
