@@ -22,9 +22,8 @@ pub fn http_request(data: &[u8]) {
     let mut headers = HeaderMap::new();
     for line in lines {
         let mut parts = line.splitn(2, |&byte| byte == b':');
-        let [name, value] = [parts.next(), parts.next()].map(Option::unwrap_or_default);
-        let name = HeaderName::from_bytes(name);
-        let value = HeaderValue::from_bytes(value.trim_ascii());
+        let name = HeaderName::from_bytes(parts.next().unwrap_or_default());
+        let value = HeaderValue::from_bytes(parts.next().unwrap_or_default().trim_ascii());
         if let (Ok(name), Ok(value)) = (name, value) {
             headers.append(name, value);
         }

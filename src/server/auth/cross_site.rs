@@ -12,9 +12,6 @@ const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Rejects cross-site requests, unless the user is following a link.
-///
-/// # Errors
-/// [`Error::Forbidden`].
 pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Error> {
     let is_forged = match *request.method() {
         Method::GET | Method::HEAD => is_embedded(request.headers()),
@@ -30,20 +27,20 @@ pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Error> {
 /// Whether another site is trying to embed the response.
 fn is_embedded(headers: &HeaderMap) -> bool {
     let is_link = |mode: &[u8]| mode == b"navigate";
-    has_cross_site_metadata(headers) && !all(headers, SEC_FETCH_MODE).all(is_link)
+    has_cross_site_metadata(headers) && !values(headers, SEC_FETCH_MODE).all(is_link)
 }
 
 /// Whether another site sent the request. A different port on this host counts as another site.
 fn is_cross_site<B>(request: &Request<B>) -> bool {
     let headers = request.headers();
-    let is_same_origin = |from: &[u8]| is_same_origin(request, from);
+
     has_cross_site_metadata(headers)
-        || !all(headers, ORIGIN).all(is_same_origin)
-        || !all(headers, REFERER).all(|referer| is_same_origin(origin_of(referer)))
+        || !values(headers, ORIGIN).all(|origin| is_same_origin(request, origin))
+        || !values(headers, REFERER).all(|referer| is_same_origin(request, origin_of(referer)))
 }
 
 fn has_cross_site_metadata(headers: &HeaderMap) -> bool {
-    !all(headers, SEC_FETCH_SITE).all(|site| matches!(site, b"same-origin" | b"none"))
+    !values(headers, SEC_FETCH_SITE).all(|site| matches!(site, b"same-origin" | b"none"))
 }
 
 /// Whether `origin` matches the request's host.
@@ -56,6 +53,7 @@ fn is_same_origin<B>(request: &Request<B>, origin: &[u8]) -> bool {
 
 /// The scheme and authority of a URL.
 fn origin_of(url: &[u8]) -> &[u8] {
+    // The first two slashes follow the scheme, and the third starts the path.
     let slashes = url.iter().enumerate().filter(|&(_, &byte)| byte == b'/');
     match slashes.map(|(at, _)| at).nth(2) {
         Some(end) => &url[..end],
@@ -63,7 +61,7 @@ fn origin_of(url: &[u8]) -> &[u8] {
     }
 }
 
-fn all(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &[u8]> {
+fn values(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &[u8]> {
     headers.get_all(name).into_iter().map(|value| value.as_bytes())
 }
 

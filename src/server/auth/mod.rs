@@ -33,6 +33,7 @@ pub(crate) async fn authenticate(
             }
         };
     };
+    // A client such as git sends a token in place of the password.
     if is_api_token(basic.password()) {
         return with_token(app, basic.password(), client, request).await;
     }

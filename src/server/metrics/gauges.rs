@@ -20,12 +20,7 @@ use tokio::runtime::Handle;
 
 use crate::routes::health;
 
-pub(super) fn register_log(
-    registry: &mut Registry,
-    app: &App,
-    log: &LogStatus,
-    members: &[MemberStatus],
-) {
+pub(super) fn register_log(registry: &mut Registry, app: &App, log: &LogStatus) {
     gauge(
         registry,
         "has_leader",
@@ -43,65 +38,72 @@ pub(super) fn register_log(
         "Index of the last applied log entry",
         ConstCounter::new(log.applied),
     );
-    let up = labeled(
+}
+
+pub(super) fn register_members(registry: &mut Registry, members: &[MemberStatus]) {
+    let set_up = labeled(
         registry,
         "member_up",
         "Whether the member is reachable from this server",
         ["member"],
     );
-    let status = labeled(
+    let set_status = labeled(
         registry,
         "member_status",
         "Always 1, for the status that the member has",
         ["member", "status"],
     );
-    let behind = labeled(
+    let set_behind = labeled(
         registry,
         "member_behind_entries",
         "Number of log entries that the member is behind",
         ["member"],
     );
-    let skew = labeled(
+    let set_skew = labeled(
         registry,
         "member_clock_skew_seconds",
         "Difference between the member's clock and the cluster's time",
         ["member"],
     );
+
     for member in members {
-        member
-            .clock_skew
-            .into_iter()
-            .for_each(|seconds| skew([&member.name], seconds.unsigned_abs()));
-        status([&member.name, member.word()], 1);
-        up([&member.name], member.own.is_some().into());
-        member.behind.into_iter().for_each(|entries| behind([&member.name], entries));
+        if let Some(seconds) = member.clock_skew {
+            set_skew([&member.name], seconds.unsigned_abs());
+        }
+        set_status([&member.name, member.word()], 1);
+        set_up([&member.name], member.own.is_some().into());
+        if let Some(entries) = member.behind {
+            set_behind([&member.name], entries);
+        }
     }
 }
 
 /// Blocks.
 pub(super) fn register_subclusters(registry: &mut Registry, app: &App, reports: &AllReports) {
     use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
-    let head = labeled(registry, "head_revision", "Number of the latest revision", ["subcluster"]);
-    let nodes = labeled(
+    let set_head =
+        labeled(registry, "head_revision", "Number of the latest revision", ["subcluster"]);
+    let set_nodes = labeled(
         registry,
         "nodes",
         "Number of nodes in each state, across all members",
         ["subcluster", "state"],
     );
-    let rollouts = labeled(
+    let set_rollouts = labeled(
         registry,
         "rollouts",
         "Whether the rollout of the latest revision is in this state",
         ["subcluster", "state"],
     );
+
     let counts = fleet::counts(&fleet::rows(app, &reports.reports));
     for (name, snapshot) in app.store.snapshots() {
         let name = name.as_str();
-        head([name], snapshot.head.map_or(0, |head| head.revision));
+        set_head([name], snapshot.head.map_or(0, |head| head.revision));
         for (state, count) in
             NodeState::ALL.iter().zip(counts.get(name).copied().unwrap_or_default())
         {
-            nodes([name, state.word()], count as u64);
+            set_nodes([name, state.word()], count as u64);
         }
         let current = match local_status(app, name).state {
             // Only the leader knows that a rollout is blocked, and a scrape must not depend on reaching it.
@@ -109,7 +111,7 @@ pub(super) fn register_subclusters(registry: &mut Registry, app: &App, reports: 
             state => state,
         };
         for state in [Running, Paused, Frozen, Blocked, Stopped] {
-            rollouts([name, state.into()], (state == current).into());
+            set_rollouts([name, state.into()], (state == current).into());
         }
     }
 }
@@ -133,6 +135,7 @@ pub(super) fn register_server(registry: &mut Registry, app: &App) {
         "Number of open long polls and event streams",
         app.quotas.long_polls.taken() as u64,
     );
+
     let waiting = app
         .log
         .state()
@@ -146,6 +149,7 @@ pub(super) fn register_server(registry: &mut Registry, app: &App) {
         "Number of notifications waiting to be sent",
         waiting as u64,
     );
+
     let expiry = app.tls.pair().expires().duration_since(UNIX_EPOCH).unwrap_or_default();
     gauge(
         registry,
@@ -203,7 +207,8 @@ pub(super) fn register_process(registry: &mut Registry, started: SystemTime) {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |field: &str| {
         let value = status.lines().find_map(|line| line.strip_prefix(field))?;
-        Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+        let kibibytes: u64 = value.split_whitespace().next()?.parse().ok()?;
+        Some(kibibytes << 10)
     };
     let values = [
         ("process_resident_memory_bytes", "Resident memory size, in bytes", bytes("VmRSS:")),
@@ -211,7 +216,7 @@ pub(super) fn register_process(registry: &mut Registry, started: SystemTime) {
         (
             "process_open_fds",
             "Number of open file descriptors",
-            fs::read_dir("/proc/self/fd").ok().map(|all| all.count() as u64),
+            fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as u64),
         ),
         (
             "process_max_fds",
@@ -225,6 +230,8 @@ pub(super) fn register_process(registry: &mut Registry, started: SystemTime) {
         ),
     ];
     for (name, help, value) in values {
-        value.into_iter().for_each(|value| gauge(registry, name, help, value));
+        if let Some(value) = value {
+            gauge(registry, name, help, value);
+        }
     }
 }

@@ -22,21 +22,26 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 /// # Errors
 /// [`Error::Busy`] if no worker becomes free in time.
 pub(crate) async fn get(
-    &Server { ref app, started, .. }: &Server,
+    server: &Server,
     client: IpAddr,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
+    // An anonymous scrape gets here with any method.
     require_get(&request)?;
+    let app = &server.app;
+    let started = server.started;
     let _share = app.quotas.requests.take(client, request_bytes(&request))?;
     let log = app.log.log_status();
     let (members, reports) = tokio::join!(app.log.members().statuses(), app.nodes.recent());
+
     let worker = app.clone();
     let write = move || {
         let mut registry = Registry::default();
         gauges::register_process(&mut registry, started);
         let prefixed = registry.sub_registry_with_prefix("ecconfigd");
         METRICS.requests.register(prefixed);
-        gauges::register_log(prefixed, &worker, &log, &members);
+        gauges::register_log(prefixed, &worker, &log);
+        gauges::register_members(prefixed, &members);
         gauges::register_subclusters(prefixed, &worker, &reports);
         gauges::register_server(prefixed, &worker);
         let mut text = String::new();
@@ -45,9 +50,6 @@ pub(crate) async fn get(
         written.expect("writing to a string cannot fail");
         text
     };
-    Ok(new_response(
-        StatusCode::OK,
-        OPEN_METRICS,
-        full(app.pools.views.run_for(&client, write).await?),
-    ))
+    let text = app.pools.views.run_for(&client, write).await?;
+    Ok(new_response(StatusCode::OK, OPEN_METRICS, full(text)))
 }

@@ -16,6 +16,9 @@ use serde::de::DeserializeOwned;
 
 use super::upload::Upload;
 
+/// Bounds a parse error, in characters, because it may quote a value of any size.
+const MAX_ERROR_LENGTH: usize = 500;
+
 /// Reads a JSON request body. The content type is required, because browsers do not send it cross-site without the
 /// server's consent.
 ///
@@ -49,6 +52,7 @@ pub(crate) async fn receive(
         return Err(Error::TooLarge(limit));
     }
     let upload = Upload::receive(&head.headers, body, limit, app, caller).await?;
+    // The client decides how long its body takes, and its credential may have ended meanwhile.
     caller.check_revocation(app)?;
     Ok(upload)
 }
@@ -65,14 +69,14 @@ pub(super) fn is_json(headers: &HeaderMap) -> bool {
 /// Same as [`read`].
 pub(crate) fn parse<T: DeserializeOwned>(upload: &Upload, limit: u64) -> Result<T, Error> {
     let mut content = Vec::new();
+    // The limit applies again, because a small compressed body can expand to a huge one.
     let mut reader = upload.reader().take(limit + 1);
     reader.read_to_end(&mut content).map_err(|_| Error::ClientDisconnected)?;
     if content.len() as u64 > limit {
         return Err(Error::TooLarge(limit));
     }
     serde_json::from_slice(&content).map_err(|error| {
-        // The error may quote a value of any size.
-        let what = shorten(&error.to_string().replace(char::is_control, " "), 500);
+        let what = shorten(&error.to_string().replace(char::is_control, " "), MAX_ERROR_LENGTH);
         Error::BadRequest(format!("malformed request: {what}"))
     })
 }

@@ -5,7 +5,7 @@ pub(crate) mod report;
 pub(crate) mod upload;
 
 use ecconfigd_control::Error;
-use hyper::header::HOST;
+use hyper::header::{ACCEPT, HOST, HeaderMap};
 use hyper::{Method, Request, Version};
 
 /// Rejects method names that cannot be valid. Names are case-sensitive, and all standard ones are upper case (RFC 9110,
@@ -22,9 +22,6 @@ pub(crate) fn require_known<B>(request: &Request<B>) -> Result<(), Error> {
 }
 
 /// Requires GET or HEAD.
-///
-/// # Errors
-/// [`Error::BadMethod`].
 pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
     match *request.method() {
         Method::GET | Method::HEAD => Ok(()),
@@ -35,9 +32,6 @@ pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
 /// Rejects a request with more than one host, because a proxy and this server could each use a different one. Also
 /// rejects an HTTP/1.1 request without a host; HTTP/1.0 and HTTP/2 do not require one (RFC 9112, section 3.2, and
 /// RFC 9113, section 8.3.1).
-///
-/// # Errors
-/// [`Error::BadRequest`].
 pub(crate) fn require_one_host<B>(request: &Request<B>) -> Result<(), Error> {
     let mut named = request.headers().get_all(HOST).iter();
     let first = named.next();
@@ -63,12 +57,19 @@ fn bad(what: &str) -> Error {
 }
 
 /// Whether `Accept` lists this media type with a non-zero weight (RFC 9110, section 12.5.1).
-pub(crate) fn accepts(headers: &hyper::HeaderMap, media_type: &str) -> bool {
-    let accepts =
-        headers.get_all(hyper::header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    accepts.flat_map(|value| value.split(',')).any(|range| {
+pub(crate) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
+    accepted_ranges(headers).any(|range| {
         let mut parts = range.split(';').map(str::trim);
-        let is_named = parts.next().is_some_and(|kind| kind.eq_ignore_ascii_case(media_type));
-        is_named && parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok()) != Some(0.0)
+        if !parts.next().is_some_and(|kind| kind.eq_ignore_ascii_case(media_type)) {
+            return false;
+        }
+        let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok());
+        weight != Some(0.0)
     })
+}
+
+/// The items of all `Accept` headers, each with its parameters.
+pub(crate) fn accepted_ranges(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+    let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split(','))
 }

@@ -38,11 +38,11 @@ async fn receive(app: &App, caller: &Caller, body: &mut RequestBody) -> Option<V
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.ok()?.into_data() else { continue };
         let length = content.len() + data.len();
+        fits &= length <= NodeReport::MAX_BYTES;
         // Only what waits for more data is charged, so that uploads that exhaust the quota do not silence the nodes.
-        fits = fits
-            && length <= NodeReport::MAX_BYTES
-            && (body.is_end_stream()
-                || share.as_mut().is_some_and(|share| share.resize(length).is_ok()));
+        if fits && !body.is_end_stream() {
+            fits = share.as_mut().is_some_and(|share| share.resize(length).is_ok());
+        }
         if fits {
             content.extend_from_slice(&data);
         }

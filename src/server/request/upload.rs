@@ -100,6 +100,7 @@ async fn receive(
     let mut length = body.size_hint().lower();
     let mut buffer = BytesMut::new();
     loop {
+        // Without the deadline, a client could keep its share by sending a byte now and then.
         let idle_timeout =
             BODY_IDLE_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
         let frame = match timeout(idle_timeout, body.frame()).await {
@@ -107,6 +108,7 @@ async fn receive(
             Ok(None) => break,
             Ok(Some(frame)) => frame.map_err(|_| Error::ClientDisconnected)?,
         };
+
         let Ok(data) = frame.into_data() else { continue };
         received += data.len() as u64;
         length = length.max(received);
@@ -120,6 +122,7 @@ async fn receive(
             share.resize(spooler.in_memory())?;
         }
     }
+
     let spooler = spooler.check_length(length, limit).add(buffer.freeze(), app, caller).await?;
     share.resize(spooler.in_memory())?;
     Ok(spooler)
@@ -131,13 +134,13 @@ const PREFIX_BYTES: usize = 16 << 10;
 
 /// Writes a body to a [`Spool`]. If the disk fails or the body is rejected, it retains the prefix and the error, and
 /// discards the rest.
-pub(crate) struct BodySpooler {
+struct BodySpooler {
     writer: Result<SpoolWriter, Error>,
     prefix: Bytes,
 }
 
 impl BodySpooler {
-    pub(crate) fn new(spool_dir: &Path) -> Self {
+    fn new(spool_dir: &Path) -> Self {
         Self { writer: Ok(SpoolWriter::new(spool_dir)), prefix: Bytes::new() }
     }
 
@@ -182,9 +185,11 @@ impl BodySpooler {
     }
 
     /// Returns the complete body, or its prefix and the error.
-    pub(crate) fn finish(self) -> (Spool, Option<Error>) {
-        let finish = |writer: SpoolWriter| Ok(writer.finish().map_err(repository::Error::from)?);
-        match self.writer.and_then(finish) {
+    fn finish(self) -> (Spool, Option<Error>) {
+        let finished = self.writer.and_then(|writer| {
+            writer.finish().map_err(|failure| repository::Error::from(failure).into())
+        });
+        match finished {
             Ok(spool) => (spool, None),
             Err(failure) => (Spool::Memory(self.prefix), Some(failure)),
         }

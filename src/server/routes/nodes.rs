@@ -36,6 +36,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     {
         return Err(error.into());
     }
+
     let all = if has_word(call.query(), "local") {
         AllReports { reports: app.nodes.local.all(), silent: Vec::new() }.into()
     } else {
@@ -47,6 +48,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     // Revision numbers may have to be read from disk.
     let list = move || write_list(&worker, &reader, &all.reports, subcluster.as_deref());
     let list = app.pools.reads.run_for(caller, list).await?;
+
     let mut response = new_response(StatusCode::OK, JSON, full(list));
     if let Some(silent) = silent.filter(|silent| !silent.is_empty()) {
         response.headers_mut().insert(X_SILENT_MEMBERS, silent);
@@ -74,6 +76,7 @@ fn write_list(
     let visible = reports.iter().filter(|received| caller.sees(&received.report.subcluster));
     let mut rows = fleet::rows(app, visible);
     rows.retain(|row| subcluster.is_none_or(|name| row.received.report.pulls(name)));
+
     let nodes = rows.iter().map(|row| {
         let received = row.received;
         let report = &received.report;
@@ -81,6 +84,7 @@ fn write_list(
         let restricted = [row.subcluster(), GLOBAL]
             .into_iter()
             .find(|name| !caller.may(app, Action::ReadFiles(name)));
+        let may_read = restricted.is_none();
         NodeStatus {
             node: report.node.clone(),
             from: received.from,
@@ -103,18 +107,18 @@ fn write_list(
                 Some(name) => format!("the details require access to subcluster {name}"),
                 None => error,
             }),
-            failure: report.failure.clone().filter(|_| restricted.is_none()),
+            failure: report.failure.clone().filter(|_| may_read),
             restart: report.restart.clone(),
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),
-            warning: report.warning.clone().filter(|_| restricted.is_none()),
-            probe: report.probe.clone().filter(|_| restricted.is_none()),
-            set_aside: report.set_aside.clone().filter(|_| restricted.is_none()),
+            warning: report.warning.clone().filter(|_| may_read),
+            probe: report.probe.clone().filter(|_| may_read),
+            set_aside: report.set_aside.clone().filter(|_| may_read),
             machines: row.machines.clone(),
             version: report.version.clone(),
-            search_path: report.search_path.clone().filter(|_| restricted.is_none()),
-            main_file: report.main_file.clone().filter(|_| restricted.is_none()),
-            traffic: report.traffic.clone().filter(|_| restricted.is_none()),
+            search_path: report.search_path.clone().filter(|_| may_read),
+            main_file: report.main_file.clone().filter(|_| may_read),
+            traffic: report.traffic.clone().filter(|_| may_read),
         }
     });
     json::line(&nodes.collect::<Vec<_>>())

@@ -32,12 +32,15 @@ pub(crate) async fn put(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerR
         }
     };
     let committer = &node_identity::commit_identity(app, caller, &node)?;
+
     let (head, body) = request.into_parts();
     let upload = Upload::receive(&head.headers, body, MAX_SAVED_FILE, app, committer).await?;
+    // The client decides how long its body takes, and its credential may have ended meanwhile.
     caller.check_revocation(app)?;
+
     let is_patch = path.ends_with(".diff");
-    let read = move || read(&upload).map(|content| masked(&content, is_patch));
-    let content = app.pools.writes.run(caller.client, read).await??;
+    let read_masked = move || read(&upload).map(|content| masked(&content, is_patch));
+    let content = app.pools.writes.run(caller.client, read_masked).await??;
     let share = app.quotas.bodies.take_for(committer, content.len())?;
     let file = SavedFile { node, path, content };
     let commit = app

@@ -9,15 +9,20 @@ use ecconfigd_git::protocol::Id;
 
 use super::conditional::Representation;
 
-/// The commit, its revision number if it has one, and the path. A key always refers to the same content.
-type Key = (Id, Option<u64>, String);
+/// A key always refers to the same content and headers, so no entry is ever invalidated.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Key {
+    pub(super) commit: Id,
+    pub(super) revision: Option<u64>,
+    pub(super) path: String,
+}
 
 /// The memory that an entry uses in addition to its content and path.
 const OVERHEAD: usize = 3072;
 /// An unused file is evicted after one to two of these intervals.
 const UNUSED_TIME: Duration = Duration::from_secs(15);
 
-pub(crate) struct FileCache(BoundedCache<Key, Arc<Representation>>);
+pub(super) struct FileCache(BoundedCache<Key, Arc<Representation>>);
 
 impl Default for FileCache {
     fn default() -> Self {
@@ -34,14 +39,14 @@ impl FileCache {
         }
     }
 
-    pub(crate) fn get(&self, key: &Key) -> Option<Arc<Representation>> {
+    pub(super) fn get(&self, key: &Key) -> Option<Arc<Representation>> {
         self.0.get(key)
     }
 
     /// Caches a file if it is small enough.
-    pub(crate) fn insert(&self, key: Key, file: &Arc<Representation>) {
+    pub(super) fn insert(&self, key: Key, file: &Arc<Representation>) {
         if file.len() <= MAX_CACHED_FILE as u64 {
-            let bytes = file.len() as usize + key.2.len() + OVERHEAD;
+            let bytes = file.len() as usize + key.path.len() + OVERHEAD;
             self.0.insert(key, file.clone(), bytes);
         }
     }
@@ -60,7 +65,7 @@ mod tests {
         for (bytes, is_cached) in [(MAX_CACHED_FILE, true), (MAX_CACHED_FILE + 1, false)] {
             let content = FileContent::Memory(Bytes::from(vec![b'#'; bytes]));
             let file = Arc::new(Representation::new("text/plain", content, Id::ZERO, 0));
-            let key = (Id::ZERO, None, bytes.to_string());
+            let key = Key { commit: Id::ZERO, revision: None, path: bytes.to_string() };
             files.insert(key.clone(), &file);
             assert_eq!(files.get(&key).is_some(), is_cached);
         }

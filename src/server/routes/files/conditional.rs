@@ -131,7 +131,7 @@ fn response(status: StatusCode, headers: &HeaderMap, body: Body) -> Response<Bod
 }
 
 fn time(seconds: i64) -> SystemTime {
-    // Clamp commit dates to the range that HTTP can express.
+    // 9999-12-31 23:59:59. A commit can have any date, but HTTP cannot express a later one.
     const LAST: u64 = 253_402_300_799;
     let seconds = u64::try_from(seconds).unwrap_or(0).min(LAST);
     UNIX_EPOCH + Duration::from_secs(seconds)
@@ -208,14 +208,12 @@ fn requested_range(
     if changed {
         return Ok(None);
     }
+
     let mut parts = range.satisfiable_ranges(length);
     let (Some((start, end)), None) = (parts.next(), parts.next()) else {
-        return match request.get(hyper::header::RANGE).map(|value| value.as_bytes()) {
-            Some(range_header) if is_suffix(range_header) && length > 0 => Ok(Some((0, length))),
-            Some(range_header) if !range_header.contains(&b',') => Err(Error::BadRange { length }),
-            _ => Ok(None),
-        };
+        return fallback_range(request, length);
     };
+
     let start = match start {
         Included(start) => start,
         Excluded(before) => before.saturating_add(1),
@@ -228,6 +226,16 @@ fn requested_range(
         Unbounded => length,
     };
     if start < end { Ok(Some((start, end))) } else { Err(Error::BadRange { length }) }
+}
+
+/// The result for a `Range` header that does not have exactly one satisfiable range.
+fn fallback_range(request: &HeaderMap, length: u64) -> Result<Option<(u64, u64)>, Error> {
+    let Some(header) = request.get(hyper::header::RANGE) else { return Ok(None) };
+    if is_suffix(header.as_bytes()) && length > 0 {
+        return Ok(Some((0, length)));
+    }
+    let has_several = header.as_bytes().contains(&b',');
+    if has_several { Ok(None) } else { Err(Error::BadRange { length }) }
 }
 
 /// Whether this is a non-empty suffix range. A suffix longer than the content selects all of it (RFC 9110, section

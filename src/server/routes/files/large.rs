@@ -50,10 +50,12 @@ impl LargeFiles {
     pub(crate) fn get(
         &self,
         subcluster: &Subcluster,
-        (id, length): (Id, u64),
+        id: Id,
+        length: u64,
         client: IpAddr,
         spool_dir: &Path,
     ) -> Result<Arc<LargeFile>, Error> {
+        // Another request may have created the copy while this one waited for a worker.
         if let Some(file) = self.find(id) {
             return Ok(file);
         }

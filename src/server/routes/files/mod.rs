@@ -86,12 +86,13 @@ pub(crate) async fn get(
             Ok(add_slash(request.uri))
         };
     }
+
     let snapshot = subcluster.snapshot();
     let (branch, path) = split_branch(&snapshot, &request.file.path)?;
-    let newest = newest(&snapshot, branch)
-        .filter(|_| request.file.revision.is_none() && !request.file.has_trailing_slash);
-    if let Some((commit, revision)) = newest
-        && let Some(file) = server.files.cache.get(&(commit, revision, path.to_owned()))
+    if request.file.revision.is_none()
+        && !request.file.has_trailing_slash
+        && let Some(key) = newest_key(&snapshot, branch, path)
+        && let Some(file) = server.files.cache.get(&key)
     {
         return file.respond(request.headers);
     }
@@ -115,14 +116,15 @@ async fn read(
         let read = move || {
             let resolved = subcluster.resolve_revision(&branch, revision.as_deref())?;
             let found = subcluster.read_path(&resolved, &path, LARGE_FILE)?;
-            let is_directory = matches!(found, PathContent::Directory(_));
-            let author = is_directory
-                .then(|| browse::author_of(&subcluster, resolved.commit))
-                .transpose()?;
+            let author = match found {
+                PathContent::Directory(_) => Some(browse::author_of(&subcluster, resolved.commit)?),
+                _ => None,
+            };
             Ok::<_, repository::Error>((resolved, found, author))
         };
         server.app.pools.reads.run_for(request.caller, read).await??
     };
+
     let mut response = match found {
         PathContent::Directory(_) if !request.file.has_trailing_slash => add_slash(request.uri),
         PathContent::Directory(entries) => DirectoryIndex {
@@ -142,13 +144,17 @@ async fn read(
         PathContent::File(blob) => {
             let file = Arc::new(file(path, blob, &resolved));
             if request.file.revision.is_none() {
-                let key = (resolved.commit, resolved.revision, path.to_owned());
+                let key = cache::Key {
+                    commit: resolved.commit,
+                    revision: resolved.revision,
+                    path: path.to_owned(),
+                };
                 server.files.cache.insert(key, &file);
             }
             return file.respond(request.headers);
         }
         PathContent::Large(id, length) => {
-            return large(server, subcluster, request, &resolved, (id, length), path).await;
+            return large(server, subcluster, request, &resolved, id, length, path).await;
         }
     };
     add_commit(response.headers_mut(), resolved.commit, resolved.revision);
@@ -175,7 +181,8 @@ async fn large(
     subcluster: Arc<Subcluster>,
     request: &FileRequest<'_>,
     resolved: &ResolvedRevision,
-    (id, length): (Id, u64),
+    id: Id,
+    length: u64,
     path: &str,
 ) -> HandlerResult {
     let represent = |content_type, content| {
@@ -187,6 +194,7 @@ async fn large(
     if let Some(not_modified) = representation.not_modified(request.headers) {
         return Ok(not_modified);
     }
+
     let copy = server.files.large.find(id);
     let file = match copy {
         Some(file) => file,
@@ -194,18 +202,19 @@ async fn large(
             let worker = server.app.clone();
             let large = server.files.large.clone();
             let client = request.caller.client;
-            let copy = move || large.get(&subcluster, (id, length), client, &worker.spool_dir);
-            server.app.pools.large_reads.run_for(request.caller, copy).await??
+            let create = move || large.get(&subcluster, id, length, client, &worker.spool_dir);
+            server.app.pools.large_reads.run_for(request.caller, create).await??
         }
     };
     represent(content_type(path, file.is_text), FileContent::Large(file)).respond(request.headers)
 }
 
-/// The newest commit of a branch, and its number if it is a revision of the live configuration.
-fn newest(snapshot: &Snapshot, branch: &str) -> Option<(Id, Option<u64>)> {
+/// The cache key of a file in the newest commit of a branch.
+fn newest_key(snapshot: &Snapshot, branch: &str, path: &str) -> Option<cache::Key> {
     let newest = snapshot.branch(branch)?;
     let is_live = |head: &Head| newest.name == BOOT && head.commit == newest.target;
-    Some((newest.target, snapshot.head.filter(is_live).map(|head| head.revision)))
+    let revision = snapshot.head.filter(is_live).map(|head| head.revision);
+    Some(cache::Key { commit: newest.target, revision, path: path.to_owned() })
 }
 
 /// Splits a path into a branch and the path within it. Branch names may contain slashes, but git does not allow one
@@ -232,10 +241,12 @@ fn file(path: &str, blob: Blob, resolved: &ResolvedRevision) -> Representation {
 
 /// Chooses between text, JSON and binary. Never returns a type that a browser would execute.
 fn content_type(path: &str, is_text: bool) -> &'static str {
-    match is_text {
-        true if path.ends_with(".json") => JSON,
-        true => TEXT,
-        false => BINARY,
+    if !is_text {
+        BINARY
+    } else if path.ends_with(".json") {
+        JSON
+    } else {
+        TEXT
     }
 }
 

@@ -116,8 +116,10 @@ impl hyper::body::Body for PackBody {
                     return Poll::Pending;
                 };
                 self.next = Next::Chunk;
-                let read = read.map_err(io::Error::other).flatten();
-                read.map(|chunk| self.framed(&chunk)).or_else(|error| self.fail(error))?
+                match read.map_err(io::Error::other).flatten() {
+                    Ok(chunk) => self.framed(&chunk),
+                    Err(error) => self.fail(error)?,
+                }
             }
             Next::End => return Poll::Ready(None),
         };

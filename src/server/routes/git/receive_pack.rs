@@ -29,10 +29,13 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
     let Call { server, app, caller, request, .. } = call;
     let (head, body) = request.into_parts();
     git::check_content_type(&head.headers, Service::ReceivePack)?;
+    // A body that is too large or cannot be stored still gets a report, which is what git shows to the user.
     let received = Upload::receive_partial(&head.headers, body, MAX_PUSH_BODY, app, caller);
     let (upload, failure) = received.await?;
     METRICS.receive_pack_bytes.inc_by(upload.bytes());
+    // The client decides how long its body takes, and its credential may have ended meanwhile.
     caller.check_revocation(app)?;
+
     // Reserved up front, because the report must be sent once the push has been applied.
     let report_share = server.response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
     let notice = RolloutNotice::new(app, subcluster.name().as_str());
@@ -57,6 +60,7 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
         // Clean up after responding, because removing the directories takes about as long as the push itself.
         drop(used_quarantine);
     };
+
     let report = app.pools.pushes.acquire_for(caller).await?.run_with_permit(work).await??;
     let report = notice.add_to(app, caller, report).await;
     let mut response = git::service_response(Service::ReceivePack, "result", full(report));

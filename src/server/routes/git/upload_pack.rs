@@ -41,6 +41,7 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
         Ok(upload) => app.pools.reads.run_for(caller, move || parse(&upload, version)).await?,
         Err(error) => Err(error),
     };
+
     let body = match (command, subcluster.check_not_in_conflict()) {
         (Ok(FetchCommand::Nothing), _) => full(""),
         (Err(error), _) => rejection(error)?,
@@ -81,9 +82,12 @@ async fn fetch(
     request: FetchRequest,
     end: Option<BatchEnd>,
 ) -> Result<Body, Error> {
-    if let Some((node, commit)) = caller.node.as_ref().zip(request.wants.first()) {
+    if let Some(node) = &caller.node
+        && let Some(commit) = request.wants.first()
+    {
         app.nodes.local.note_fetch(&node.name, *commit);
     }
+
     let request = Arc::new(request);
     let result = loop {
         let shared = app.clone();
@@ -103,6 +107,7 @@ async fn fetch(
             result => break result,
         }
     };
+
     match result {
         Ok(FetchResponse { lines, pack: None }) => Ok(full(lines)),
         Ok(FetchResponse { lines, pack: Some(pack) }) => {

@@ -21,10 +21,13 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     if !is_plain_path(&path) {
         return Err(Error::BadRequest("the path must be relative to the subcluster".into()));
     }
+
+    // The explanation reveals whether the account exists, and its role.
     if account != caller.account.name {
         caller.authorize(app, Action::ReadAccounts).await?;
     }
     app.subcluster(caller, name.clone()).await?;
+
     let shared = app.clone();
     let work = move || {
         let rights = shared.accounts.get(&account).map(|account| account.rights);

@@ -12,9 +12,11 @@ use crate::routes::{Call, HandlerResult};
 /// Responds with 201 if the request has changed anything, and otherwise with 200.
 pub(crate) async fn post(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster: name, request, .. } = call;
+    // The route's action names no subcluster, and a caller may see `global` without being allowed to change it.
     caller.authorize(app, Action::Push(&name)).await?;
     let upload = json::receive(app, caller, request, MAX_COMMIT_BODY).await?;
     let subcluster = app.subcluster(caller, name).await?;
+
     let work = move |administrator: &Administrator| {
         let request: CommitRequest = json::parse(&upload, MAX_COMMIT_BODY)?;
         administrator.commit(&subcluster, &request)

@@ -18,6 +18,7 @@ use hyper::{Response, StatusCode};
 use tokio::time::{Instant, timeout_at};
 
 use super::status::{status_list, wait_for_change};
+use crate::request::accepted_ranges;
 use crate::routes::files::conditional::TaggedContent;
 
 /// An empty comment, sent as a keep-alive.
@@ -29,12 +30,14 @@ pub(super) fn respond(
     names: Vec<String>,
     caller: &Caller,
     share: QuotaShare,
-    (headers, status): (&HeaderMap, &TaggedContent),
+    headers: &HeaderMap,
+    status: &TaggedContent,
 ) -> Response<Body> {
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
     let condition = last.and_then(|id| id.parse::<ETag>().ok()).map(IfNoneMatch::from);
     let condition = condition.or_else(|| headers.typed_get());
     let known = status.is_known(condition.as_ref()).then(|| status.tag().to_owned());
+
     let caller = caller.clone();
     let deadline = Instant::now() + MAX_EVENT_STREAM;
     let events = EventSource { app: app.clone(), names, caller, known, deadline, _share: share };
@@ -56,16 +59,15 @@ pub(crate) fn all_events(
 ) -> Result<Response<Body>, Error> {
     let share = app.quotas.long_polls.take(caller.client, 1)?;
     let status = status_list(app, &[], None)?;
-    Ok(respond(app, Vec::new(), caller, share, (headers, &status)))
+    Ok(respond(app, Vec::new(), caller, share, headers, &status))
 }
 
 /// Whether the client accepts an event stream.
 pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
-    let accepted =
-        headers.get_all(hyper::header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    let kinds = accepted.flat_map(|accepted| accepted.split(','));
-    let mut kinds = kinds.map(|kind| kind.split(';').next().unwrap_or_default().trim());
-    kinds.any(|kind| kind.eq_ignore_ascii_case(EVENTS))
+    accepted_ranges(headers).any(|range| {
+        let kind = range.split(';').next().unwrap_or_default();
+        kind.trim().eq_ignore_ascii_case(EVENTS)
+    })
 }
 
 /// The events for one client.
@@ -88,17 +90,20 @@ impl EventSource {
             let event = status.map(|status| self.event(&status));
             return (self, event);
         };
+
         let keep_alive_at = self.deadline.min(Instant::now() + KEEP_ALIVE_INTERVAL.get());
-        let change = wait_for_change(&self.app, (&self.names, None), known, MAX_EVENT_STREAM);
+        let change = wait_for_change(&self.app, &self.names, None, known, MAX_EVENT_STREAM);
         let changed = tokio::select! {
             changed = timeout_at(keep_alive_at, change) => changed,
             _ = node_identity::revoked(&self.app, &self.caller) => return (self, None),
         };
-        let is_over = self.is_over();
+
+        // A stream that is left open must not outlive its account.
+        if self.is_over() {
+            return (self, None);
+        }
         let chunk = match changed {
-            // A stream that is left open must not outlive its account.
-            _ if is_over => None,
-            Err(_) => Some(Bytes::from_static(COMMENT)),
+            Err(_timed_out) => Some(Bytes::from_static(COMMENT)),
             // The client reconnects, and then receives the error.
             Ok(Err(_)) => None,
             Ok(Ok(status)) => Some(self.event(&status)),
@@ -107,11 +112,9 @@ impl EventSource {
     }
 
     fn is_over(&self) -> bool {
-        Instant::now() >= self.deadline || self.app.drain.is_requested() || !self.is_caller_known()
-    }
-
-    fn is_caller_known(&self) -> bool {
-        self.caller.check_revocation(&self.app).is_ok()
+        Instant::now() >= self.deadline
+            || self.app.drain.is_requested()
+            || self.caller.check_revocation(&self.app).is_err()
     }
 
     fn event(&mut self, status: &TaggedContent) -> Bytes {

@@ -49,7 +49,7 @@ pub(crate) async fn history(call: Call<'_>) -> HandlerResult {
     app.subcluster(caller, name.clone()).await?;
     let mut records = rollouts::history(app, &name);
     // A reason can quote the nodes of another subcluster.
-    for record in records.iter_mut().filter(|it| it.outcome == RolloutOutcome::Stopped) {
+    for record in records.iter_mut().filter(|record| record.outcome == RolloutOutcome::Stopped) {
         if let Some(other) = record.stopped_by()
             && !caller.may(app, Action::ReadFiles(other))
         {
@@ -79,14 +79,19 @@ fn restrict(status: &mut RolloutStatus, may_read: &dyn Fn(&str) -> bool) {
     status.subclusters.retain(|other| may_read(&other.subcluster));
     if status.subclusters.len() < count {
         // The combined status copies these from its worst subcluster, which may be one of those removed.
-        (status.reason, status.needs_restart) = (None, NodeSample::default());
-        status.waiting.iter_mut().for_each(|wait| wait.nodes.names.clear());
+        status.reason = None;
+        status.needs_restart = NodeSample::default();
+        if let Some(wait) = &mut status.waiting {
+            wait.nodes.names.clear();
+        }
     }
     if let Some(stop) = &mut status.stop {
         rollouts::restrict_stop(stop, may_read);
         status.reason = Some(stop.reason());
     }
-    status.subclusters.iter_mut().for_each(|other| restrict(other, may_read));
+    for other in &mut status.subclusters {
+        restrict(other, may_read);
+    }
 }
 
 #[cfg(test)]

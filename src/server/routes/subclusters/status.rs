@@ -46,11 +46,10 @@ impl PollingNode {
 
 /// The newest revision.
 fn head(name: &str, snapshot: &Snapshot) -> SubclusterHead {
-    let (revision, commit) = snapshot.head.map(|head| (head.revision, head.commit)).unzip();
     SubclusterHead {
         name: name.to_owned(),
-        revision,
-        commit,
+        revision: snapshot.head.map(|head| head.revision),
+        commit: snapshot.head.map(|head| head.commit),
         running: snapshot.get(RUNNING).map(|running| running.target),
         conflict: snapshot.overrides().conflict.is_some(),
         ..SubclusterHead::default()
@@ -66,14 +65,18 @@ fn assign(
     snapshots: &[(&str, Arc<Snapshot>)],
     node: &PollingNode,
 ) {
-    let snapshot = |name: &str| Some(&snapshots.iter().find(|(other, _)| *other == name)?.1);
+    let snapshot = |name: &str| {
+        let (_, snapshot) = snapshots.iter().find(|(other, _)| *other == name)?;
+        Some(snapshot)
+    };
     let assigned = |name: &str| {
         let rollout =
             SubclusterRollout::of_snapshots(app, name, snapshot(name)?, snapshot(GLOBAL)?)?;
         Some(rollout.assignment(&node.name, node.wants_newest))
     };
-    let others = heads.iter().filter(|head| head.name != GLOBAL).count();
-    let mut shared = None;
+
+    let non_global_count = heads.iter().filter(|head| head.name != GLOBAL).count();
+    let mut own_assignment = None;
     for head in heads.iter_mut().filter(|head| head.name != GLOBAL) {
         let Some(assignment) = assigned(&head.name) else {
             // Without `global` there is no assignment, and the newest revision may be unproven.
@@ -84,16 +87,17 @@ fn assign(
             continue;
         };
         set_revision(head, assignment.release.own);
-        if others == 1 {
+        if non_global_count == 1 {
             head.assignment = Some(assignment.clone());
-            shared = Some(assignment);
+            own_assignment = Some(assignment);
         }
     }
+
     if let Some(head) = heads.iter_mut().find(|head| head.name == GLOBAL)
-        && let Some(assignment) = shared.or_else(|| assigned(GLOBAL))
+        && let Some(assignment) = own_assignment.or_else(|| assigned(GLOBAL))
     {
         set_revision(head, assignment.release.global);
-        head.assignment = (others == 0).then_some(assignment);
+        head.assignment = (non_global_count == 0).then_some(assignment);
     }
 }
 
@@ -132,6 +136,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     let commits = parameters(call.query(), "commit");
     let commits = commits.map(|text| Id::from_hex(text?.as_bytes()).ok_or_else(invalid));
     let commits: Vec<Id> = commits.collect::<Result<_, _>>()?;
+
     let pushers =
         commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.get(name, id)?)));
     let pushed_by = (!commits.is_empty()).then(|| pushers.collect());
@@ -166,19 +171,25 @@ fn heads(
     if let Some(impairment) = app.log.health().poll_rejection(false) {
         return Err(Error::Impaired(impairment));
     }
+
     let is_named = !names.is_empty();
     let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
     let all = if is_named { Vec::new() } else { app.store.names() };
     names.extend(all.iter().map(|name| name.as_str()));
     names.sort_unstable();
     names.dedup();
+
     let mut list = Vec::with_capacity(names.len());
     let mut unreadable = Vec::new();
     // One read, so that no node gets half of a change to its subcluster and `global`.
-    let global = (node.is_some() && !names.contains(&GLOBAL)).then_some(GLOBAL);
-    let mut snapshots = app.store.snapshots_of(names.iter().copied().chain(global));
-    let global = global.and_then(|name| Some((name, snapshots.pop()??.ok()?)));
-    let mut readable = Vec::from_iter(global);
+    let adds_global = node.is_some() && !names.contains(&GLOBAL);
+    let wanted = names.iter().copied().chain(adds_global.then_some(GLOBAL));
+    let mut snapshots = app.store.snapshots_of(wanted);
+    let mut readable = Vec::new();
+    // An assignment needs `global`, even if the response does not list it.
+    if adds_global && let Some(Ok(global)) = snapshots.pop().flatten() {
+        readable.push((GLOBAL, global));
+    }
     for (name, snapshot) in names.into_iter().zip(snapshots) {
         match snapshot {
             Some(Ok(snapshot)) => {
@@ -194,6 +205,7 @@ fn heads(
             }
         }
     }
+
     if !unreadable.is_empty() {
         app.reopen(unreadable);
     }
@@ -210,7 +222,8 @@ fn heads(
 /// If one of the subclusters is deleted.
 pub(super) async fn wait_for_change(
     app: &Arc<App>,
-    (names, node): (&[String], Option<&PollingNode>),
+    names: &[String],
+    node: Option<&PollingNode>,
     known: &str,
     limit: Duration,
 ) -> Result<TaggedContent, Error> {
@@ -218,6 +231,7 @@ pub(super) async fn wait_for_change(
     let timed_out = sleep(limit);
     let drained = drain.requested();
     tokio::pin!(timed_out, drained);
+    // `reverted_at_if_idle` of the status that the client has. A later one is an order that the node does not seem to need.
     let mut known_revert = None;
     let mut has_waited = false;
     loop {
@@ -231,9 +245,12 @@ pub(super) async fn wait_for_change(
             let revert = node.and_then(|node| node.reverted_at_if_idle(&heads));
             (TaggedContent::new(json::line(&heads)), revert)
         };
+
         if status.tag() == known {
             known_revert = revert;
-        } else if let Some(node) = node.filter(|_| known_revert.is_some() && revert > known_revert)
+        } else if let Some(node) = node
+            && known_revert.is_some()
+            && revert > known_revert
         {
             tracing::trace!("delaying the order to revert for {:?}", node.name);
             let deadline = timed_out.deadline().min(Instant::now() + IDLE_REVERT_DELAY);
@@ -241,6 +258,7 @@ pub(super) async fn wait_for_change(
         } else {
             return Ok(status);
         }
+
         // Thousands of nodes wait at once, and the status is cheap to build again.
         drop(status);
         if has_waited {

@@ -43,7 +43,10 @@ impl StatusQuery {
     /// [`Error::BadRequest`] if a value is malformed or there are too many subclusters.
     pub(crate) fn parse(query: Option<&str>) -> Result<Self, Error> {
         let names: Vec<String> = parameters(query, "name").collect::<Result<_, _>>()?;
-        let wait = parameter(query, "wait")?.map_or(Ok(Duration::ZERO), |text| seconds(&text))?;
+        let wait = match parameter(query, "wait")? {
+            Some(text) => seconds(&text)?,
+            None => Duration::ZERO,
+        };
         let wants_newest = parameter(query, "newest")?.is_some_and(|value| value == "1");
         let node = parameter(query, "rollouts")?.map(|name| PollingNode {
             name,
@@ -68,37 +71,40 @@ impl StatusQuery {
         if report::is_attached(&request) {
             // Boxed to keep the future of every connection small.
             report = Box::pin(report::read(app, caller, request.body_mut())).await;
+            // The client decides how long its body takes, and its credential may have ended meanwhile.
             caller.check_revocation(app)?;
         }
+
         let mut names = self.names;
         // Only the named subclusters have been authorized.
         let report = report.filter(|report| names.contains(&report.subcluster));
         let headers = request.headers();
         if names.is_empty() && caller.actor().is_confined() {
-            let visible = app.store.names().into_iter().filter(|name| caller.sees(name.as_str()));
-            // Naming `global` keeps the list from being empty, which would mean all.
-            names = visible.map(|name| name.to_string()).chain([GLOBAL.to_owned()]).collect();
+            names = visible_names(app, caller);
         }
         let current = report.as_ref().map(|report| report.agent.current);
         let node = self.node.map(|node| PollingNode { current, ..node });
         if self.is_consistent && node.is_some() {
             Box::pin(require_planned(app, &names)).await?;
         }
+
         let status = status_list(app, &names, node.as_ref())?;
         let is_known = status.is_known(headers.typed_get().as_ref());
         let is_head = *request.method() == Method::HEAD;
-        let machine = || headers.get(MACHINE)?.to_str().ok();
         if let Some(report) = report.filter(|_| caller.may(app, Action::Report)) {
-            node_identity::receive_report(app, caller, *report, machine())?;
+            let machine = headers.get(MACHINE).and_then(|value| value.to_str().ok());
+            node_identity::receive_report(app, caller, *report, machine)?;
         }
+
         if *request.method() == Method::GET && event_stream::is_wanted(headers) {
             let share = app.quotas.long_polls.take(caller.client, 1)?;
-            return Ok(event_stream::respond(app, names, caller, share, (headers, &status)));
+            return Ok(event_stream::respond(app, names, caller, share, headers, &status));
         }
         // A client that does not have the current status gets it immediately.
         if is_head || self.wait.is_zero() || !is_known {
             return Ok(status.respond(is_known, JSON));
         }
+
         let share = app.quotas.long_polls.take(caller.client, 1)?;
         // The request may list several tags, but only the one that matched is needed.
         let known = status.tag().to_owned();
@@ -110,7 +116,7 @@ impl StatusQuery {
         // Boxed to keep the future of every connection small.
         let long_poll = Box::pin(async {
             tokio::select! {
-                status = wait_for_change(app, (&names, node.as_ref()), &known, self.wait) => status,
+                status = wait_for_change(app, &names, node.as_ref(), &known, self.wait) => status,
                 () = app.member_list.outdated(known_members) => status_list(app, &names, node.as_ref()),
                 impairment = app.log.health().poll_rejected(can_fail_over) => Err(Error::Impaired(impairment)),
                 revoked = node_identity::revoked(app, caller) => Err(revoked),
@@ -134,6 +140,12 @@ async fn require_planned(app: &App, names: &[String]) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+fn visible_names(app: &App, caller: &Caller) -> Vec<String> {
+    let visible = app.store.names().into_iter().filter(|name| caller.sees(name.as_str()));
+    // Naming `global` keeps the list from being empty, which would mean all.
+    visible.map(|name| name.to_string()).chain([GLOBAL.to_owned()]).collect()
 }
 
 /// Sorts and deduplicates the names, and enforces the limit.
