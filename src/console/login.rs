@@ -32,11 +32,15 @@ pub(crate) struct Visitor {
     pub(crate) caller: Caller,
     /// The CSRF token that every form must include.
     pub(crate) token: String,
-    /// The session cookie; `None` with HTTP Basic.
-    pub(crate) cookie: Option<String>,
+    /// The session cookie; `None` with HTTP Basic. Private, so that only this module can build a visitor.
+    cookie: Option<String>,
 }
 
 impl Visitor {
+    pub(crate) fn has_session(&self) -> bool {
+        self.cookie.is_some()
+    }
+
     /// Authenticates a request. Node keys are not accepted.
     ///
     /// # Errors

@@ -46,7 +46,7 @@ pub(crate) struct Page {
 {%- for step in page.breadcrumbs %}<li>{{ step|safe }}</li>{% endfor %}</ol></nav>
 {% if page.is_live %}<label id="live" hidden><input type="checkbox" checked> Live</label>{% endif %}
 <a href="/console/account">{{ sidebar.visitor.caller.account.name }}</a>
-{% if sidebar.visitor.cookie.is_some() %}<form method="post" action="/console/logout">
+{% if sidebar.visitor.has_session() %}<form method="post" action="/console/logout">
 <input type="hidden" name="token" value="{{ sidebar.visitor.token }}"><button>Log out</button></form>{% endif %}
 <p id="stale" class="notice warning" role="status"></p></header>
 {% else %}<body class="anonymous"><div class="content"><header><p class="brand">ecconfigd</p>
