@@ -43,7 +43,7 @@ struct Route {
     kind: UrlKind,
     /// Whether a request with an unsafe method first waits for every acknowledged change, so that it does not decide from
     /// an outdated state. A push need not, because it names the old value of everything that it changes. Nor need a POST
-    /// that only reads.
+    /// that polls, fetches or reads secrets.
     catches_up: bool,
     /// Whether a witness serves GET requests for this path.
     on_witness: bool,

@@ -16,7 +16,7 @@ use super::{Route, node_keys, table};
 pub(super) enum UrlKind {
     /// Nothing. The handler parses any query.
     Plain,
-    /// Like `Plain`, but a missing proposal takes precedence over a denial.
+    /// Like `Plain`, but for a node, a missing proposal takes precedence over a denial.
     Proposal,
     /// The function validates the query, and returns the subcluster that it selects.
     Filtered(fn(Option<&str>) -> Result<Option<String>, Error>),
