@@ -193,9 +193,6 @@ impl Remote {
     }
 
     /// Saves a file on the `running` branch. If the server already has this content, only a HEAD request is sent.
-    ///
-    /// # Errors
-    /// If the request fails or the server rejects it.
     pub fn save_file(
         &mut self,
         subcluster: &str,
@@ -229,9 +226,6 @@ impl Remote {
     }
 
     /// Reads `SUBCLUSTER/BRANCH/PATH` at the given commit, or the latest. Returns `None` if the file does not exist.
-    ///
-    /// # Errors
-    /// If the request fails or the server rejects it.
     pub fn read_path(
         &mut self,
         path: &str,

@@ -17,9 +17,6 @@ const MAX_PATHS_BYTES: usize = 3_900;
 
 impl Remote {
     /// Lists the keys of a subcluster, the current one first. Empty if it has never had a key.
-    ///
-    /// # Errors
-    /// If the request fails or is rejected.
     pub fn secret_keys(&mut self, subcluster: &str) -> Result<Vec<SecretKeyStatus>, Error> {
         self.get(&url(subcluster, "secret-keys"))
     }

@@ -26,9 +26,6 @@ pub const MAX_OBJECTS: usize = 2_000_000;
 
 /// Sets the global options. Call this once, before opening any repository and while the process is single-threaded,
 /// because libgit2 does not synchronize access to them.
-///
-/// # Errors
-/// If libgit2 rejects an option.
 pub fn configure() -> Result<(), Error> {
     use libgit2_sys as raw;
     // git2 initializes libgit2 on first use, which must happen before the options are set.
@@ -47,9 +44,6 @@ pub fn configure() -> Result<(), Error> {
 }
 
 /// Makes libgit2 fsync everything that it writes, which is off by default. Same preconditions as [`configure`].
-///
-/// # Errors
-/// If libgit2 rejects the option.
 pub fn sync_everything() -> Result<(), Error> {
     set(libgit2_sys::GIT_OPT_ENABLE_FSYNC_GITDIR as libc_int, 1)
 }
@@ -62,18 +56,12 @@ const SETTINGS: &str = "[core]\n\tlogAllRefUpdates = false\n\
 const SYNC: &str = "core.fsyncObjectFiles";
 
 /// Opens a bare repository for writing. libgit2 syncs refs and packs, except for packs written by its indexer.
-///
-/// # Errors
-/// If `path` is not a readable repository.
 pub fn open(path: &Path) -> Result<Repository, Error> {
     static FILE: OnceLock<Option<File>> = OnceLock::new();
     open_with(path, FILE.get_or_init(|| settings(true)), true)
 }
 
 /// Opens a bare repository that writes refs without syncing them.
-///
-/// # Errors
-/// If `path` is not a readable repository.
 pub fn open_without_sync(path: &Path) -> Result<Repository, Error> {
     static FILE: OnceLock<Option<File>> = OnceLock::new();
     open_with(path, FILE.get_or_init(|| settings(false)), false)

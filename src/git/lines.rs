@@ -18,9 +18,6 @@ pub fn is_comparable(content: &[u8]) -> bool {
 }
 
 /// Reads a file if it is within the limits.
-///
-/// # Errors
-/// If the blob cannot be read.
 pub fn read_comparable(repository: &Repository, id: Oid) -> Result<Option<Blob<'_>>, Error> {
     let (size, _) = repository.odb()?.read_header(id)?;
     if size > MAX_TEXT {
@@ -32,9 +29,6 @@ pub fn read_comparable(repository: &Repository, id: Oid) -> Result<Option<Blob<'
 
 /// One step of blame. `lines` maps each line of `new` to its line in the blamed version. Returns that mapping for `old`,
 /// and calls `added` for each line that `new` added. Both must be [comparable](is_comparable).
-///
-/// # Errors
-/// If libgit2 runs out of memory.
 pub fn undo(
     old: &[u8],
     new: &[u8],

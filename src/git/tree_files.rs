@@ -62,17 +62,11 @@ pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// Reads the files in a tree. The result is empty if `tree` is `None`.
-///
-/// # Errors
-/// If a tree cannot be read.
 pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles, git2::Error> {
     tree.map_or(Ok(TreeFiles::new()), |tree| read_directory(repository, tree, b""))
 }
 
 /// Reads the files in a tree, prepending `prefix` to their paths.
-///
-/// # Errors
-/// If a tree cannot be read.
 fn read_directory(
     repository: &Repository,
     tree: Oid,
@@ -106,9 +100,6 @@ fn add_files(
 }
 
 /// Writes a tree with these files into the repository.
-///
-/// # Errors
-/// If the repository cannot be written.
 pub fn write_tree(repository: &Repository, files: &TreeFiles) -> Result<Oid, git2::Error> {
     let mut index = Index::new()?;
     for (path, &version) in files {
@@ -142,9 +133,6 @@ pub fn index_entry(path: Vec<u8>, version: FileVersion, stage: u16) -> IndexEntr
 pub type Difference = BTreeMap<Vec<u8>, [Option<FileVersion>; 2]>;
 
 /// Compares two trees. Unlike libgit2's diff, this skips subtrees that are identical.
-///
-/// # Errors
-/// If a tree cannot be read.
 pub fn difference(repository: &Repository, trees: [Oid; 2]) -> Result<Difference, Error> {
     let mut found = Difference::new();
     compare(&mut found, repository, trees.map(Some), b"")?;

@@ -42,9 +42,6 @@ impl SpoolWriter {
     }
 
     /// Finishes writing.
-    ///
-    /// # Errors
-    /// If the length of the file cannot be read.
     pub fn finish(self) -> io::Result<Spool> {
         Ok(match self.0.into_inner() {
             SpooledData::InMemory(content) => Spool::Memory(content.into_inner().into()),
@@ -94,9 +91,6 @@ impl Spool {
     }
 
     /// Reads up to `limit` bytes at `offset`. The result is empty at the end. Blocks if the content is in a file.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     pub fn read_at(&self, offset: u64, limit: usize) -> io::Result<Bytes> {
         match self {
             Self::Memory(content) => {

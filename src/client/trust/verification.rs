@@ -25,9 +25,6 @@ pub enum ServerVerification<'a> {
 
 impl ServerVerification<'_> {
     /// Parses `SHA256:HEX` as a fingerprint, or `sha256//BASE64` as a key.
-    ///
-    /// # Errors
-    /// If the text is neither.
     pub fn parse(text: &str) -> Result<Self, tls::FingerprintError> {
         text.parse().map(Self::Key).or_else(|()| text.parse().map(Self::Fingerprint))
     }

@@ -62,9 +62,6 @@ pub struct DiffBuilder {
 
 impl Diff {
     /// The diff of these entries for a [reader](Audience::Reader), with `prefix` in front of each path.
-    ///
-    /// # Errors
-    /// If a blob cannot be read.
     pub fn of_entries(
         repository: &Repository,
         prefix: &str,
@@ -78,9 +75,6 @@ impl Diff {
     }
 
     /// The diff between two sets of files, for a [reader](Audience::Reader).
-    ///
-    /// # Errors
-    /// If a blob cannot be read.
     pub fn of_files(
         repository: &Repository,
         prefix: &str,
@@ -100,9 +94,6 @@ impl Diff {
     }
 
     /// The diff between two versions of a file that are in no repository, for a [reader](Audience::Reader).
-    ///
-    /// # Errors
-    /// If libgit2 runs out of memory.
     pub fn of_texts(path: &str, old: &str, new: &str) -> Result<Self, Error> {
         let mut builder = DiffBuilder::new(Audience::Reader);
         let mut file = FileDiff { path: escape_path(path.as_bytes()), ..FileDiff::default() };
@@ -143,9 +134,6 @@ impl DiffBuilder {
 
     /// Adds a file, with `prefix` in front of its path. `secret` is the result of comparing its plaintexts, if it is a
     /// secret and they were compared.
-    ///
-    /// # Errors
-    /// If a blob cannot be read.
     pub fn add(
         &mut self,
         repository: &Repository,

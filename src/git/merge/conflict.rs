@@ -66,9 +66,6 @@ impl MergeConflict {
 }
 
 /// The conflicts that an index records.
-///
-/// # Errors
-/// If the index cannot be read.
 pub fn index_conflicts(index: &Index) -> Result<Vec<MergeConflict>, git2::Error> {
     let side = |entry: Option<IndexEntry>| {
         entry.map(|entry| (entry.path, FileVersion { id: entry.id, mode: entry.mode }))

@@ -107,9 +107,6 @@ fn merge_lines(
 
 /// Merges one file's content, or returns `None` if the changes conflict or it is not a text file. `versions` are the
 /// ancestor, local and upstream versions. The result has the local mode.
-///
-/// # Errors
-/// If the repository cannot be read or written.
 pub fn merge_file(
     repository: &Repository,
     versions: [FileVersion; 3],

@@ -37,9 +37,6 @@ impl MergeResult {
 /// Performs a three-way merge of `trees`: ancestor, local and upstream. Behaves like git's `ort` strategy, except that
 /// directory renames are not followed and changes to adjacent lines are merged. `strategy` decides how to handle
 /// conflicts.
-///
-/// # Errors
-/// If the repository cannot be read or written.
 pub fn merge(
     repository: &Repository,
     trees: [Oid; 3],

@@ -13,9 +13,6 @@ use crate::tree_files::{Difference, TreeFiles, blocking_file, difference, read_t
 const TRAILER: &str = "Cherry-picked-from: ";
 
 /// The tree of a commit, which is empty for the zero ID.
-///
-/// # Errors
-/// If the repository cannot be read or written.
 pub fn tree_of(repository: &Repository, commit: Id) -> Result<Oid, Error> {
     if commit.is_zero() {
         return write_tree(repository, &TreeFiles::new());
@@ -26,9 +23,6 @@ pub fn tree_of(repository: &Repository, commit: Id) -> Result<Oid, Error> {
 /// The files of the commit `newest` without earlier changes. Each of `changes` is a parent and a last commit, and the
 /// newest comes first. The file `kept` stays as it is. The secrets in `reencrypted` have only got a new key since the last
 /// of the changes that touched them. The result ends at the first change that has conflicts.
-///
-/// # Errors
-/// If the repository cannot be read or written.
 pub fn undo(
     repository: &Repository,
     newest: Id,
@@ -65,9 +59,6 @@ pub fn undo(
 }
 
 /// The new path of each file that git considers renamed between two commits.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn renamed_paths(
     repository: &Repository,
     from: Id,
@@ -195,9 +186,6 @@ impl CherryPick {
     /// Writes the ancestor and the new side of the merge. Both have the target's version of every file that the
     /// revision does not change. Otherwise a file of a source node would pass for renamed to the similar file of a
     /// target node, which would then get the change.
-    ///
-    /// # Errors
-    /// If the repository lacks a blob or cannot be written.
     pub fn trees(&self, repository: &Repository) -> Result<[Oid; 2], Error> {
         let mut unchanged = self.onto.clone();
         unchanged.retain(|path, _| !self.changes.contains_key(path));
@@ -217,9 +205,6 @@ impl CherryPick {
     }
 
     /// The target's files with the changes.
-    ///
-    /// # Errors
-    /// If the repository cannot be read or written.
     pub fn merge(&self, repository: &Repository) -> Result<MergeResult, Error> {
         let [before, after] = self.trees(repository)?;
         let trees = [before, write_tree(repository, &self.onto)?, after];

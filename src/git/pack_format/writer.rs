@@ -35,9 +35,6 @@ impl IndexedPack {
     }
 
     /// Publishes both files to the object directory `objects`, calling `sync` on each first.
-    ///
-    /// # Errors
-    /// If a file cannot be written, or `sync` fails.
     pub fn publish(&self, objects: &Path, sync: fn(&File) -> io::Result<()>) -> io::Result<()> {
         publish_from_memory(objects, &self.name(), [&self.pack, &self.index], sync)
     }
@@ -56,9 +53,6 @@ pub fn verified(file: &[u8]) -> Option<&[u8]> {
 }
 
 /// Encodes an object as an undeltified pack entry.
-///
-/// # Errors
-/// If the content cannot be compressed.
 pub fn undeltified_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>> {
     // libgit2's type numbers match the pack format's.
     let mut byte = (kind.raw() as u8) << 4 | (content.len() & 15) as u8;

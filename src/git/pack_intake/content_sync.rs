@@ -22,9 +22,6 @@ enum State {
 
 impl ContentSync {
     /// Opens the files. They may be moved or removed afterward, because the sync uses the open file descriptors.
-    ///
-    /// # Errors
-    /// If a file cannot be opened.
     pub fn new(paths: impl IntoIterator<Item: AsRef<Path>>) -> io::Result<Self> {
         let files = paths.into_iter().map(File::open).collect::<io::Result<_>>()?;
         Ok(Self(Mutex::new(State::Pending(files))))

@@ -12,18 +12,12 @@ use tempfile::TempDir;
 pub const INCOMING_PREFIX: &str = "incoming-";
 
 /// Creates a directory in `objects` to receive a pack. It is deleted on drop.
-///
-/// # Errors
-/// If the directory cannot be created.
 pub fn create_incoming_dir(objects: &Path) -> io::Result<TempDir> {
     tempfile::Builder::new().prefix(INCOMING_PREFIX).tempdir_in(objects)
 }
 
 /// Removes the entries of `dir` that start with `prefix` and are older than `min_age`. The caller must ensure that they
 /// are no longer in use. If a crash left an index here after its pack was published, the pack is removed too.
-///
-/// # Errors
-/// If a directory cannot be read or a file cannot be removed.
 pub fn remove_abandoned(
     dir: &Path,
     prefix: &str,

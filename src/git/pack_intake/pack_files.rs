@@ -25,9 +25,6 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Opens both files, so that their content can be synced.
-    ///
-    /// # Errors
-    /// If a file cannot be opened.
     pub fn content_sync(&self) -> io::Result<ContentSync> {
         ContentSync::new(PUBLISH_ORDER.map(|extension| self.stem.with_added_extension(extension)))
     }
@@ -44,9 +41,6 @@ impl<'a> PackFiles<'a> {
 
     /// Moves both files into the object directory `objects`, skipping any that was already moved. The result is durable
     /// after [`PackFiles::sync_names`].
-    ///
-    /// # Errors
-    /// If a file cannot be renamed.
     pub fn publish_by_move(&self, objects: &Path) -> io::Result<()> {
         self.publish(
             objects,
@@ -55,9 +49,6 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Like [`PackFiles::publish_by_move`], but creates hard links.
-    ///
-    /// # Errors
-    /// If a link cannot be created.
     pub fn publish_by_link(&self, objects: &Path) -> io::Result<()> {
         self.publish(objects, |file, published| link_over(file, published, objects))
     }
@@ -74,18 +65,12 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Makes the names of all packs published so far durable.
-    ///
-    /// # Errors
-    /// If the directory cannot be synced.
     pub fn sync_names(objects: &Path) -> io::Result<()> {
         sync_dir(&objects.join("pack"))
     }
 }
 
 /// Writes and publishes a pack and its index, calling `sync` on each file first.
-///
-/// # Errors
-/// If a file cannot be written, or `sync` fails.
 pub fn publish_from_memory(
     objects: &Path,
     name: &str,

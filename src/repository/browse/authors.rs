@@ -23,18 +23,12 @@ pub fn matches_account(author: &str, account: &str) -> bool {
 }
 
 /// The name of a commit's author. Blocks.
-///
-/// # Errors
-/// If the commit cannot be read.
 pub fn author_of(subcluster: &Subcluster, commit: Id) -> Result<String, Error> {
     subcluster.read(|repository| Ok(author_name(&repository.find_commit(commit.into())?)))
 }
 
 /// Searches the reflog of `boot` for those of the newest `count` revisions that were pushed by an account other than
 /// their author. Returns each commit with the account that pushed it. Blocks.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn logged_pushers(subcluster: &Subcluster, count: usize) -> Result<Vec<(Id, String)>, Error> {
     let mut pushers = Vec::new();
     let oldest = subcluster.snapshot().head.map_or(0, |head| head.revision);

@@ -81,9 +81,6 @@ pub fn revision_info(subcluster: &Subcluster, number: u64) -> Result<RevisionInf
 }
 
 /// Verifies a commit's signature. Blocks.
-///
-/// # Errors
-/// If the repository cannot be opened.
 pub fn signature(subcluster: &Subcluster, commit: Id) -> Result<CommitSignature, Error> {
     subcluster.read(|repository| Ok(CommitSignature::of(repository, commit.into())))
 }
@@ -99,9 +96,6 @@ pub fn changed_files(subcluster: &Subcluster, from: u64, to: u64) -> Result<Vec<
 }
 
 /// An ID that is equal for commits with the same files, apart from the top-level file `ignored`. Blocks.
-///
-/// # Errors
-/// If the commit cannot be read.
 pub fn content_id(subcluster: &Subcluster, commit: Id, ignored: Option<&str>) -> Result<Id, Error> {
     subcluster.read(|repository| {
         let commit = repository.find_commit(commit.into())?;
@@ -131,9 +125,6 @@ pub fn changed_entries(
 }
 
 /// The masked diff of some of the [`changed_entries`]. Blocks.
-///
-/// # Errors
-/// If a file cannot be read.
 pub fn diff(subcluster: &Subcluster, entries: &[PatchEntry]) -> Result<Diff, Error> {
     subcluster.read(|repository| Ok(Diff::of_entries(repository, "", entries)?))
 }

@@ -95,9 +95,6 @@ impl<'a> FileSearch<'a> {
     }
 
     /// Searches a revision, in the order of its paths. Blocks.
-    ///
-    /// # Errors
-    /// If the revision does not exist or cannot be read.
     pub fn search(&mut self, subcluster: &Subcluster, revision: u64) -> Result<(), Error> {
         let name = subcluster.name().as_str();
         subcluster.read(|repository| {

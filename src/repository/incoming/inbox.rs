@@ -28,9 +28,6 @@ pub struct Inbox {
 
 impl Inbox {
     /// Opens the inbox in the `repositories` directory, creating it if necessary.
-    ///
-    /// # Errors
-    /// If the directory cannot be created.
     pub fn open(repositories: &Path) -> io::Result<Self> {
         let dir = repositories.join(DIR);
         match fs::create_dir(&dir) {
@@ -41,9 +38,6 @@ impl Inbox {
     }
 
     /// Stores a quarantined pack. Idempotent. The pack is durable once [`Inbox::sync`] returns.
-    ///
-    /// # Errors
-    /// If the pack cannot be synced or linked.
     pub fn store(&self, quarantine: &Quarantine) -> Result<(), Error> {
         let Some(pushed) = quarantine.pushed() else { return Ok(()) };
         quarantine.sync()?;
@@ -61,9 +55,6 @@ impl Inbox {
     }
 
     /// Makes all stored packs durable.
-    ///
-    /// # Errors
-    /// If the directory cannot be synced.
     pub fn sync(&self) -> io::Result<()> {
         sync_dir(&self.dir)
     }
@@ -113,9 +104,6 @@ impl Inbox {
     }
 
     /// Verifies the checksums of a pack and its index, and removes both if either is corrupt.
-    ///
-    /// # Errors
-    /// If a file cannot be read or removed.
     pub fn remove_if_corrupt(&self, pack: &str) -> io::Result<()> {
         let Some(found) = self.find(pack) else { return Ok(()) };
         let index = found.file("idx");
@@ -151,9 +139,6 @@ impl Inbox {
     }
 
     /// Removes the packs that the log no longer refers to.
-    ///
-    /// # Errors
-    /// If a file cannot be removed.
     pub fn remove_unreferenced(&self, is_unreferenced: impl Fn(&str) -> bool) -> io::Result<()> {
         let unreferenced = self.list()?.into_iter().filter(|pushed| is_unreferenced(&pushed.pack));
         for pushed in unreferenced {
@@ -163,9 +148,6 @@ impl Inbox {
     }
 
     /// Removes packs whose log entry has not arrived in time.
-    ///
-    /// # Errors
-    /// If a file cannot be read or removed.
     pub fn remove_expired(&self, is_referenced: impl Fn(&str) -> bool) -> io::Result<()> {
         for pushed in self.list()? {
             let path = self.dir.join(format!("{}.pack", stem(&pushed)));

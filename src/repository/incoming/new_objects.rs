@@ -15,18 +15,12 @@ use crate::{Error, Quarantine, Snapshot, Subcluster};
 const MEMORY_PRIORITY: i32 = 1000;
 
 /// Redirects this handle's object writes to memory. Do not use it on a pooled handle.
-///
-/// # Errors
-/// If libgit2 or a file operation fails.
 pub fn in_memory(repository: Repository) -> Result<Repository, Error> {
     repository.odb()?.add_new_mempack_backend(MEMORY_PRIORITY)?;
     Ok(repository)
 }
 
 /// Quarantines the objects that are reachable from `commit` but not from `parent`, as if they had been pushed.
-///
-/// # Errors
-/// If libgit2 or a file operation fails.
 pub fn quarantine(
     subcluster: &Subcluster,
     repository: &Repository,

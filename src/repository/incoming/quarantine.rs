@@ -118,9 +118,6 @@ impl Quarantine {
     }
 
     /// Receives a self-contained pack, for a subcluster that may not exist yet.
-    ///
-    /// # Errors
-    /// If the pack is invalid or cannot be written.
     pub fn receive_standalone(repositories: &Path, input: impl BufRead) -> Result<Self, Error> {
         let dir = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(repositories)?;
         Self::receive_in(dir, &Odb::new()?, input, None, &ReceiveOptions::HISTORY)
@@ -158,9 +155,6 @@ impl Quarantine {
     }
 
     /// The size of the pack and its index, including the delta bases that were added to a thin pack.
-    ///
-    /// # Errors
-    /// If the files cannot be read.
     pub fn stored_bytes(&self) -> io::Result<u64> {
         match &self.location {
             _ if self.pack.is_none() => Ok(0),
@@ -186,9 +180,6 @@ impl Quarantine {
     }
 
     /// A repository without refs that contains both the quarantined objects and the subcluster's.
-    ///
-    /// # Errors
-    /// If the objects cannot be opened.
     pub fn repository(&self, subcluster: &Subcluster) -> Result<Repository, Error> {
         let odb = Odb::new()?;
         add_objects(&odb, &subcluster.objects())?;
@@ -199,9 +190,6 @@ impl Quarantine {
     }
 
     /// A repository that contains only the quarantined objects.
-    ///
-    /// # Errors
-    /// If the objects cannot be opened.
     pub fn standalone_repository(&self) -> Result<Repository, Error> {
         let odb = Odb::new()?;
         if let Location::Incoming(dir) = &self.location {
@@ -252,9 +240,6 @@ impl Quarantine {
 }
 
 /// Adds the objects in a directory to an object database.
-///
-/// # Errors
-/// If the objects cannot be opened.
 pub fn add_objects(odb: &Odb<'_>, dir: &Path) -> Result<(), Error> {
     let dir = dir.to_str().ok_or_else(|| {
         Error::Git(git2::Error::from_str("the repository path is not valid UTF-8"))

@@ -142,9 +142,6 @@ impl Subcluster {
     }
 
     /// Spools a file to `spool_dir`, and returns whether it is text.
-    ///
-    /// # Errors
-    /// If the object cannot be read or written.
     pub fn spool_file(&self, id: Id, spool_dir: &Path) -> Result<(Spool, bool), Error> {
         self.read(|repository| {
             let mut large = LargeObjectGuard::default();

@@ -133,9 +133,6 @@ fn full_name(branch: &str) -> impl Iterator<Item = u8> {
 }
 
 /// The value of a ref on disk, or zero if it does not exist.
-///
-/// # Errors
-/// If the ref cannot be read.
 pub fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Error> {
     match repository.find_reference(name) {
         Ok(reference) => Ok(reference.target().map_or(Id::ZERO, Id::from)),

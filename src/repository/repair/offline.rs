@@ -29,9 +29,6 @@ pub struct RepairedRefs {
 }
 
 /// Whether a repository is intact and has exactly these refs and overrides. Reads all of it and changes nothing.
-///
-/// # Errors
-/// If a file cannot be read.
 pub fn is_intact(
     store: &Store,
     name: &str,
@@ -60,9 +57,6 @@ pub fn take_offline(store: &Store, name: &str) -> Result<(), Error> {
 
 /// Moves corrupt files aside and recreates missing ones, or the entire repository if necessary. Returns the names of
 /// the affected files.
-///
-/// # Errors
-/// If a file cannot be read, moved or created.
 pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, Error> {
     let path = path_of(store, name)?;
     let mut corrupt = match fs::symlink_metadata(&path) {
@@ -85,9 +79,6 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
 }
 
 /// Walks the entire history of these refs and describes the first missing object, if any.
-///
-/// # Errors
-/// If the repository cannot be opened.
 pub fn find_missing_history(
     store: &Store,
     name: &str,
@@ -99,9 +90,6 @@ pub fn find_missing_history(
 }
 
 /// Imports a pack into a repository that is offline.
-///
-/// # Errors
-/// If the pack is invalid or cannot be written.
 pub fn import_pack_offline(store: &Store, name: &str, pack: impl BufRead) -> Result<(), Error> {
     let quarantine = Quarantine::receive_standalone(store.dir(), pack)?;
     quarantine.publish(&path_of(store, name)?.join("objects"))

@@ -97,9 +97,6 @@ impl RepositoryFiles {
     pub const OVERRIDES: &str = overrides::FILE;
 
     /// The names of the directories that may be repositories.
-    ///
-    /// # Errors
-    /// If `dir` cannot be read.
     pub fn names(dir: &Path) -> io::Result<Vec<SubclusterName>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(dir)? {
@@ -226,9 +223,6 @@ impl RepositoryFiles {
     }
 
     /// The names and contents of the files that are neither objects nor refs.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn plain_files(&self) -> io::Result<Vec<(String, Vec<u8>)>> {
         let mut files = Vec::new();
         for file in PLAIN_FILES {
@@ -239,9 +233,6 @@ impl RepositoryFiles {
     }
 
     /// The names of all packs and loose objects. These files are immutable, but may be removed at any time.
-    ///
-    /// # Errors
-    /// If a directory cannot be read.
     pub fn object_files(&self) -> io::Result<Vec<String>> {
         let mut files = Vec::new();
         for directory in names(&self.path.join("objects"))? {
@@ -257,9 +248,6 @@ impl RepositoryFiles {
     }
 
     /// Reads the reflogs, omitting entries that refer to an object for which `exists` returns false.
-    ///
-    /// # Errors
-    /// If a log cannot be read.
     pub fn logs(&self, exists: impl Fn(Id) -> bool) -> io::Result<Vec<(String, Vec<u8>)>> {
         let mut logs = Vec::new();
         let mut todo = vec!["logs".to_owned()];
@@ -298,9 +286,6 @@ impl RepositoryFiles {
     }
 
     /// The newest revision, according to `refs`.
-    ///
-    /// # Errors
-    /// If the history cannot be read.
     pub fn head(&self, refs: &[Ref]) -> Result<Option<Head>, Error> {
         let Some((_, boot)) = refs.iter().find(|(name, _)| name == BOOT) else { return Ok(None) };
         let mut revisions = Revisions::default();

@@ -16,9 +16,6 @@ use crate::{
 pub type Ref = (String, Id);
 
 /// Returns the haves and wants for fetching `refs`. Creates an empty subcluster if it does not exist.
-///
-/// # Errors
-/// If the repository cannot be read or created.
 pub fn haves_and_missing(
     store: &Store,
     name: &str,
@@ -36,9 +33,6 @@ pub fn haves_and_missing(
 }
 
 /// Whether the repository has all objects that these updates point to.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn has_objects_for(store: &Store, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
     let subcluster = match store.get(name) {
         Err(Error::NoSubcluster(_)) => return Ok(false),
@@ -53,9 +47,6 @@ pub fn has_objects_for(store: &Store, name: &str, updates: &[RefUpdate]) -> Resu
 }
 
 /// Imports objects that are not yet reachable from any ref.
-///
-/// # Errors
-/// If the pack is invalid or cannot be written.
 pub fn import_pack(store: &Store, name: &str, pack: impl BufRead) -> Result<(), Error> {
     let subcluster = store.get(name)?;
     let quarantine = Quarantine::receive(&subcluster, pack, &ReceiveOptions::HISTORY)?;
@@ -63,9 +54,6 @@ pub fn import_pack(store: &Store, name: &str, pack: impl BufRead) -> Result<(), 
 }
 
 /// Replaces all of a subcluster's refs and overrides.
-///
-/// # Errors
-/// If a ref cannot be written.
 pub fn restore(
     store: &Store,
     name: &str,

@@ -81,9 +81,6 @@ impl MaintenanceQueue {
 
 impl Store {
     /// Starts the maintenance thread, which runs until the process exits. Large packs are spooled to `spool_dir`.
-    ///
-    /// # Errors
-    /// If the thread cannot be started.
     pub fn start_maintenance(self: &Arc<Self>, spool_dir: PathBuf) -> io::Result<()> {
         self.names().iter().for_each(|name| self.maintenance.schedule(name, 0));
         let store = self.clone();

@@ -25,9 +25,6 @@ const SAME_DISK_DIR: &str = ".removed";
 
 impl Store {
     /// Stops serving a subcluster, if it exists, and retains its repository until [`RemovedRepository::delete`].
-    ///
-    /// # Errors
-    /// If the repository cannot be moved.
     pub fn remove(&self, name: &str) -> Result<(), Error> {
         let Some(name) = SubclusterName::new(name) else { return Ok(()) };
         let _guard = self.lock_list();
@@ -113,17 +110,11 @@ impl RemovedRepository {
     }
 
     /// Opens it for reading.
-    ///
-    /// # Errors
-    /// If it is damaged.
     pub fn open(&self, store: &Store) -> Result<Subcluster, Error> {
         store.open_at(&self.name, self.path.clone())
     }
 
     /// Deletes it permanently.
-    ///
-    /// # Errors
-    /// If a file cannot be removed.
     pub fn delete(&self) -> io::Result<()> {
         fs::remove_dir_all(&self.path)?;
         // This fails harmlessly if the directory has other repositories.

@@ -71,9 +71,6 @@ impl Store {
     }
 
     /// Like [`Store::open`], for a cluster member, which repairs corrupt repositories from other members.
-    ///
-    /// # Errors
-    /// Same as [`Store::open`].
     pub fn open_for_member(dir: PathBuf, parse_overrides: ParseOverrides) -> Result<Self, Error> {
         Self::open_as(dir, parse_overrides, true)
     }
@@ -100,9 +97,6 @@ impl Store {
     }
 
     /// Detects added and removed repositories, and reloads all refs.
-    ///
-    /// # Errors
-    /// If the directory cannot be read.
     pub fn rescan(&self) -> Result<(), Error> {
         let _guard = self.lock_list();
         let mut found = BTreeMap::new();

@@ -135,9 +135,6 @@ impl Subcluster {
     }
 
     /// The newest revision. Fails if the repository is empty.
-    ///
-    /// # Errors
-    /// If there is none.
     pub fn head(&self) -> Result<Head, Error> {
         let empty = || Error::BadRef(format!("subcluster {} has no revisions yet", self.name));
         self.snapshot().head.ok_or_else(empty)
@@ -151,9 +148,6 @@ impl Subcluster {
     }
 
     /// Whether all these updates have been applied: each new value is the ref's tip or an ancestor of it. Blocks.
-    ///
-    /// # Errors
-    /// If the history cannot be read.
     pub fn has_applied(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
         let snapshot = self.snapshot();
         let value = |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
@@ -175,9 +169,6 @@ impl Subcluster {
     }
 
     /// Whether any of these refs was updated manually since it was loaded. Blocks.
-    ///
-    /// # Errors
-    /// If the refs cannot be read.
     pub fn is_changed_manually(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
         let writer = self.writer();
         let snapshot = self.snapshot();

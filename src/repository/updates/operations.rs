@@ -21,9 +21,6 @@ impl Store {
     }
 
     /// Replaces the overrides of a subcluster with the result of `change`, under its write lock.
-    ///
-    /// # Errors
-    /// If the overrides cannot be written.
     pub fn change_overrides(
         &self,
         name: &str,
@@ -47,9 +44,6 @@ impl Store {
     /// Marks as unsynced any files that `updates` may have written before a crash, because replay will find the updates
     /// already applied and will not rewrite the files. The first call returns whether a power loss left a pack empty or
     /// truncated, because replay does not rewrite the pack of an update that it finds applied. Blocks.
-    ///
-    /// # Errors
-    /// If the packs cannot be listed.
     pub fn prepare_replay(&self, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
         let subcluster = self.get(name)?;
         let unsynced = &subcluster.unsynced_files;

@@ -79,9 +79,6 @@ pub(crate) fn commit_refs(
 }
 
 /// Makes ref deletions durable. libgit2 syncs only the files that it writes.
-///
-/// # Errors
-/// If a directory cannot be synced.
 pub(crate) fn sync_deletions(repository: &Repository, updates: &[RefUpdate]) -> Result<(), Error> {
     for deleted in updates.iter().filter(|update| update.new.is_zero()) {
         let above = Path::new(&deleted.name).ancestors().skip(1);
