@@ -1,5 +1,6 @@
 //! libgit2 options, some of which have no safe wrapper in git2.
 
+use std::ffi::c_int;
 use std::fs::File;
 use std::io::Write;
 use std::os::fd::AsRawFd;
@@ -37,7 +38,7 @@ pub fn configure() -> Result<(), Error> {
         (raw::GIT_OPT_SET_MWINDOW_MAPPED_LIMIT, MAPPED_PACKS),
     ];
     for (option, value) in options {
-        set(option as libc_int, value)?;
+        set(option as c_int, value)?;
     }
     set_object_cache()?;
     ignore_system_config()
@@ -45,7 +46,7 @@ pub fn configure() -> Result<(), Error> {
 
 /// Makes libgit2 fsync everything that it writes, which is off by default. Same preconditions as [`configure`].
 pub fn sync_everything() -> Result<(), Error> {
-    set(libgit2_sys::GIT_OPT_ENABLE_FSYNC_GITDIR as libc_int, 1)
+    set(libgit2_sys::GIT_OPT_ENABLE_FSYNC_GITDIR as c_int, 1)
 }
 
 /// Overrides the configuration of every repository opened here. Reflogs are off because libgit2 would sync them. The
@@ -87,11 +88,8 @@ fn settings(sync: bool) -> Option<File> {
     Some(file)
 }
 
-#[expect(non_camel_case_types, reason = "the C type's own name")]
-type libc_int = std::ffi::c_int;
-
 #[expect(unsafe_code, reason = "git2 does not wrap these options")]
-fn set(option: libc_int, value: usize) -> Result<(), Error> {
+fn set(option: c_int, value: usize) -> Result<(), Error> {
     // SAFETY: each option takes one argument, an int for syncing and a size_t for the others; on
     // all Linux ABIs a variadic int is read from the slot of a size_t. No other thread uses libgit2 yet.
     match unsafe { libgit2_sys::git_libgit2_opts(option, value) } {

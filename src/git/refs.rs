@@ -67,6 +67,7 @@ pub fn check_ref_names<'a>(
     let set = updates.iter().filter(|update| !update.new.is_zero());
     let set: BTreeSet<&str> = set.map(|update| update.name.as_str()).collect();
     for &name in &set {
+        // Names are sorted, so if any is below this directory, the first one from there on is.
         let directory = format!("{name}/");
         let next = [first_from(&directory), set.range(directory.as_str()..).next().copied()];
         let mut below = next.into_iter().flatten().filter(|other| other.starts_with(&directory));

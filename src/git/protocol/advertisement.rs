@@ -66,7 +66,7 @@ pub fn advertise<'a>(
         pkt::line(&mut out, "version 1");
     }
     let fetching = service == Service::UploadPack;
-    let head_value = refs.clone().find(|r| fetching && r.name == head);
+    let head_value = refs.clone().find(|reference| fetching && reference.name == head);
     let mut capabilities = service.capabilities().to_owned();
     if head_value.is_some() {
         capabilities += &format!(" symref=HEAD:{head}");
@@ -74,10 +74,11 @@ pub fn advertise<'a>(
     capabilities += &format!(" object-format=sha1 agent={AGENT}");
 
     let head_line = head_value.map(|value| Advertised { name: "HEAD", ..value });
+    // The capabilities go on the first line, which is a placeholder if there are no refs.
     let mut capabilities = Some(capabilities);
     for reference in head_line.into_iter().chain(refs) {
         ref_line(&mut out, reference.target, reference.name, capabilities.take());
-        if let (true, Some(peeled)) = (fetching, reference.peeled) {
+        if fetching && let Some(peeled) = reference.peeled {
             ref_line(&mut out, peeled, &format!("{}^{{}}", reference.name), None);
         }
     }

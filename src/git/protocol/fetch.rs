@@ -100,9 +100,12 @@ impl FetchRequest {
             self.make_relative();
         } else if let Some(since) = rest.strip_prefix("-since ") {
             let time = since.parse().map_err(|_| Error::unexpected(line))?;
-            self.limits().0.replace(time);
-        } else if let Some(name) = rest.strip_prefix("-not ").filter(|n| n.len() <= MAX_REF_NAME) {
-            let not = self.limits().1;
+            let (oldest, _) = self.limits();
+            *oldest = Some(time);
+        } else if let Some(name) = rest.strip_prefix("-not ")
+            && name.len() <= MAX_REF_NAME
+        {
+            let (_, not) = self.limits();
             if not.len() == MAX_DEEPEN_NOT {
                 return Err(Error::TooMany { what: "deepen-not refs", limit: MAX_DEEPEN_NOT });
             }

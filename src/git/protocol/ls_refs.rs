@@ -10,7 +10,7 @@ pub struct LsRefs {
     symrefs: bool,
     unborn: bool,
     prefixes: Vec<Vec<u8>>,
-    all: bool,
+    has_too_many_prefixes: bool,
 }
 
 impl LsRefs {
@@ -23,9 +23,9 @@ impl LsRefs {
                 let prefix =
                     line.strip_prefix(b"ref-prefix ").ok_or_else(|| Error::unexpected(line))?;
                 if self.prefixes.len() == MAX_REF_PREFIXES {
-                    self.all = true;
+                    self.has_too_many_prefixes = true;
                     self.prefixes.clear();
-                } else if !self.all {
+                } else if !self.has_too_many_prefixes {
                     self.prefixes.push(prefix.to_owned());
                 }
             }

@@ -60,12 +60,15 @@ pub fn negotiate_v0(
     if end == BatchEnd::Eof {
         return Negotiated { lines, common: Vec::new(), pack_follows: false };
     }
-    let mut batch = Batch { lines, common: Vec::new(), missed: false, ready: false };
+    let mut batch = Batch { lines, common: Vec::new(), has_unknown_have: false, ready: false };
     for &have in &request.haves {
         batch.add_have(have, request.multi_ack, lookup);
     }
     let pack_follows = match end {
-        BatchEnd::Done => batch.finish(request.multi_ack),
+        BatchEnd::Done => {
+            batch.finish(request.multi_ack);
+            true
+        }
         _ => batch.flush(request, lookup),
     };
     Negotiated { lines: batch.lines, common: batch.common, pack_follows }
@@ -74,7 +77,7 @@ pub fn negotiate_v0(
 struct Batch {
     lines: Vec<u8>,
     common: Vec<Id>,
-    missed: bool,
+    has_unknown_have: bool,
     ready: bool,
 }
 
@@ -90,7 +93,7 @@ impl Batch {
             }
             return;
         }
-        self.missed = true;
+        self.has_unknown_have = true;
         if multi_ack != MultiAck::Single && (self.ready || lookup.is_ready(&self.common)) {
             self.ready = true;
             // Acknowledging an object that the server lacks stops the client from offering its ancestors.
@@ -106,7 +109,9 @@ impl Batch {
     /// Responds to a flush-pkt. Returns whether the pack follows immediately.
     fn flush(&mut self, request: &FetchRequest, lookup: &mut impl ObjectLookup) -> bool {
         let last = self.common.last().copied();
-        if let (MultiAck::Detailed, false, Some(last)) = (request.multi_ack, self.missed, last)
+        if request.multi_ack == MultiAck::Detailed
+            && !self.has_unknown_have
+            && let Some(last) = last
             && lookup.is_ready(&self.common)
         {
             self.ready = true;
@@ -124,13 +129,13 @@ impl Batch {
         }
     }
 
-    fn finish(&mut self, multi_ack: MultiAck) -> bool {
+    /// Responds to `done`.
+    fn finish(&mut self, multi_ack: MultiAck) {
         match self.common.last().copied() {
             Some(last) if multi_ack != MultiAck::Single => self.ack(last, ""),
             Some(_) => {}
             None => pkt::line(&mut self.lines, "NAK"),
         }
-        true
     }
 }
 

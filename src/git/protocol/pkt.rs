@@ -73,7 +73,7 @@ impl<R: Read> PktReader<R> {
         let mut digits = [0; 4];
         let first = loop {
             match self.input.read(&mut digits) {
-                Err(e) if e.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 other => break other?,
             }
         };
@@ -81,6 +81,7 @@ impl<R: Read> PktReader<R> {
             return Ok(None);
         }
         self.input.read_exact(&mut digits[first..]).map_err(truncated)?;
+        // `from_str_radix` alone would accept a leading plus sign.
         if !digits.iter().all(u8::is_ascii_hexdigit) {
             return Err(Error::BadLength);
         }

@@ -122,7 +122,9 @@ impl PushRequest {
         }
         let mut halves = line.splitn(2, |&byte| byte == 0);
         let command = halves.next().unwrap_or_default();
-        if let (true, Some(capabilities)) = (self.commands.is_empty(), halves.next()) {
+        if self.commands.is_empty()
+            && let Some(capabilities) = halves.next()
+        {
             self.parse_capabilities(capabilities);
         }
         let command = RefCommand::parse(command).ok_or_else(|| Error::unexpected(line))?;

@@ -132,7 +132,10 @@ fn reference(line: &[u8]) -> Result<(String, Id), Error> {
     let mut words = line.split(|&byte| byte == b' ');
     let id = words.next().and_then(Id::from_hex);
     let name = words.next().and_then(|name| std::str::from_utf8(name).ok());
-    id.zip(name).map(|(id, name)| (name.to_owned(), id)).ok_or_else(|| Error::unexpected(line))
+    match (name, id) {
+        (Some(name), Some(id)) => Ok((name.to_owned(), id)),
+        _ => Err(Error::unexpected(line)),
+    }
 }
 
 #[cfg(test)]
