@@ -30,9 +30,11 @@ pub fn versions<'a>(
         let commit = repository.find_commit(id)?;
         next = commit.parent_ids().next();
         let entry = commit.tree()?.get_name(name).map(|entry| (entry.id(), entry.filemode()));
-        if newer.replace(entry) == Some(entry) {
+        if newer == Some(entry) {
             return Ok(None);
         }
+        newer = Some(entry);
+
         let file = match entry {
             None => CommittedFile::Missing,
             Some((blob, 0o100644 | 0o100755)) => match repository.odb()?.read_header(blob)? {

@@ -47,7 +47,9 @@ pub fn undo(
         let start = hunk.new_start() as usize - count.min(1);
         before.extend(&lines[done..start]);
         before.extend((0..hunk.old_lines()).map(|_| None));
-        lines[start..start + count].iter().flatten().for_each(|line| added(*line));
+        for &line in lines[start..start + count].iter().flatten() {
+            added(line);
+        }
         done = start + count;
     }
     before.extend(&lines[done..]);

@@ -63,18 +63,10 @@ pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
 
 /// Reads the files in a tree. The result is empty if `tree` is `None`.
 pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles, git2::Error> {
-    tree.map_or(Ok(TreeFiles::new()), |tree| read_directory(repository, tree, b""))
-}
-
-/// Reads the files in a tree, prepending `prefix` to their paths.
-fn read_directory(
-    repository: &Repository,
-    tree: Oid,
-    prefix: &[u8],
-) -> Result<TreeFiles, git2::Error> {
+    let Some(tree) = tree else { return Ok(TreeFiles::new()) };
     // The entries are sorted, so collecting them is faster than inserting each one.
     let mut files = Vec::new();
-    add_files(&mut files, repository, tree, prefix)?;
+    add_files(&mut files, repository, tree, b"")?;
     Ok(files.into_iter().collect())
 }
 
@@ -157,15 +149,17 @@ fn compare(
         };
         let Some(entry) = pair.iter().flatten().next() else { return Ok(()) };
         let of_kind = |kind| pair.each_ref().map(|entry| version(entry.as_ref()?, kind));
-        let files = of_kind(ObjectType::Blob);
-        let directories = of_kind(ObjectType::Tree);
-        if files[0] != files[1] {
-            let sides = found.entry([prefix, entry.name_bytes()].concat()).or_default();
+        let [old_file, new_file] = of_kind(ObjectType::Blob);
+        if old_file != new_file {
+            let [old, new] = found.entry([prefix, entry.name_bytes()].concat()).or_default();
             // In an incorrectly sorted tree, the two sides of a file are visited separately.
-            *sides = [files[0].or(sides[0]), files[1].or(sides[1])];
+            *old = old_file.or(*old);
+            *new = new_file.or(*new);
         }
-        if directories[0] != directories[1] {
-            let trees = directories.map(|directory| Some(directory?.id));
+
+        let [old_directory, new_directory] = of_kind(ObjectType::Tree);
+        if old_directory != new_directory {
+            let trees = [old_directory, new_directory].map(|directory| Some(directory?.id));
             compare(found, repository, trees, &[prefix, entry.name_bytes(), b"/"].concat())?;
         }
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use ecconfigd_base::secret_path;
 use ecconfigd_momentum::masking::{MASK, mask_change};
-use git2::{DiffOptions, Error, Patch, Repository};
+use git2::{Blob, DiffOptions, Error, Odb, Oid, Patch, Repository};
 
 use super::{
     Diff, DiffLine, FileDiff, Hunk, PatchEntry, PatchNote, PatchNoteCode, escape, is_invisible,
@@ -141,12 +141,13 @@ impl DiffBuilder {
         entry: &PatchEntry,
         secret: Option<SecretChange>,
     ) -> Result<(), Error> {
-        let modes = [entry.old, entry.new].map(|version| version.map(|(_, mode)| mode));
+        let old_mode = entry.old.map(|(_, mode)| mode);
+        let new_mode = entry.new.map(|(_, mode)| mode);
         if secret == Some(SecretChange::OnlyEncryption) {
             // These are only counted, because a real change must stand out among thousands of them.
             self.reencrypted += 1;
             self.diff.hides_content = true;
-            if modes[0] == modes[1] {
+            if old_mode == new_mode {
                 return Ok(());
             }
         }
@@ -166,7 +167,8 @@ impl DiffBuilder {
             );
             return Ok(());
         }
-        self.add_modes(&mut file, modes);
+
+        self.add_modes(&mut file, old_mode, new_mode);
         if file.path.as_bytes()[prefix.len()..] != *entry.path {
             self.note(
                 &mut file,
@@ -211,7 +213,7 @@ impl DiffBuilder {
         self.diff
     }
 
-    fn add_modes(&mut self, file: &mut FileDiff, [old, new]: [Option<u32>; 2]) {
+    fn add_modes(&mut self, file: &mut FileDiff, old: Option<u32>, new: Option<u32>) {
         let modes = match (old, new) {
             (None, Some(new)) => format!("new file mode {new:o}\n"),
             (Some(old), None) => format!("deleted file mode {old:o}\n"),
@@ -255,25 +257,28 @@ impl DiffBuilder {
         repository: &Repository,
         entry: &PatchEntry,
     ) -> Result<(), Error> {
-        let ids = [entry.old, entry.new].map(|version| version.map(|(blob, _)| blob.into()));
-        if ids[0] == ids[1] {
+        let old_id = entry.old.map(|(blob, _)| Oid::from(blob));
+        let new_id = entry.new.map(|(blob, _)| Oid::from(blob));
+        if old_id == new_id {
             return Ok(());
         }
+
+        // The sizes come from the headers, so that a file that is too large is never loaded.
         let odb = repository.odb()?;
-        let [before, after] =
-            ids.map(|id| id.map_or(Ok(0), |id| odb.read_header(id).map(|(size, _)| size)));
-        let sizes = [before?, after?];
+        let old_size = blob_size(&odb, old_id)?;
+        let new_size = blob_size(&odb, new_id)?;
         let limit = if self.audience == Audience::Reader { MAX_TEXT } else { MAX_PATCH };
-        if sizes.iter().any(|size| *size > limit) {
-            self.add_too_large(file, sizes);
+        if old_size > limit || new_size > limit {
+            self.add_too_large(file, [old_size, new_size]);
             return Ok(());
         }
-        self.read += sizes[0] + sizes[1];
-        let [old, new] = ids.map(|id| id.map(|id| repository.find_blob(id)).transpose());
-        let blobs = [old?, new?];
-        let versions =
-            blobs.each_ref().map(|blob| blob.as_ref().map_or(&[][..], |blob| blob.content()));
-        self.add_content(file, versions)
+        self.read += old_size + new_size;
+
+        let old_blob = old_id.map(|id| repository.find_blob(id)).transpose()?;
+        let new_blob = new_id.map(|id| repository.find_blob(id)).transpose()?;
+        let old = old_blob.as_ref().map(Blob::content).unwrap_or_default();
+        let new = new_blob.as_ref().map(Blob::content).unwrap_or_default();
+        self.add_content(file, [old, new])
     }
 
     /// Hides each version by itself, because an opaque one must not hide the other.
@@ -284,6 +289,7 @@ impl DiffBuilder {
             self.add_too_large(file, sizes);
             return Ok(());
         }
+
         let has_secret_name = secret_path::decrypted(file.path.as_bytes()).is_some();
         let is_secret = |version: &[u8]| {
             let is_encrypted = AGE_HEADERS.iter().any(|header| version.starts_with(header));
@@ -298,6 +304,7 @@ impl DiffBuilder {
             self.add_placeholder(file, PatchNoteCode::Secret, text);
             versions = versions.map(|version| if is_secret(version) { &[] } else { version });
         }
+
         let is_binary =
             |version: &[u8]| is_unreadable(version) || is_reader && version.contains(&0);
         if versions.into_iter().any(is_binary) {
@@ -305,6 +312,12 @@ impl DiffBuilder {
             self.add_placeholder(file, PatchNoteCode::Binary, &text);
             versions = versions.map(|version| if is_binary(version) { &[] } else { version });
         }
+
+        self.note_escapes(file, versions);
+        self.add_hunks(file, versions)
+    }
+
+    fn note_escapes(&mut self, file: &mut FileDiff, versions: [&[u8]; 2]) {
         // The whole files count, because a NUL byte, for example, can change the meaning of everything after it.
         if versions.iter().any(|version| version.contains(&0)) {
             self.note_hidden(file, PatchNoteCode::Nul, "contains NUL bytes, shown as <U+0000>");
@@ -321,7 +334,6 @@ impl DiffBuilder {
             let text = "contains control, bidirectional or invisible characters, shown as <U+NNNN>";
             self.note_hidden(file, PatchNoteCode::Control, text);
         }
-        self.add_hunks(file, versions)
     }
 
     /// Compares the real lines, so that a changed password is visible. They are then looked up in the masked files,
@@ -358,6 +370,7 @@ impl DiffBuilder {
             }
             true
         })?;
+
         if has_masked_line {
             self.note_hidden(
                 file,
@@ -411,6 +424,12 @@ impl DiffBuilder {
             self.omitted_notes += 1;
         }
     }
+}
+
+fn blob_size(odb: &Odb<'_>, id: Option<Oid>) -> Result<usize, Error> {
+    let Some(id) = id else { return Ok(0) };
+    let (size, _) = odb.read_header(id)?;
+    Ok(size)
 }
 
 fn escape_path(path: &[u8]) -> String {

@@ -14,11 +14,13 @@ struct Hunk<'a> {
 /// Merges the base, the local and the upstream text. Returns `None` if two different changes
 /// overlap or begin at the same line.
 pub fn merge_adjacent(texts: [&[u8]; 3]) -> Result<Option<Vec<u8>>, git2::Error> {
+    let [base_text, local_text, upstream_text] = texts;
     let [base, local, upstream] =
         texts.map(|text| text.split_inclusive(|&byte| byte == b'\n').collect::<Vec<_>>());
-    let mut all = hunks(texts[0], texts[1], &local)?;
-    all.extend(hunks(texts[0], texts[2], &upstream)?);
+    let mut all = hunks(base_text, local_text, &local)?;
+    all.extend(hunks(base_text, upstream_text, &upstream)?);
     all.sort_by_key(|hunk| hunk.old.start);
+    // The same change on both sides is not a conflict.
     all.dedup();
     let collide = |[first, second]: &[Hunk<'_>; 2]| {
         second.old.start < first.old.end || second.old.start == first.old.start
@@ -26,6 +28,7 @@ pub fn merge_adjacent(texts: [&[u8]; 3]) -> Result<Option<Vec<u8>>, git2::Error>
     if all.array_windows().any(collide) {
         return Ok(None);
     }
+
     let mut merged = Vec::new();
     let mut next = 0;
     for Hunk { old, new } in all {

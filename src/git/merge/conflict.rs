@@ -112,8 +112,9 @@ fn take_marked(text: &[u8], side: ConflictSide, marker_size: u16) -> Option<Vec<
     let mut taken = Vec::new();
     for line in text.split_inclusive(|&byte| byte == b'\n') {
         if let Some(next) = part_after(line, part, marker_size.into()) {
-            (part, has_markers) = (next, true);
-        } else if [Part::Common, Part::Side(side)].contains(&part) {
+            part = next;
+            has_markers = true;
+        } else if part == Part::Common || part == Part::Side(side) {
             taken.extend_from_slice(line);
         }
     }

@@ -17,7 +17,8 @@ pub const MARKER_SIZE: u16 = 7;
 pub fn merge_versions(
     repository: &Repository,
     base: Option<FileVersion>,
-    [local, upstream]: [FileVersion; 2],
+    local: FileVersion,
+    upstream: FileVersion,
     strategy: MergeStrategy,
     marker_size: u16,
 ) -> Result<(FileVersion, bool), Error> {
@@ -41,7 +42,7 @@ pub fn merge_versions(
             return Ok((FileVersion { id, mode }, is_clean && is_chosen));
         }
     }
-    let (id, is_merged) = merge_lines(repository, base, [local, upstream], strategy, marker_size)?;
+    let (id, is_merged) = merge_lines(repository, base, local, upstream, strategy, marker_size)?;
     Ok((FileVersion { id, mode }, is_clean && is_merged))
 }
 
@@ -68,7 +69,8 @@ fn is_opaque(repository: &Repository, version: FileVersion) -> Result<bool, git2
 fn merge_lines(
     repository: &Repository,
     base: Option<FileVersion>,
-    [local, upstream]: [FileVersion; 2],
+    local: FileVersion,
+    upstream: FileVersion,
     strategy: MergeStrategy,
     marker_size: u16,
 ) -> Result<(Oid, bool), Error> {
@@ -88,6 +90,7 @@ fn merge_lines(
     let merge = |options: &mut MergeFileOptions| {
         repository.merge_file_from_index(&base, &ours, &theirs, Some(options))
     };
+
     let mut merged = merge(&mut options)?;
     if !merged.is_automergeable() {
         let [base, local, upstream] = versions.map(|version| repository.find_blob(version.id));
@@ -115,8 +118,7 @@ pub fn merge_file(
         return Ok(None);
     }
     let [base, local, upstream] = versions;
-    let sides = [local, upstream];
     let (merged, is_clean) =
-        merge_versions(repository, Some(base), sides, MergeStrategy::Abort, MARKER_SIZE)?;
+        merge_versions(repository, Some(base), local, upstream, MergeStrategy::Abort, MARKER_SIZE)?;
     Ok(is_clean.then_some(FileVersion { mode: local.mode, ..merged }))
 }

@@ -44,6 +44,7 @@ pub fn merge(
 ) -> Result<MergeResult, Error> {
     let mut all = read_sides(repository, trees)?;
     renames::follow_renames(repository, trees, &mut all, strategy)?;
+
     let mut files = TreeFiles::new();
     let mut conflicts = Vec::new();
     for (path, &sides) in &all {
@@ -57,17 +58,21 @@ pub fn merge(
             conflicts.push(conflict);
         }
     }
+
     let local = repository.find_tree(trees[LOCAL])?;
     for path in file_directory_conflicts(&files) {
         let entry = local.get_path(OsStr::from_bytes(&path).as_ref());
-        let is_local = entry.is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob));
-        if strategy == if is_local { MergeStrategy::Theirs } else { MergeStrategy::Mine } {
+        let is_file_local = entry.is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob));
+        let directory_wins_with =
+            if is_file_local { MergeStrategy::Theirs } else { MergeStrategy::Mine };
+        if strategy == directory_wins_with {
             files.remove(&path);
         }
         conflicts.retain(|conflict| conflict.path() != path);
         let conflict = MergeConflict::at(&path, all[&path]);
         conflicts.push(MergeConflict { is_directory_on_one_side: true, ..conflict });
     }
+
     // A deleted file whose name is now used by a directory is not a conflict.
     conflicts.retain(|conflict| {
         conflict.local.is_some()
@@ -98,7 +103,7 @@ fn merge_path(
     }
     let merged = match (local, upstream) {
         (Some(local), Some(upstream)) if local.is_link() == upstream.is_link() => {
-            Some(merge_versions(repository, base, [local, upstream], strategy, MARKER_SIZE)?)
+            Some(merge_versions(repository, base, local, upstream, strategy, MARKER_SIZE)?)
         }
         _ => None,
     };

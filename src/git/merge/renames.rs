@@ -15,13 +15,12 @@ type Renames = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Moves the versions of each renamed file in `all` to its merged path.
 pub fn follow_renames(
     repository: &Repository,
-    [base, local, upstream]: [Oid; 3],
+    trees: [Oid; 3],
     all: &mut AllSides,
     strategy: MergeStrategy,
 ) -> Result<(), Error> {
-    let find = |tree, side| find_renames(repository, all, [base, tree], side);
-    let local = find(local, LOCAL)?;
-    let upstream = find(upstream, UPSTREAM)?;
+    let local = find_renames(repository, all, trees, LOCAL)?;
+    let upstream = find_renames(repository, all, trees, UPSTREAM)?;
     let old_names: BTreeSet<&Vec<u8>> = local.keys().chain(upstream.keys()).collect();
     let mut merge = RenameMerge { repository, all, strategy };
     for old in old_names {
@@ -40,11 +39,11 @@ pub fn follow_renames(
 fn find_renames(
     repository: &Repository,
     all: &AllSides,
-    [base, tree]: [Oid; 2],
+    trees: [Oid; 3],
     side: usize,
 ) -> Result<Renames, git2::Error> {
-    let base = repository.find_tree(base)?;
-    let tree = repository.find_tree(tree)?;
+    let base = repository.find_tree(trees[BASE])?;
+    let tree = repository.find_tree(trees[side])?;
     let mut diff = repository.diff_tree_to_tree(Some(&base), Some(&tree), None)?;
     diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
     let empty = Oid::hash_object(ObjectType::Blob, b"")?;
@@ -117,22 +116,26 @@ impl RenameMerge<'_> {
         let is_other_kind = matches!((renamed, kept), (Some(renamed), Some(kept))
             if renamed.is_link() != kept.is_link());
         if is_other_kind {
+            // A link and a file cannot be merged, so the one at the old path counts as newly added.
             self.sides_of(old).versions[BASE] = None;
         } else {
-            _ = self.all.remove(old);
+            self.all.remove(old);
         }
+
         if occupant.is_none() || is_other_kind {
             let target = self.sides_of(new);
             target.versions[BASE] = base;
             if !is_other_kind {
                 target.versions[other] = kept;
             }
+            // It is a conflict if one side has renamed what the other has deleted.
             target.is_conflict = target.versions[other].is_none();
         } else if kept.is_none() {
             self.sides_of(new).is_conflict = true;
         } else {
             let mut sides = [base, None, None];
-            (sides[side], sides[other]) = (renamed, kept);
+            sides[side] = renamed;
+            sides[other] = kept;
             // This result is merged again with the file that already has the new name. Longer markers distinguish the
             // conflicts from the two merges.
             let (merged, _) = self.merge(sides, MARKER_SIZE + 1)?;
@@ -147,9 +150,8 @@ impl RenameMerge<'_> {
         marker_size: u16,
     ) -> Result<(Option<FileVersion>, bool), Error> {
         let [base, Some(local), Some(upstream)] = sides else { return Ok((None, false)) };
-        let sides = [local, upstream];
         let (merged, is_clean) =
-            merge_versions(self.repository, base, sides, self.strategy, marker_size)?;
+            merge_versions(self.repository, base, local, upstream, self.strategy, marker_size)?;
         Ok((Some(merged), is_clean))
     }
 }

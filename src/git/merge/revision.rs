@@ -42,13 +42,17 @@ pub fn undo(
     let mut result = MergeResult { files, conflicts: Vec::new() };
     let mut reencrypted: BTreeSet<&[u8]> = reencrypted.iter().map(String::as_bytes).collect();
     for [parent, commit] in changes {
+        // With the ciphertext that the change wrote put back, the new key does not look like a conflicting edit.
         if !reencrypted.is_empty() {
             for (path, [_, after]) in difference(repository, [side(parent)?, side(commit)?])? {
-                if let Some(after) = after.filter(|_| reencrypted.remove(&path[..])) {
+                if let Some(after) = after
+                    && reencrypted.remove(&path[..])
+                {
                     result.files.insert(path, after);
                 }
             }
         }
+        // With the commit as the ancestor and its parent as the new side, the merge applies the change in reverse.
         let trees = [side(commit)?, write_tree(repository, &result.files)?, side(parent)?];
         result = merge(repository, trees, MergeStrategy::Abort)?;
         if !result.conflicts.is_empty() {
@@ -117,14 +121,16 @@ impl CherryPick {
         changes.retain(|path, _| is_selected(path));
         let files = read_tree(repository, Some(repository.find_commit(onto)?.tree_id()))?;
         let parent = if parent.is_zero() { commit } else { parent };
-        let commits = [parent.into(), commit.into(), onto];
-        Ok(Self { onto: files, changes }.match_secrets(commits, same_secrets))
+        let pick = Self { onto: files, changes };
+        Ok(pick.match_secrets(parent.into(), commit.into(), onto, same_secrets))
     }
 
     /// Makes the blobs of secrets equal where their plaintexts are.
     fn match_secrets<E>(
         mut self,
-        [parent, commit, onto]: [Oid; 3],
+        parent: Oid,
+        commit: Oid,
+        onto: Oid,
         mut same_secrets: impl FnMut([PickSide; 2]) -> Result<BTreeSet<String>, E>,
     ) -> Result<Self, E> {
         let Self { onto: files, changes } = &mut self;
@@ -144,7 +150,9 @@ impl CherryPick {
             for (side, commit) in commits.into_iter().enumerate() {
                 let same = same_secrets([commit, PickSide::Target(onto)])?;
                 for (path, sides) in changes.iter_mut().filter(|(path, _)| is_in(&same, path)) {
-                    if let Some((version, own)) = sides[side].as_mut().zip(files.get(path)) {
+                    if let Some(version) = &mut sides[side]
+                        && let Some(own) = files.get(path)
+                    {
                         version.id = own.id;
                     }
                 }
@@ -179,8 +187,13 @@ impl CherryPick {
         };
         let foreign = std::mem::replace(&mut after.id, blob);
         // A renamed secret must still look renamed, so that the result is the one that was previewed.
-        let before = self.changes.values_mut().filter_map(|[before, _]| before.as_mut());
-        before.filter(|version| version.id == foreign).for_each(|version| version.id = blob);
+        for [before, _] in self.changes.values_mut() {
+            if let Some(version) = before
+                && version.id == foreign
+            {
+                version.id = blob;
+            }
+        }
     }
 
     /// Writes the ancestor and the new side of the merge. Both have the target's version of every file that the
@@ -195,13 +208,18 @@ impl CherryPick {
                 unchanged.remove(&other);
             }
         }
-        let tree = |side: usize| {
-            let mut files = unchanged.clone();
-            let changed = self.changes.iter();
-            files.extend(changed.filter_map(|(path, sides)| Some((path.clone(), sides[side]?))));
-            write_tree(repository, &files)
-        };
-        Ok([tree(0)?, tree(1)?])
+
+        let mut ancestor = unchanged.clone();
+        let mut changed = unchanged;
+        for (path, [before, after]) in &self.changes {
+            if let Some(before) = before {
+                ancestor.insert(path.clone(), *before);
+            }
+            if let Some(after) = after {
+                changed.insert(path.clone(), *after);
+            }
+        }
+        Ok([write_tree(repository, &ancestor)?, write_tree(repository, &changed)?])
     }
 
     /// The target's files with the changes.
@@ -234,7 +252,7 @@ pub fn with_origin(message: &str, subcluster: &str, revision: u64, commit: Oid) 
 /// The last origin in a commit message, such as `staging:12`. Like the rest of the message, it is the author's claim.
 pub fn origin_of(message: &str) -> Option<&str> {
     let (_, rest) = message.rsplit_once(TRAILER)?;
-    rest.split(|c: char| c.is_whitespace() || c == ')').next().filter(|it| it.contains(':'))
+    rest.split(|c: char| c.is_whitespace() || c == ')').next().filter(|origin| origin.contains(':'))
 }
 
 #[cfg(test)]
@@ -267,7 +285,7 @@ mod tests {
                 read_tree(repository, Some(repository.find_commit(id).unwrap().tree_id())).unwrap()
             });
             let same = one.iter().filter(|(path, version)| {
-                other.get(*path).is_some_and(|it| plaintext(it.id) == plaintext(version.id))
+                other.get(*path).is_some_and(|found| plaintext(found.id) == plaintext(version.id))
             });
             Ok::<_, Error>(same.filter_map(|(path, _)| secret_name(path)).map(Into::into).collect())
         };
@@ -284,9 +302,12 @@ mod tests {
         let MergeResult { files, conflicts } = pick.merge(repository).unwrap();
         let name = |path: &[u8]| String::from_utf8_lossy(path).into_owned();
         if conflicts.is_empty() {
-            files.iter().map(|(p, v)| format!("{}={}", name(p), text(v.id).unwrap())).collect()
+            files
+                .iter()
+                .map(|(path, file)| format!("{}={}", name(path), text(file.id).unwrap()))
+                .collect()
         } else {
-            conflicts.iter().map(|it| format!("C {}", name(it.path()))).collect()
+            conflicts.iter().map(|conflict| format!("C {}", name(conflict.path()))).collect()
         }
     }
 
