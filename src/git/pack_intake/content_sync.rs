@@ -43,6 +43,7 @@ impl ContentSync {
     /// # Errors
     /// If a sync has failed. Every later call fails too.
     pub fn wait(&self) -> io::Result<()> {
+        // Held throughout the sync, or a second caller would see `Done` before the content is durable.
         let mut state = self.0.lock();
         let synced = match std::mem::replace(&mut *state, State::Done) {
             State::Pending(files) => sync(&files),

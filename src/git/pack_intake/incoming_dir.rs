@@ -30,13 +30,16 @@ pub fn remove_abandoned(
         if !entry.file_name().to_string_lossy().starts_with(prefix) || !is_older(&entry, min_age) {
             continue;
         }
+        // The leftover index is the only sign of a half-published pack, so it is removed after that pack.
         if entry.file_type()?.is_dir() {
             remove_half_published(&entry.path(), &packs)?;
             remove_half_published(&entry.path().join("pack"), &packs)?;
             fs::remove_dir_all(entry.path())?;
         } else {
             let name = entry.file_name().to_string_lossy().into_owned();
-            if let Some(start) = name.rfind("pack-").filter(|_| name.ends_with(".idx")) {
+            if name.ends_with(".idx")
+                && let Some(start) = name.rfind("pack-")
+            {
                 remove_pack_without(&packs.join(&name[start..]))?;
             }
             fs::remove_file(entry.path())?;
@@ -56,7 +59,8 @@ fn remove_half_published(incoming: &Path, packs: &Path) -> io::Result<()> {
     for entry in entries {
         let index = entry?.path();
         let is_index = index.extension().is_some_and(|extension| extension == "idx");
-        if let (true, Some(name)) = (is_index, index.file_name())
+        if is_index
+            && let Some(name) = index.file_name()
             && !index.with_extension("pack").exists()
         {
             remove_pack_without(&packs.join(name))?;

@@ -89,6 +89,8 @@ pub fn publish_from_memory(
         sync(file.as_file())?;
         written.push((file, objects.join("pack").join(published)));
     }
+
+    // Both are written before either is published, so that `remove_abandoned` finds the index after a crash in between.
     for (file, published) in written {
         // Never replace a durable file with an unsynced one.
         if published.exists() {
@@ -109,6 +111,7 @@ fn link_over(file: &Path, name: &Path, objects: &Path) -> io::Result<()> {
     if inode(file)? == inode(name)? {
         return Ok(());
     }
+    // A link cannot replace a file, and removing that first would hide the pack from readers.
     let temporary = create_incoming_dir(objects)?;
     let new = temporary.path().join("new");
     fs::hard_link(file, &new)?;

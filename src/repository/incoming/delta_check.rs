@@ -60,9 +60,10 @@ pub(crate) fn check(
     let mut deltas = Deltas::new(pack, entries, options, large);
     for (number, entry) in entries.iter().enumerate() {
         if let Encoding::Full(kind) = entry.encoding {
-            deltas.full(number, kind)?;
+            deltas.add_full_object(number, kind)?;
         }
     }
+    // Last, because only now is it known which deltas the pack's own objects cannot resolve.
     deltas.resolve_external(odb)
 }
 
@@ -71,8 +72,11 @@ struct Deltas<'a> {
     entries: &'a [PackEntry],
     options: &'a ReceiveOptions<'a>,
     large: &'a mut LargeObjectGuard,
+    /// The unresolved OFS_DELTA entries, by the index of their base.
     offset_deltas: HashMap<usize, Vec<usize>>,
+    /// The unresolved REF_DELTA entries, by the ID of their base.
     ref_deltas: HashMap<Oid, Vec<usize>>,
+    /// The objects that the completed pack is known to contain.
     ids: HashSet<Oid>,
     base_memory: Rc<Cell<u64>>,
 }
@@ -108,27 +112,28 @@ impl<'a> Deltas<'a> {
 
     /// Hashes an undeltified object and resolves the deltas that depend on it. The object is loaded into memory only
     /// if it is a delta base.
-    fn full(&mut self, number: usize, kind: ObjectType) -> Result<(), Error> {
+    fn add_full_object(&mut self, number: usize, kind: ObjectType) -> Result<(), Error> {
         let entry = &self.entries[number];
+        let id = self.hash(entry, kind)?;
+        self.add_id(id)?;
+        let dependents = self.take_dependents(number, id);
+        if dependents.is_empty() {
+            return Ok(());
+        }
+        self.large.admit_bytes(entry.length);
+        let content = self.content(entry)?;
+        self.resolve(kind, content, dependents)
+    }
+
+    fn hash(&self, entry: &PackEntry, kind: ObjectType) -> Result<Oid, Error> {
         let mut hash = Sha1::new_with_prefix(format!("{} {}\0", kind.str(), entry.length));
         let mut reader = self.reader(entry);
         let mut chunk = vec![0; READ_BUFFER];
         loop {
             match reader.read(&mut chunk)? {
-                0 => break,
+                0 => return Ok(Oid::from_bytes(&hash.finalize())?),
                 length => hash.update(&chunk[..length]),
             }
-        }
-        drop(reader);
-        let id = Oid::from_bytes(&hash.finalize())?;
-        self.add_id(id)?;
-        let dependents = self.dependents(number, id);
-        if dependents.is_empty() {
-            Ok(())
-        } else {
-            self.large.admit_bytes(entry.length);
-            let content = self.content(entry)?;
-            self.resolve(kind, content, dependents)
         }
     }
 
@@ -138,6 +143,7 @@ impl<'a> Deltas<'a> {
         let mut outside = HashMap::new();
         for (base, dependents) in mem::take(&mut self.ref_deltas) {
             let Ok((length, kind)) = odb.read_header(base) else {
+                // A delta against another external base may still produce it.
                 self.ref_deltas.insert(base, dependents);
                 continue;
             };
@@ -165,10 +171,12 @@ impl<'a> Deltas<'a> {
         dependents: Vec<usize>,
     ) -> Result<(), Error> {
         let base = Rc::new(TrackedBase::new(base, &self.base_memory));
-        let mut left: Vec<(Rc<TrackedBase>, usize)> =
+        let mut pending: Vec<(Rc<TrackedBase>, usize)> =
             dependents.into_iter().map(|number| (base.clone(), number)).collect();
+        // Only pending deltas may keep a base alive, so that it stops counting against the limit after the last one.
         drop(base);
-        while let Some((base, number)) = left.pop() {
+
+        while let Some((base, number)) = pending.pop() {
             if !(self.options.should_continue)() {
                 return Err(Error::Cancelled);
             }
@@ -178,9 +186,10 @@ impl<'a> Deltas<'a> {
             self.large.admit_bytes(self.base_memory.get() + length as u64);
             let Some(content) = apply_delta(&base.content, &delta) else { continue };
             drop(base);
+
             let id = Oid::hash_object(kind, &content)?;
             self.add_id(id)?;
-            let dependents = self.dependents(number, id);
+            let dependents = self.take_dependents(number, id);
             if dependents.is_empty() {
                 continue;
             }
@@ -191,12 +200,12 @@ impl<'a> Deltas<'a> {
                     self.options.limits.base_memory
                 )));
             }
-            left.extend(dependents.into_iter().map(|number| (resolved.clone(), number)));
+            pending.extend(dependents.into_iter().map(|number| (resolved.clone(), number)));
         }
         Ok(())
     }
 
-    fn dependents(&mut self, number: usize, id: Oid) -> Vec<usize> {
+    fn take_dependents(&mut self, number: usize, id: Oid) -> Vec<usize> {
         let mut dependents = self.offset_deltas.remove(&number).unwrap_or_default();
         dependents.extend(self.ref_deltas.remove(&id).unwrap_or_default());
         dependents
@@ -276,6 +285,7 @@ fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
             copy if copy & 0x80 != 0 => {
                 let offset = read_sparse_number(delta, copy & 0xf, 4)?;
                 let length = match read_sparse_number(delta, copy >> 4 & 7, 3)? {
+                    // The format writes a length of 64 KiB as zero.
                     0 => 0x10000,
                     length => length,
                 };

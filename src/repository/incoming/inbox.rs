@@ -11,6 +11,7 @@ use ecconfigd_base::files::{if_present, sync_dir};
 use parking_lot::Mutex;
 
 use crate::repair::corruption::is_corrupt;
+use crate::segments::ensure_dir;
 use crate::{Error, PushedPack, Quarantine};
 
 /// The inbox directory. It is next to the repositories so that packs can be hard-linked instead of copied.
@@ -30,19 +31,17 @@ impl Inbox {
     /// Opens the inbox in the `repositories` directory, creating it if necessary.
     pub fn open(repositories: &Path) -> io::Result<Self> {
         let dir = repositories.join(DIR);
-        match fs::create_dir(&dir) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-            _ => {}
-        }
+        ensure_dir(&dir)?;
         Ok(Self { dir, known: Mutex::default() })
     }
 
     /// Stores a quarantined pack. Idempotent. The pack is durable once [`Inbox::sync`] returns.
     pub fn store(&self, quarantine: &Quarantine) -> Result<(), Error> {
         let Some(pushed) = quarantine.pushed() else { return Ok(()) };
+        // The pack's name is what marks it as present, so it must come after both the content and the index.
         quarantine.sync()?;
         for extension in ["idx", "pack"] {
-            let target = self.dir.join(format!("{}.{extension}", stem(pushed)));
+            let target = self.file(pushed, extension);
             match fs::hard_link(quarantine.file(extension), &target) {
                 Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                     return Err(error.into());
@@ -82,18 +81,24 @@ impl Inbox {
 
     /// The pack with this name, if the inbox has it.
     pub fn find(&self, pack: &str) -> Option<Quarantine> {
-        let if_present = |pushed: PushedPack| {
-            let found = Quarantine::stored_in_inbox(self.dir.join(stem(&pushed)), pushed);
-            found.file("pack").exists().then_some(found)
-        };
         let known = self.known.lock().get(pack).cloned();
-        known.and_then(if_present).or_else(|| {
-            let all = self.list().ok()?;
-            let found = all.iter().find(|pushed| pushed.pack == pack).cloned();
-            *self.known.lock() =
-                all.into_iter().map(|pushed| (pushed.pack.clone(), pushed)).collect();
-            if_present(found?)
-        })
+        if let Some(found) = known.and_then(|pushed| self.if_stored(pushed)) {
+            return Some(found);
+        }
+
+        let all = self.list().ok()?;
+        let listed = all.iter().find(|pushed| pushed.pack == pack).cloned();
+        *self.known.lock() = all.into_iter().map(|pushed| (pushed.pack.clone(), pushed)).collect();
+        self.if_stored(listed?)
+    }
+
+    fn if_stored(&self, pushed: PushedPack) -> Option<Quarantine> {
+        let found = Quarantine::stored_in_inbox(self.dir.join(stem(&pushed)), pushed);
+        found.file("pack").exists().then_some(found)
+    }
+
+    fn file(&self, pushed: &PushedPack, extension: &str) -> PathBuf {
+        self.dir.join(format!("{}.{extension}", stem(pushed)))
     }
 
     /// Opens a pack to send it to another member. Also returns which part of it was pushed.
@@ -109,7 +114,10 @@ impl Inbox {
         let index = found.file("idx");
         let is_unusable =
             !index.exists() || is_corrupt(&index)? || is_corrupt(&found.file("pack"))?;
-        found.pushed().filter(|_| is_unusable).map_or(Ok(()), |pushed| self.remove_pack(pushed))
+        if is_unusable && let Some(pushed) = found.pushed() {
+            self.remove_pack(pushed)?;
+        }
+        Ok(())
     }
 
     /// Verifies the checksum of a pack, if the inbox has it, and rebuilds its index if that is missing or corrupt. This is
@@ -122,13 +130,14 @@ impl Inbox {
         let Some(pushed) = self.list()?.into_iter().find(|pushed| pushed.pack == pack) else {
             return Ok(());
         };
-        let file = |extension| self.dir.join(format!("{}.{extension}", stem(&pushed)));
+        let file = |extension| self.file(&pushed, extension);
         if is_corrupt(&file("pack"))? {
             return Err(Error::Corrupt(format!("{} has a wrong checksum", file("pack").display())));
         }
         if file("idx").exists() && !is_corrupt(&file("idx"))? {
             return Ok(());
         }
+        // `store` would keep an existing index.
         if_present(fs::remove_file(file("idx")))?;
         self.receive(&pushed, BufReader::new(File::open(file("pack"))?)).map(drop)
     }
@@ -150,7 +159,7 @@ impl Inbox {
     /// Removes packs whose log entry has not arrived in time.
     pub fn remove_expired(&self, is_referenced: impl Fn(&str) -> bool) -> io::Result<()> {
         for pushed in self.list()? {
-            let path = self.dir.join(format!("{}.pack", stem(&pushed)));
+            let path = self.file(&pushed, "pack");
             let age = SystemTime::now().duration_since(fs::metadata(path)?.modified()?);
             if age.is_ok_and(|age| age > MAX_UNREFERENCED_AGE) && !is_referenced(&pushed.pack) {
                 self.remove_pack(&pushed)?;
@@ -161,11 +170,9 @@ impl Inbox {
 
     fn remove_pack(&self, pushed: &PushedPack) -> io::Result<()> {
         self.known.lock().remove(&pushed.pack);
+        // The pack goes first, so that it is never listed without its index.
         for extension in ["pack", "idx"] {
-            match fs::remove_file(self.dir.join(format!("{}.{extension}", stem(pushed)))) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+            if_present(fs::remove_file(self.file(pushed, extension)))?;
         }
         Ok(())
     }

@@ -42,6 +42,7 @@ pub fn quarantine(
         Ok(builder.insert_object(id, name)?)
     })?;
     let pack = response::spool(&mut builder, spool_dir, &|| true)?;
+    // Receiving the pack takes the same lock, and would wait for this thread forever.
     drop(large);
     Quarantine::receive_trusted(subcluster, BufReader::new(pack.reader()))
 }

@@ -56,9 +56,9 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     /// Reads the header of the pack.
     pub(crate) fn new(mut input: R, options: &'a ReceiveOptions<'a>) -> Result<Self, Error> {
         let mut header = [0; 12];
-        input.read_exact(&mut header).map_err(|e| match e.kind() {
+        input.read_exact(&mut header).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => Error::BadPack("missing pack".into()),
-            _ => read_error(e),
+            _ => read_error(error),
         })?;
         let [magic @ .., a, b, c, d] = header;
         if !matches!(&magic, b"PACK\0\0\0\x02" | b"PACK\0\0\0\x03") {
@@ -66,6 +66,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         }
         let entries = u32::from_be_bytes([a, b, c, d]);
         let limit = options.limits.objects;
+        // Checked before the indexer sees the header, because it allocates memory for the declared count.
         if entries as usize > limit {
             return Err(limit_exceeded("has too many objects", limit as u64, ""));
         }
@@ -124,39 +125,58 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         }
         // The indexer maps the whole entry to compute its checksum.
         large.admit_bytes(length);
-        let mut name = Oid::ZERO_SHA1;
-        let base = match kind {
-            OFS_DELTA => Some(self.read_offset_base(start, output)?),
+
+        match kind {
+            OFS_DELTA => {
+                let base = self.read_offset_base(start, output)?;
+                self.add_entry(start, length, Encoding::OffsetDelta(base));
+                self.copy_delta(length, Some(base), output)
+            }
             REF_DELTA => {
-                name = Oid::from_bytes(&self.copy_bytes::<HASH_LEN>(output)?)?;
-                None
+                let base = Oid::from_bytes(&self.copy_bytes::<HASH_LEN>(output)?)?;
+                self.add_entry(start, length, Encoding::RefDelta(base));
+                self.copy_delta(length, None, output)
             }
             _ => {
                 self.add_entry(start, length, Encoding::Full(object_type(kind)));
                 self.copy_content(length, output)?;
-                return self.add_work(length);
+                self.add_work(length)
             }
-        };
-        self.add_entry(start, length, base.map_or(Encoding::RefDelta(name), Encoding::OffsetDelta));
+        }
+    }
+
+    /// Copies the data of a delta, and accounts for resolving it. `base_entry` is `None` for a REF_DELTA.
+    fn copy_delta(
+        &mut self,
+        length: u64,
+        base_entry: Option<usize>,
+        output: &mut impl Write,
+    ) -> Result<(), Error> {
         let head = self.copy_content(length, output)?;
-        let (base_length, result) = delta_lengths(&head)?;
-        check_limit(base_length.max(result), limit)?;
-        self.add_unpacked(result)?;
-        let base = match base {
-            _ if base_length <= MAX_CACHED_OBJECT => base_length,
-            Some(base) => self.work_per_entry[base],
+        // A tiny delta can produce a huge object, so the limits also apply to the sizes that it declares.
+        let (base_length, result_length) = delta_lengths(&head)?;
+        let larger_length = base_length.max(result_length);
+        check_limit(larger_length, self.options.limits.object)?;
+        self.add_unpacked(result_length)?;
+
+        let base_work = if base_length <= MAX_CACHED_OBJECT {
+            base_length
+        } else if let Some(base) = base_entry {
+            self.work_per_entry[base]
+        } else {
             // The base may be any object of the pack, before or after this one.
-            None => {
-                self.ref_delta_chain = self.ref_delta_chain.saturating_add(result.max(base_length));
-                self.ref_delta_chain
-            }
+            self.ref_delta_chain = self.ref_delta_chain.saturating_add(larger_length);
+            self.ref_delta_chain
         };
-        self.ref_deltas += usize::from(kind == REF_DELTA);
+
+        if base_entry.is_none() {
+            self.ref_deltas += 1;
+        }
         let limit = self.options.limits.ref_deltas;
         if self.ref_deltas > limit {
             return Err(limit_exceeded("has too many ref deltas", limit as u64, ""));
         }
-        self.add_work(base.saturating_add(length).saturating_add(result))
+        self.add_work(base_work.saturating_add(length).saturating_add(result_length))
     }
 
     /// Records the entry whose data comes next.
@@ -184,7 +204,8 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         let mut shift = 4;
         while byte & 0x80 != 0 {
             [byte] = self.copy_bytes(output)?;
-            if shift > 53 {
+            // Bits that were shifted out would let a huge size pass for a small one.
+            if shift + 7 > u64::BITS {
                 return Err(corrupt("an object declares an impossibly large size"));
             }
             length |= u64::from(byte & 0x7f) << shift;
@@ -218,24 +239,29 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             if !(self.options.should_continue)() {
                 return Err(Error::Cancelled);
             }
+
             let packed = self.input.fill_buf().map_err(read_error)?;
             let before_in = zlib.total_in();
             let before_out = zlib.total_out();
-            let ended = packed.is_empty();
+            let is_input_exhausted = packed.is_empty();
             let status = zlib.decompress(packed, &mut unpacked, FlushDecompress::None);
             let status = status.map_err(|_| corrupt("cannot inflate object"))?;
             let consumed = zlib.total_in() - before_in;
             let produced = zlib.total_out() - before_out;
+
+            // Only zlib knows where the entry ends. The rest of the buffer is not checked yet.
             output.write_all(&packed[..consumed as usize]).map_err(write_error)?;
             self.input.consume(consumed as usize);
             self.offset += consumed;
             self.check_packed(zlib.total_in(), length)?;
+
             let missing = MAX_DELTA_HEADER - head.len();
             head.extend(&unpacked[..missing.min(produced as usize)]);
             match status {
                 Status::StreamEnd if zlib.total_out() == length => return Ok(head),
-                Status::Ok | Status::BufError if zlib.total_out() <= length && !ended => {}
-                _ if ended => return Err(corrupt("unexpected end of data")),
+                Status::Ok | Status::BufError
+                    if zlib.total_out() <= length && !is_input_exhausted => {}
+                _ if is_input_exhausted => return Err(corrupt("unexpected end of data")),
                 _ => return Err(corrupt("object size does not match its header")),
             }
         }
