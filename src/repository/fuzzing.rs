@@ -41,7 +41,8 @@ pub fn pack_objects(mut data: &[u8]) {
         let (content, rest) = rest.split_at(rest.len().min((length & 0x7f).into()));
         let before = entries.len();
         entry(&mut entries, *first, content, before);
-        (data, objects) = (rest, objects + 1);
+        data = rest;
+        objects += 1;
     }
     let mut pack = [&b"PACK\0\0\0\x02"[..], &objects.to_be_bytes(), &entries].concat();
     pack.extend_from_slice(&Sha1::digest(&pack));

@@ -23,27 +23,30 @@ pub enum Spool {
 }
 
 /// Writes the content of a [`Spool`].
-pub struct SpoolWriter(SpooledTempFile, usize);
+pub struct SpoolWriter {
+    file: SpooledTempFile,
+    written: usize,
+}
 
 impl SpoolWriter {
     /// Creates a writer that spills large content to a file in `dir`.
     pub fn new(dir: &Path) -> Self {
-        Self(SpooledTempFile::new_in(IN_MEMORY, dir), 0)
+        Self { file: SpooledTempFile::new_in(IN_MEMORY, dir), written: 0 }
     }
 
     /// Whether writing `more` bytes stays in memory and therefore cannot block.
     pub fn stays_in_memory(&self, more: usize) -> bool {
-        !self.0.is_rolled() && more <= IN_MEMORY / 4
+        !self.file.is_rolled() && more <= IN_MEMORY / 4
     }
 
     /// The number of bytes in memory.
     pub fn in_memory(&self) -> usize {
-        if self.0.is_rolled() { 0 } else { self.1 }
+        if self.file.is_rolled() { 0 } else { self.written }
     }
 
     /// Finishes writing.
     pub fn finish(self) -> io::Result<Spool> {
-        Ok(match self.0.into_inner() {
+        Ok(match self.file.into_inner() {
             SpooledData::InMemory(content) => Spool::Memory(content.into_inner().into()),
             SpooledData::OnDisk(file) => {
                 let length = file.metadata()?.len();
@@ -55,13 +58,13 @@ impl SpoolWriter {
 
 impl Write for SpoolWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.0.write(bytes)?;
-        self.1 += written;
+        let written = self.file.write(bytes)?;
+        self.written += written;
         Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.file.flush()
     }
 }
 

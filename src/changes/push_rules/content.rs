@@ -79,7 +79,7 @@ impl PushedContent<'_> {
         }
         let mut passed = self.passed.borrow_mut();
         passed.extend(commits);
-        passed.extend(seen.into_iter().filter_map(|(id, is_tree)| is_tree.then_some(id)));
+        passed.extend(seen.into_trees());
         Ok(())
     }
 

@@ -72,7 +72,7 @@ fn small_packs(directory: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 fn object_ids(index: &Path) -> io::Result<BTreeSet<Oid>> {
-    Ok(PackIndex::read(index)?.0.into_iter().map(|(id, _)| id).collect())
+    Ok(PackIndex::read(index)?.ids().collect())
 }
 
 /// Writes a pack and its index, and returns the hash in their names. Deltas are recomputed: each fetched pack contains

@@ -30,19 +30,26 @@ impl EntryHeader {
             REF_DELTA => (Oid::from_bytes(rest.get(..HASH)?).ok()?, HASH),
             OFS_DELTA => {
                 let (distance, _) = split_varint(rest)?;
-                let add = |sum: u64, byte: &u8| {
-                    sum.checked_mul(128)?.checked_add(u64::from(byte & 0x7f) + 1)
-                };
-                let offset = start.checked_sub(distance.iter().try_fold(0, add)? - 1)?;
+                let offset = start.checked_sub(decode_distance(distance)?)?;
                 let base = objects.binary_search_by_key(&offset, |(_, offset)| *offset).ok()?;
                 (objects[base].0, distance.len())
             }
             _ => return Some(Self { length: size.len(), base: None, relocatable: size.into() }),
         };
         let mut relocatable = [size, base.as_bytes()].concat();
+        // REF_DELTA has all three type bits set, so the old type need not be cleared.
         relocatable[0] |= REF_DELTA << 4;
         Some(Self { length: size.len() + length, base: Some(base), relocatable })
     }
+}
+
+/// Decodes how far back an OFS_DELTA's base is: seven bits per byte, plus one for each byte but the last.
+fn decode_distance(varint: &[u8]) -> Option<u64> {
+    let mut sum = 0u64;
+    for byte in varint {
+        sum = sum.checked_mul(128)?.checked_add(u64::from(byte & 0x7f) + 1)?;
+    }
+    Some(sum - 1)
 }
 
 /// Splits off a varint, which ends at the first byte without the high bit.

@@ -5,14 +5,18 @@ use std::path::Path;
 
 use git2::Oid;
 
+use super::writer::HASH;
+
 const HEAD: usize = 8;
 const FANOUT: usize = 256 * 4;
-const HASH: usize = 20;
 /// An offset with this bit set is an index into the table of 64-bit offsets.
 const LARGE: u32 = 1 << 31;
 
-/// The objects of a pack, sorted by ID, with their offsets in the pack.
-pub struct PackIndex(pub Vec<(Oid, u64)>);
+/// A parsed index.
+pub struct PackIndex {
+    /// The objects of the pack, sorted by ID, with their offsets in the pack.
+    pub objects: Vec<(Oid, u64)>,
+}
 
 impl PackIndex {
     /// Reads an index file.
@@ -28,6 +32,7 @@ impl PackIndex {
     /// Parses a version 2 index (gitformat-pack(5)). Returns `None` if it is truncated or has a different version.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let rest = bytes.strip_prefix(b"\xfftOc\0\0\0\x02")?;
+        // The fan-out table ends with the total. Then come the tables of IDs, CRC-32s, offsets and 64-bit offsets.
         let count = number(rest, FANOUT - 4)? as usize;
         let ids = FANOUT;
         let offsets = FANOUT + count.checked_mul(HASH + 4)?;
@@ -43,13 +48,18 @@ impl PackIndex {
             };
             Some((Oid::from_bytes(id).ok()?, offset))
         });
-        objects.collect::<Option<_>>().map(Self)
+        Some(Self { objects: objects.collect::<Option<_>>()? })
+    }
+
+    /// The IDs of the objects, sorted.
+    pub fn ids(&self) -> impl Iterator<Item = Oid> {
+        self.objects.iter().map(|(id, _)| *id)
     }
 
     /// The CRC-32 of an object's entry. `bytes` must be the data that this index was parsed from.
     pub fn checksum(&self, bytes: &[u8], id: Oid) -> Option<u32> {
-        let position = self.0.binary_search_by_key(&id, |(id, _)| *id).ok()?;
-        number(bytes, HEAD + FANOUT + self.0.len() * HASH + position * 4)
+        let position = self.objects.binary_search_by_key(&id, |(id, _)| *id).ok()?;
+        number(bytes, HEAD + FANOUT + self.objects.len() * HASH + position * 4)
     }
 
     /// The number of objects in the index at `path`. Reads only the header.

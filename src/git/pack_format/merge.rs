@@ -16,22 +16,41 @@ pub fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
     }
     // Among duplicates, prefer an undeltified copy, then the copy from the first pack. A delta base is then either
     // undeltified or from the same or an earlier pack, so there are no cycles.
-    all.sort_by_key(|(_, header, _)| header.base.is_some());
+    all.sort_by_key(|entry| entry.header.base.is_some());
     let mut writer = PackWriter::default();
     let mut written = HashSet::new();
-    for (id, header, entry) in all.iter().filter(|(id, ..)| written.insert(*id)) {
-        writer.append(*id, &[&header.relocatable, &entry[header.length..]].concat());
+    for Entry { id, header, data } in all {
+        if written.insert(id) {
+            writer.append(id, &[&header.relocatable[..], data].concat());
+        }
     }
     Some(writer.finish())
 }
 
-fn entries(pack: &IndexedPack) -> Option<Vec<(Oid, EntryHeader, &[u8])>> {
-    let mut objects = pack.is_intact().then(|| PackIndex::parse(&pack.index))??.0;
+struct Entry<'a> {
+    id: Oid,
+    header: EntryHeader,
+    /// The compressed data that follows the header.
+    data: &'a [u8],
+}
+
+fn entries(pack: &IndexedPack) -> Option<Vec<Entry<'_>>> {
+    // The merged pack gets new checksums, which would hide any damage that is copied into it.
+    if !pack.is_intact() {
+        return None;
+    }
+    let mut objects = PackIndex::parse(&pack.index)?.objects;
     objects.sort_unstable_by_key(|(_, offset)| *offset);
-    let ends = objects.iter().skip(1).map(|(_, offset)| *offset as usize);
-    let entry = |(&(id, start), end): (&(Oid, u64), usize)| {
-        let entry = pack.pack.get(start as usize..end)?;
-        Some((id, EntryHeader::parse(entry, start, &objects)?, entry))
-    };
-    objects.iter().zip(ends.chain([pack.pack.len() - HASH])).map(entry).collect()
+
+    let mut entries = Vec::new();
+    for (position, &(id, start)) in objects.iter().enumerate() {
+        let end = match objects.get(position + 1) {
+            Some(&(_, next_start)) => next_start as usize,
+            None => pack.pack.len() - HASH,
+        };
+        let bytes = pack.pack.get(start as usize..end)?;
+        let header = EntryHeader::parse(bytes, start, &objects)?;
+        entries.push(Entry { id, data: &bytes[header.length..], header });
+    }
+    Some(entries)
 }

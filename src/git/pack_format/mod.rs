@@ -9,4 +9,4 @@ mod writer;
 pub use entry::{EntryHeader, MAX_HEADER, OFS_DELTA, REF_DELTA};
 pub use index::PackIndex;
 pub use merge::merge;
-pub use writer::{HASH, IndexedPack, undeltified_entry, verified};
+pub use writer::{HASH, HEADER, IndexedPack, pack_header, undeltified_entry, verified};

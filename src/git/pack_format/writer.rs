@@ -14,7 +14,7 @@ use sha1::{Digest, Sha1};
 use crate::pack_intake::publish_from_memory;
 
 /// The length of a pack header, in bytes.
-const HEADER: usize = 12;
+pub const HEADER: usize = 12;
 /// The length of the trailing checksum of a pack or an index, in bytes.
 pub const HASH: usize = 20;
 
@@ -41,9 +41,17 @@ impl IndexedPack {
 
     /// Whether both checksums are correct and the index belongs to the pack.
     pub fn is_intact(&self) -> bool {
-        let both = verified(&self.pack).zip(verified(&self.index));
-        both.is_some_and(|(pack, index)| index.ends_with(&self.pack[pack.len()..]))
+        let Some(pack) = verified(&self.pack) else { return false };
+        let pack_checksum = &self.pack[pack.len()..];
+        verified(&self.index).is_some_and(|index| index.ends_with(pack_checksum))
     }
+}
+
+/// The header of a version 2 pack with this many objects.
+pub fn pack_header(objects: u32) -> [u8; HEADER] {
+    let mut header = *b"PACK\0\0\0\x02\0\0\0\0";
+    header[8..].copy_from_slice(&objects.to_be_bytes());
+    header
 }
 
 /// The content without its trailing checksum, if the checksum is correct.
@@ -60,7 +68,8 @@ pub fn undeltified_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>
     let mut length = content.len() >> 4;
     while length > 0 {
         entry.push(byte | 0x80);
-        (byte, length) = ((length & 0x7f) as u8, length >> 7);
+        byte = (length & 0x7f) as u8;
+        length >>= 7;
     }
     entry.push(byte);
     let mut encoder = ZlibEncoder::new(entry, Compression::default());
@@ -71,13 +80,18 @@ pub fn undeltified_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>
 /// A pack under construction. It must stay below 2 GiB, because the index has no table of 64-bit offsets.
 pub(super) struct PackWriter {
     pack: Vec<u8>,
-    /// The ID, checksum and offset of each entry.
-    entries: Vec<(Oid, u32, u32)>,
+    entries: Vec<WrittenEntry>,
+}
+
+struct WrittenEntry {
+    id: Oid,
+    checksum: u32,
+    offset: u32,
 }
 
 impl Default for PackWriter {
     fn default() -> Self {
-        Self { pack: b"PACK\0\0\0\x02\0\0\0\0".to_vec(), entries: Vec::new() }
+        Self { pack: pack_header(0).to_vec(), entries: Vec::new() }
     }
 }
 
@@ -86,25 +100,30 @@ impl PackWriter {
     pub(super) fn append(&mut self, id: Oid, entry: &[u8]) {
         let mut checksum = Crc::new();
         checksum.update(entry);
-        self.entries.push((id, checksum.sum(), self.pack.len() as u32));
+        self.entries.push(WrittenEntry {
+            id,
+            checksum: checksum.sum(),
+            offset: self.pack.len() as u32,
+        });
         self.pack.extend_from_slice(entry);
     }
 
     /// Adds the object count and the checksum, and builds the index.
     pub(super) fn finish(self) -> IndexedPack {
         let Self { mut pack, mut entries } = self;
-        pack[8..HEADER].copy_from_slice(&(entries.len() as u32).to_be_bytes());
+        pack[..HEADER].copy_from_slice(&pack_header(entries.len() as u32));
         let hash = Sha1::digest(&pack);
         pack.extend_from_slice(&hash);
-        entries.sort_unstable();
+
+        entries.sort_unstable_by_key(|entry| entry.id);
         let mut index = b"\xfftOc\0\0\0\x02".to_vec();
         for byte in 0..=u8::MAX {
-            let count = entries.partition_point(|(id, ..)| id.as_bytes()[0] <= byte);
+            let count = entries.partition_point(|entry| entry.id.as_bytes()[0] <= byte);
             index.extend((count as u32).to_be_bytes());
         }
-        entries.iter().for_each(|(id, ..)| index.extend_from_slice(id.as_bytes()));
-        index.extend(entries.iter().flat_map(|(_, checksum, _)| checksum.to_be_bytes()));
-        index.extend(entries.iter().flat_map(|(.., offset)| offset.to_be_bytes()));
+        entries.iter().for_each(|entry| index.extend_from_slice(entry.id.as_bytes()));
+        index.extend(entries.iter().flat_map(|entry| entry.checksum.to_be_bytes()));
+        index.extend(entries.iter().flat_map(|entry| entry.offset.to_be_bytes()));
         index.extend_from_slice(&hash);
         index.extend_from_slice(&Sha1::digest(&index));
         IndexedPack { pack: pack.into(), index: index.into() }

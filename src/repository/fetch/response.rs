@@ -111,9 +111,12 @@ impl Fetch<'_> {
         spool_dir: &Path,
     ) -> Result<Spool, Error> {
         let common: Vec<Oid> = negotiated.common.iter().map(|&id| id.into()).collect();
+        // Segments hold whole commits and assume a complete history.
         if boundary.is_some() || !wants.has_only_commits() {
             return self.build(wants, boundary, &common, spool_dir, self.should_continue);
         }
+
+        // Other clients may be waiting for this pack, so it is finished even if this one disconnects.
         let build = || self.build(wants, boundary, &common, spool_dir, &|| true);
         let followed_tags = if self.request.include_tag {
             annotated_tags(self.repository, self.snapshot)

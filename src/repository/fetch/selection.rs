@@ -166,8 +166,9 @@ impl Selection<'_> {
                 self.client_shallow,
             )?,
         };
+
         let tags = if self.include_tag { annotated_tags(repository, snapshot) } else { Vec::new() };
-        let tagged: HashSet<Oid> = tags.iter().map(|(_, target)| *target).collect();
+        let tagged: HashSet<Oid> = tags.iter().map(|tag| tag.peeled).collect();
         let mut sent = HashSet::new();
         let mut add_and_track = |id, name: Option<&str>| {
             if tagged.contains(&id) {
@@ -176,8 +177,8 @@ impl Selection<'_> {
             add(id, name)
         };
         self.visit_objects(repository, &commits, &mut add_and_track)?;
-        for (tag, _) in tags.iter().filter(|(_, target)| sent.contains(target)) {
-            add(*tag, None)?;
+        for tag in tags.iter().filter(|tag| sent.contains(&tag.peeled)) {
+            add(tag.id, None)?;
         }
         Ok(commits.send)
     }
@@ -211,15 +212,21 @@ impl Selection<'_> {
     }
 }
 
+pub(crate) struct AnnotatedTag {
+    pub(crate) id: Oid,
+    /// The object at the end of the chain of tags.
+    pub(crate) peeled: Oid,
+}
+
 /// All annotated tags with their peeled targets, including nested tags.
-pub(super) fn annotated_tags(repository: &Repository, snapshot: &Snapshot) -> Vec<(Oid, Oid)> {
+pub(super) fn annotated_tags(repository: &Repository, snapshot: &Snapshot) -> Vec<AnnotatedTag> {
     let mut tags = Vec::new();
     let references = snapshot.refs().iter();
     for reference in references.filter(|reference| reference.name.starts_with("refs/tags/")) {
         let Some(peeled) = reference.peeled else { continue };
         let mut next = Some(Oid::from(reference.target));
         while let Some(tag) = next.and_then(|id| repository.find_tag(id).ok()) {
-            tags.push((tag.id(), peeled.into()));
+            tags.push(AnnotatedTag { id: tag.id(), peeled: peeled.into() });
             next = Some(tag.target_id());
         }
     }

@@ -92,8 +92,8 @@ fn by_depth(repository: &Repository, starts: &[Oid], depth: u32) -> Result<Range
         let mut below = Vec::new();
         for id in level {
             range.inside.insert(id);
-            let parents = repository.find_commit(id)?;
-            below.extend(parents.parent_ids().filter(|&parent| seen.insert(parent)));
+            let commit = repository.find_commit(id)?;
+            below.extend(commit.parent_ids().filter(|&parent| seen.insert(parent)));
         }
         level = below;
         if level.is_empty() {
@@ -130,9 +130,9 @@ fn by_limits(
             stack.push(parent);
         }
         if has_all_parents {
-            _ = range.inside.insert(id);
+            range.inside.insert(id);
         } else {
-            range.boundary.push(id)
+            range.boundary.push(id);
         }
     }
     if range.inside.is_empty() && range.boundary.is_empty() {

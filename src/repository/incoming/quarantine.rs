@@ -33,7 +33,7 @@ pub struct Quarantine {
     /// The object directory that the pack was published to.
     published_in: Mutex<Option<PathBuf>>,
     /// Prevents the repository's packs from being removed, because they may contain this pack's delta bases.
-    _packs: Option<ReadLease>,
+    _lease: Option<ReadLease>,
 }
 
 /// Where the pack and its index are stored.
@@ -52,7 +52,7 @@ impl Quarantine {
         pack: Option<PushedPack>,
         content: Option<Arc<ContentSync>>,
     ) -> Self {
-        Self { location, pack, content, published_in: Mutex::default(), _packs: None }
+        Self { location, pack, content, published_in: Mutex::default(), _lease: None }
     }
 
     pub(super) fn stored_in_inbox(stem: PathBuf, pack: PushedPack) -> Self {
@@ -110,10 +110,11 @@ impl Quarantine {
         input: impl BufRead,
         options: &ReceiveOptions<'_>,
     ) -> Result<Self, Error> {
-        let packs = subcluster.handles.lease();
+        // Taken before any object is read, so that a repack waits for this push before it removes old packs.
+        let lease = subcluster.handles.lease();
         let dir = create_incoming_dir(&subcluster.objects())?;
         subcluster.read(|repository| {
-            Self::receive_in(dir, &repository.odb()?, input, Some(packs), options)
+            Self::receive_in(dir, &repository.odb()?, input, Some(lease), options)
         })
     }
 
@@ -127,26 +128,30 @@ impl Quarantine {
         dir: TempDir,
         odb: &Odb<'_>,
         input: impl BufRead,
-        packs: Option<ReadLease>,
+        lease: Option<ReadLease>,
         options: &ReceiveOptions<'_>,
     ) -> Result<Self, Error> {
         let pack_dir = dir.path().join("pack");
         fs::create_dir(&pack_dir)?;
         let pack = CheckedPack::new(input, options)?;
         if pack.is_empty() {
-            return Ok(Self { _packs: packs, ..Self::new(Location::Incoming(dir), None, None) });
+            return Ok(Self { _lease: lease, ..Self::new(Location::Incoming(dir), None, None) });
         }
-        let mut indexer = Indexer::new(Some(odb), &pack_dir, 0o440, false)?;
+
+        let verifies_connectivity = false;
+        let mut indexer = Indexer::new(Some(odb), &pack_dir, 0o440, verifies_connectivity)?;
         indexer.progress(|_| (options.should_continue)());
         let pushed =
-            index_pack(indexer, pack, (&pack_dir, odb), options).map_err(|error| match error {
+            index_pack(indexer, pack, &pack_dir, odb, options).map_err(|error| match error {
+                // The progress callback has stopped the indexer, so the pack is not at fault.
                 Error::Git(_) if !(options.should_continue)() => Error::Cancelled,
                 Error::Git(error) => corrupt_pack(error),
                 other => other,
             })?;
+
         let stem = pack_dir.join(format!("pack-{}", pushed.pack));
         let content = Some(PackFiles::new(stem, &pushed.pack).content_sync()?.into());
-        Ok(Self { _packs: packs, ..Self::new(Location::Incoming(dir), Some(pushed), content) })
+        Ok(Self { _lease: lease, ..Self::new(Location::Incoming(dir), Some(pushed), content) })
     }
 
     /// The name of the pack, which is a hash of its content. `None` if the pack has no objects.
@@ -174,7 +179,7 @@ impl Quarantine {
     /// If the index cannot be read, as for a pack that came in a log entry.
     pub fn pushed_objects(&self) -> Result<Vec<git2::Oid>, Error> {
         let Some(pushed) = &self.pack else { return Ok(Vec::new()) };
-        let entries = PackFile::at(self.stem())?.index()?.0;
+        let entries = PackFile::at(self.stem())?.index()?.objects;
         let received = entries.into_iter().filter(|(_, offset)| *offset < pushed.length);
         Ok(received.map(|(id, _)| id).collect())
     }
@@ -200,7 +205,9 @@ impl Quarantine {
 
     /// Starts syncing the pack and its index in the background.
     pub fn start_sync(&self) {
-        self.content.iter().for_each(|content| content.start());
+        if let Some(content) = &self.content {
+            content.start();
+        }
     }
 
     /// Waits until the content of the pack and its index is durable. Their directory entries are not synced.
@@ -213,6 +220,7 @@ impl Quarantine {
         if self.pack().is_none() {
             return Ok(());
         }
+        // The content goes first, or a power loss could leave a published name with an empty file.
         self.sync()?;
         match &self.location {
             Location::Memory(pack) => pack.indexed().publish(objects, File::sync_all)?,
@@ -250,19 +258,22 @@ pub fn add_objects(odb: &Odb<'_>, dir: &Path) -> Result<(), Error> {
 fn index_pack(
     indexer: Indexer<'_>,
     pack: CheckedPack<'_, impl BufRead>,
-    (dir, odb): (&Path, &Odb<'_>),
+    dir: &Path,
+    odb: &Odb<'_>,
     options: &ReceiveOptions<'_>,
 ) -> Result<PushedPack, Error> {
     let mut large = LargeObjectGuard::default();
     let mut writer = BufWriter::with_capacity(WRITE_BUFFER, indexer);
     let (objects, length) = pack.copy_to(&mut writer, &mut large)?;
     let indexer = writer.into_inner().map_err(|error| write_error(error.into_error()))?;
+
     // The indexer resolves the same deltas as the check, and maps all of a thin pack to hash it again.
     large.admit_bytes(length);
     // Until the indexer has finished, the directory contains only the pack, under a temporary name.
     if let Some(file) = fs::read_dir(dir)?.next() {
         delta_check::check(&File::open(file?.path())?, &objects, odb, options, &mut large)?;
     }
+    // `commit` resolves the deltas, and might never return for a pack that has not passed the check.
     Ok(PushedPack { pack: indexer.commit()?, objects: objects.len() as u32, length })
 }
 

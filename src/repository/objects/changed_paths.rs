@@ -76,7 +76,8 @@ pub fn entries_between(
     new: Oid,
 ) -> Result<Vec<PatchEntry>, Error> {
     let tree = |id: Oid| repository.find_commit(id).map(|commit| commit.tree_id());
-    changed_entries(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
+    let old_tree = if old.is_zero() { None } else { Some(tree(old)?) };
+    changed_entries(repository, old_tree, Some(tree(new)?))
 }
 
 fn paths_of(entries: Vec<PatchEntry>) -> Vec<String> {
@@ -127,6 +128,8 @@ impl Comparison<'_> {
         let Some(either) = new.or(old) else { return Ok(()) };
         let path = [dir, either.name_bytes()].concat();
         self.budget.charge(&path)?;
+
+        // A name can be a directory on one side and a file on the other, so both kinds are compared.
         let is_tree = |entry: &&TreeEntry<'_>| entry.kind() == Some(ObjectType::Tree);
         let tree = |entry: Option<&TreeEntry<'_>>| entry.filter(is_tree).map(TreeEntry::id);
         self.trees(tree(old), tree(new), &[&path[..], b"/"].concat())?;

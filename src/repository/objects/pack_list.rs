@@ -4,7 +4,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use ecconfigd_git::pack_format::{IndexedPack, PackIndex};
+use ecconfigd_base::files::if_present;
+use ecconfigd_git::pack_format::{HASH, IndexedPack, PackIndex};
 
 /// Repacking starts when there are more packs than this, because object lookups become slow.
 const MAX_PACKS: usize = 12;
@@ -29,15 +30,11 @@ impl PackFile {
 
     /// Whether the pack and its index have the same pack checksum. A power loss can leave them empty.
     fn is_intact(&self) -> io::Result<bool> {
-        let hash = |extension: &str, from_end: u64| -> io::Result<[u8; 20]> {
-            let file = fs::File::open(self.stem.with_added_extension(extension))?;
-            let start = file.metadata()?.len().checked_sub(from_end);
-            let mut hash = [0; 20];
-            file.read_exact_at(&mut hash, start.ok_or(io::ErrorKind::UnexpectedEof)?)?;
-            Ok(hash)
-        };
-        match (hash("pack", 20), hash("idx", 40)) {
-            (Ok(pack), Ok(index)) => Ok(pack == index && pack != [0; 20]),
+        // An index ends with the checksum of its pack, followed by its own.
+        let in_pack = self.read_checksum("pack", HASH);
+        let in_index = self.read_checksum("idx", 2 * HASH);
+        match (in_pack, in_index) {
+            (Ok(pack), Ok(index)) => Ok(pack == index && pack != [0; HASH]),
             (Err(error), _) | (_, Err(error)) => match error.kind() {
                 io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => Ok(false),
                 _ => Err(error),
@@ -45,39 +42,45 @@ impl PackFile {
         }
     }
 
+    fn read_checksum(&self, extension: &str, from_end: usize) -> io::Result<[u8; HASH]> {
+        let file = fs::File::open(self.file(extension))?;
+        let start = file.metadata()?.len().checked_sub(from_end as u64);
+        let mut hash = [0; HASH];
+        file.read_exact_at(&mut hash, start.ok_or(io::ErrorKind::UnexpectedEof)?)?;
+        Ok(hash)
+    }
+
+    fn file(&self, extension: &str) -> PathBuf {
+        self.stem.with_added_extension(extension)
+    }
+
     pub(crate) fn index(&self) -> io::Result<PackIndex> {
-        PackIndex::read(&self.stem.with_added_extension("idx"))
+        PackIndex::read(&self.file("idx"))
     }
 
     /// The size of the pack in bytes, or `u64::MAX` if it is unknown.
     pub(super) fn bytes(&self) -> u64 {
-        fs::metadata(self.stem.with_added_extension("pack")).map_or(u64::MAX, |file| file.len())
+        fs::metadata(self.file("pack")).map_or(u64::MAX, |file| file.len())
     }
 
     /// Opens the pack and reads its index.
     pub(super) fn open(&self) -> io::Result<(fs::File, Vec<u8>)> {
-        let [pack, index] =
-            ["pack", "idx"].map(|extension| self.stem.with_added_extension(extension));
-        Ok((fs::File::open(pack)?, fs::read(index)?))
+        Ok((fs::File::open(self.file("pack"))?, fs::read(self.file("idx"))?))
     }
 
     pub(super) fn read(&self) -> io::Result<IndexedPack> {
-        let [pack, index] =
-            ["pack", "idx"].map(|extension| fs::read(self.stem.with_added_extension(extension)));
+        let [pack, index] = ["pack", "idx"].map(|extension| fs::read(self.file(extension)));
         Ok(IndexedPack { pack: pack?.into(), index: index?.into() })
     }
 
     pub(crate) fn exists(&self) -> bool {
-        ["pack", "idx"].iter().all(|extension| self.stem.with_added_extension(extension).is_file())
+        ["pack", "idx"].iter().all(|extension| self.file(extension).is_file())
     }
 
     /// Removes the pack, then its index. An orphaned index is cleaned up at startup.
     pub(crate) fn remove(&self) -> io::Result<()> {
         for extension in ["pack", "rev", "bitmap", "idx"] {
-            match fs::remove_file(self.stem.with_added_extension(extension)) {
-                Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
-                _ => {}
-            }
+            if_present(fs::remove_file(self.file(extension)))?;
         }
         Ok(())
     }

@@ -55,13 +55,17 @@ impl StoredEntries {
     fn add(&mut self, pack: &PackFile, left: &mut HashSet<Oid>) -> io::Result<()> {
         let (file, index_bytes) = pack.open()?;
         let index = verified(&index_bytes).and_then(PackIndex::parse).ok_or_else(corrupt)?;
-        let mut objects = index.0.clone();
+        let mut objects = index.objects.clone();
         objects.sort_unstable_by_key(|(_, offset)| *offset);
         let last_end = file.metadata()?.len().saturating_sub(HASH as u64);
         let ends = objects.iter().skip(1).map(|(_, offset)| *offset).chain([last_end]);
+
         let mut reader = BufReader::new(&file);
         let mut position = 0;
-        for (&(id, start), end) in objects.iter().zip(ends).filter(|((id, _), _)| left.remove(id)) {
+        for (&(id, start), end) in objects.iter().zip(ends) {
+            if !left.remove(&id) {
+                continue;
+            }
             let head = &mut [0; MAX_HEADER][..MAX_HEADER.min(end.saturating_sub(start) as usize)];
             reader.seek_relative(start.wrapping_sub(position).cast_signed())?;
             reader.read_exact(head)?;
@@ -87,9 +91,16 @@ impl StoredEntries {
         let mut written = HashSet::new();
         let mut buffer = vec![0; CHUNK];
         for &id in &self.order {
-            let mut unwritten = |id: Oid| self.entries.get(&id).filter(|_| written.insert(id));
-            let chain = std::iter::successors(unwritten(id), |entry| unwritten(entry.header.base?));
-            for entry in Vec::from_iter(chain).into_iter().rev() {
+            let mut chain = Vec::new();
+            let mut next = Some(id);
+            while let Some(id) = next
+                && let Some(entry) = self.entries.get(&id)
+                && written.insert(id)
+            {
+                chain.push(entry);
+                next = entry.header.base;
+            }
+            for entry in chain.into_iter().rev() {
                 entry.copy(&self.packs[entry.pack], &mut buffer, &mut write)?;
             }
         }
@@ -106,12 +117,14 @@ impl StoredEntry {
     ) -> io::Result<()> {
         write(&self.header.relocatable)?;
         let mut checksum = Crc::new();
+        // The stored header is replaced in the output, but the checksum covers it.
         let mut skipped = self.header.length;
         for start in self.bytes.clone().step_by(CHUNK) {
             let chunk = &mut buffer[..CHUNK.min((self.bytes.end - start) as usize)];
             pack.read_exact_at(chunk, start)?;
             checksum.update(chunk);
-            write(&chunk[std::mem::take(&mut skipped)..])?;
+            write(&chunk[skipped..])?;
+            skipped = 0;
         }
         if checksum.sum() == self.checksum { Ok(()) } else { Err(corrupt()) }
     }

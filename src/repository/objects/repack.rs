@@ -4,7 +4,7 @@
 //! them is removed. `git gc` may run concurrently. Unreachable objects are kept, because a push may be about to refer
 //! to them. Only git prunes them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
@@ -37,23 +37,23 @@ pub(crate) enum RepackOutcome {
 /// Reduces the number of packs. `is_quiet` means that the repository has not changed recently.
 pub(crate) fn repack(subcluster: &Subcluster, is_quiet: bool) -> Result<RepackOutcome, Error> {
     let packs = pack_list::list(&subcluster.objects())?;
-    let all = pack_list::choose(packs.clone());
-    if all.is_empty() {
+    let chosen = pack_list::choose(packs.clone());
+    if chosen.is_empty() {
         return Ok(RepackOutcome::Done);
     }
-    let small = mergeable(&all);
-    let is_urgent = is_quiet || packs.len() - small.len() > MAX_PACKS_WHEN_BUSY;
+    let small = mergeable(&chosen);
+    let may_search_deltas = is_quiet || packs.len() - small.len() > MAX_PACKS_WHEN_BUSY;
     // Go through `read` so that corruption is reported for repair.
     let merged =
         |old: &[PackFile]| subcluster.read(|_| write_merged_pack(&subcluster.objects(), old));
-    if small.len() == all.len() {
-        replace_packs(subcluster, &all, &merged(&all)?)
-    } else if is_urgent {
+    if small.len() == chosen.len() {
+        replace_packs(subcluster, &chosen, &merged(&chosen)?)
+    } else if may_search_deltas {
         let number = |commit| subcluster.revision_number(commit);
         let new = subcluster.read(|repository| {
-            write_deltified_pack(repository, &subcluster.objects(), &all, number)
+            write_deltified_pack(repository, &subcluster.objects(), &chosen, number)
         })?;
-        replace_packs(subcluster, &all, &new)
+        replace_packs(subcluster, &chosen, &new)
     } else {
         let old = pack_list::choose(small);
         if !old.is_empty() {
@@ -68,11 +68,17 @@ fn replace_packs(
     old: &[PackFile],
     new: &PackFile,
 ) -> Result<RepackOutcome, Error> {
-    if !subcluster.invalidate_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
-        || !new.exists()
-    {
+    // Handles that were opened earlier may know only the old packs.
+    let old_readers = subcluster.invalidate_handles();
+    if !old_readers.iter().all(|readers| readers.finish_within(READER_TIMEOUT)) {
         return Ok(RepackOutcome::Later);
     }
+    // `git gc` may have removed the new pack during the wait.
+    if !new.exists() {
+        return Ok(RepackOutcome::Later);
+    }
+
+    // A pack is named after its content, so the new one may be among the old ones.
     old.iter().filter(|pack| *pack != new).try_for_each(PackFile::remove)?;
     tracing::debug!(subcluster = %subcluster.name(), "repacked {} packs into one", old.len());
     Ok(RepackOutcome::Done)
@@ -81,9 +87,14 @@ fn replace_packs(
 /// Selects as many packs as can be merged in memory.
 fn mergeable(packs: &[PackFile]) -> Vec<PackFile> {
     let mut budget = MAX_MERGED_BYTES;
-    let fits =
-        |pack: &&PackFile| budget.checked_sub(pack.bytes()).map(|left| budget = left).is_some();
-    packs.iter().filter(fits).cloned().collect()
+    let mut selected = Vec::new();
+    for pack in packs {
+        if let Some(left) = budget.checked_sub(pack.bytes()) {
+            budget = left;
+            selected.push(pack.clone());
+        }
+    }
+    selected
 }
 
 /// Durably writes one pack with all entries of the `old` packs, copied unchanged.
@@ -94,13 +105,11 @@ fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error
     new.publish(objects, File::sync_all)?;
     PackFiles::sync_names(objects)?;
     let new = PackFile::at(objects.join(format!("pack/pack-{}", new.name())))?;
-    let found: HashMap<Oid, u64> = new.index()?.0.into_iter().collect();
+
+    let found: HashSet<Oid> = new.index()?.ids().collect();
     for pack in old {
-        if !pack.index()?.0.iter().all(|(id, _)| found.contains_key(id)) {
-            return Err(git2::Error::from_str(
-                "internal error: repacking the repository produced an incomplete pack",
-            )
-            .into());
+        if !pack.index()?.ids().all(|id| found.contains(&id)) {
+            return Err(incomplete_pack());
         }
     }
     Ok(new)
@@ -115,7 +124,7 @@ fn write_deltified_pack(
 ) -> Result<PackFile, Error> {
     let mut wanted: HashSet<Oid> = HashSet::new();
     for pack in old {
-        wanted.extend(pack.index()?.0.into_iter().map(|(id, _)| id));
+        wanted.extend(pack.index()?.ids());
     }
     let mut large = LargeObjectGuard::default();
     let mut builder = repository.packbuilder()?;
@@ -123,6 +132,7 @@ fn write_deltified_pack(
         large.admit(repository, id)?;
         builder.insert_object(id, name.as_deref())?;
     }
+
     // Readers must not see the pack before it is complete.
     let cache_dir = repository.path().join(segments::DIR);
     segments::ensure_dir(&cache_dir)?;
@@ -132,18 +142,21 @@ fn write_deltified_pack(
     let name = name.ok_or_else(|| {
         git2::Error::from_str("internal error: repacking the repository produced no pack")
     })?;
+
     let stem = format!("pack-{name}");
     let new = PackFile::at(dir.path().join(&stem))?;
-    let found = new.index()?.0.iter().filter(|(id, _)| wanted.contains(id)).count();
+    let found = new.index()?.ids().filter(|id| wanted.contains(id)).count();
     if found != wanted.len() {
-        return Err(git2::Error::from_str(
-            "internal error: repacking the repository produced an incomplete pack",
-        )
-        .into());
+        return Err(incomplete_pack());
     }
     PackFiles::new(dir.path().join(&stem), &name).publish_by_move(objects)?;
     PackFiles::sync_names(objects)?;
     Ok(PackFile::at(objects.join("pack").join(stem))?)
+}
+
+fn incomplete_pack() -> Error {
+    git2::Error::from_str("internal error: repacking the repository produced an incomplete pack")
+        .into()
 }
 
 /// An object with its file name, which libgit2 uses as a hint for choosing delta bases.
@@ -169,6 +182,7 @@ fn newest_first(
         }
     }
     commits.sort_unstable();
+
     let mut list = ObjectList { unlisted: wanted.clone(), listed: Vec::new() };
     let mut seen = Seen::new();
     for (_, _, id) in commits {
@@ -211,6 +225,8 @@ impl TreeVisitor for ObjectList {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashMap;
+
     use proptest::prelude::*;
 
     use super::*;

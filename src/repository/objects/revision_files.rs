@@ -117,12 +117,12 @@ impl Subcluster {
             if path.is_empty() {
                 return Ok(PathContent::Directory(list(repository, &root)?));
             }
-            let entry = root.get_path(path.as_ref()).map_err(|e| match e.code() {
+            let entry = root.get_path(path.as_ref()).map_err(|error| match error.code() {
                 ErrorCode::NotFound => Error::NotFound(format!(
                     "\"{}\" does not exist at this revision",
                     path.escape_default()
                 )),
-                _ => e.into(),
+                _ => error.into(),
             })?;
             match entry.kind() {
                 Some(ObjectType::Tree) => Ok(PathContent::Directory(list(

@@ -24,8 +24,34 @@ pub trait TreeVisitor {
     }
 }
 
-/// The IDs of the visited objects, each with whether it is a tree.
-pub type Seen = HashSet<(Oid, bool)>;
+/// The visited objects. Trees and files are kept apart, so that an entry of the wrong type is not skipped as known.
+#[derive(Default)]
+pub struct Seen(HashSet<SeenObject>);
+
+#[derive(PartialEq, Eq, Hash)]
+enum SeenObject {
+    Tree(Oid),
+    File(Oid),
+}
+
+impl Seen {
+    /// Starts with nothing visited.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The IDs of the visited trees.
+    pub fn into_trees(self) -> impl Iterator<Item = Oid> {
+        self.0.into_iter().filter_map(|object| match object {
+            SeenObject::Tree(id) => Some(id),
+            SeenObject::File(_) => None,
+        })
+    }
+
+    fn insert(&mut self, object: SeenObject) -> bool {
+        self.0.insert(object)
+    }
+}
 
 /// The order in which commits must be walked; see [`walk_new`].
 pub const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
@@ -55,15 +81,15 @@ pub fn differing_entries<'t>(
     tree: &'t Tree<'_>,
     other: Option<&Tree<'_>>,
 ) -> impl Iterator<Item = TreeEntry<'t>> + use<'t> {
-    let is_same = |(one, other): &(TreeEntry<'_>, TreeEntry<'_>)| {
-        one.id() == other.id()
-            && one.filemode_raw() == other.filemode_raw()
-            && one.name_bytes() == other.name_bytes()
+    let is_same = |(own, other): &(TreeEntry<'_>, TreeEntry<'_>)| {
+        own.id() == other.id()
+            && own.filemode_raw() == other.filemode_raw()
+            && own.name_bytes() == other.name_bytes()
     };
     let others = || other.into_iter().flat_map(Tree::iter);
-    let first = tree.iter().zip(others()).take_while(is_same).count();
-    let last = tree.iter().rev().zip(others().rev()).take_while(is_same).count();
-    tree.iter().take(tree.len() - last).skip(first)
+    let shared_prefix = tree.iter().zip(others()).take_while(is_same).count();
+    let shared_suffix = tree.iter().rev().zip(others().rev()).take_while(is_same).count();
+    tree.iter().take(tree.len() - shared_suffix).skip(shared_prefix)
 }
 
 struct Walk<'a, V> {
@@ -74,7 +100,7 @@ struct Walk<'a, V> {
 
 impl<V: TreeVisitor> Walk<'_, V> {
     fn tree(&mut self, id: Oid, bases: &[Oid], path: &mut Vec<u8>) -> Result<(), Error> {
-        if bases.contains(&id) || !self.seen.insert((id, true)) {
+        if bases.contains(&id) || !self.seen.insert(SeenObject::Tree(id)) {
             return Ok(());
         }
         if path.split(|byte| *byte == b'/').count() > MAX_NESTING {
@@ -106,6 +132,7 @@ impl<V: TreeVisitor> Walk<'_, V> {
         if previous.iter().any(|old| old.id() == entry.id() && is_same_kind(old)) {
             return Ok(());
         }
+
         let length = path.len();
         if length > 0 {
             path.push(b'/');
@@ -115,7 +142,7 @@ impl<V: TreeVisitor> Walk<'_, V> {
             let is_tree = |old: &&TreeEntry<'_>| old.kind() == Some(ObjectType::Tree);
             let bases: Vec<Oid> = previous.iter().filter(is_tree).map(TreeEntry::id).collect();
             self.tree(entry.id(), &bases, path)?;
-        } else if self.seen.insert((entry.id(), false)) || self.visit.is_special(entry) {
+        } else if self.seen.insert(SeenObject::File(entry.id())) || self.visit.is_special(entry) {
             self.visit.file(entry, path)?;
         }
         path.truncate(length);

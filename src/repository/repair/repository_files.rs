@@ -1,7 +1,7 @@
 //! Reads a repository's files for backups and checks, while a server may be changing them.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
@@ -69,12 +69,12 @@ pub fn file_kind(file: &str) -> Option<FileKind> {
 }
 
 fn is_hex(text: &str, digits: usize) -> bool {
-    text.len() == digits && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
+    text.len() == digits && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 /// The object IDs in a pack index, or `None` if the index is corrupt.
 pub fn pack_ids(index: &[u8]) -> Option<Vec<Id>> {
-    Some(PackIndex::parse(index)?.0.into_iter().map(|(id, _)| id.into()).collect())
+    Some(PackIndex::parse(index)?.ids().map(Id::from).collect())
 }
 
 /// The files of a repository.
@@ -116,7 +116,7 @@ impl RepositoryFiles {
     /// [`Error::Corrupt`] if the intent record would write other files than refs, or another error if a file cannot be
     /// replaced.
     pub fn adopt(path: &Path, name: &SubclusterName) -> Result<(), Error> {
-        let updates = intent_record::read(path)?.into_iter().flat_map(|it| it.updates);
+        let updates = intent_record::read(path)?.into_iter().flat_map(|record| record.updates);
         for update in updates {
             if !ref_names::is_allowed(&update.name) || !ref_names::is_valid(&update.name) {
                 let name = update.name.escape_debug();
@@ -168,6 +168,7 @@ impl RepositoryFiles {
         for _ in 0..MAX_READ_ATTEMPTS {
             let before = self.intent_record()?;
             let refs = self.refs()?;
+            // A whole update can fit between the two looks at the record, so the refs must also be the same twice.
             if before.is_none() && self.intent_record()?.is_none() && last.as_ref() == Some(&refs) {
                 return self.state_of(refs, None);
             }
@@ -252,15 +253,12 @@ impl RepositoryFiles {
         let mut logs = Vec::new();
         let mut todo = vec!["logs".to_owned()];
         while let Some(path) = todo.pop() {
-            match self.path.join(&path) {
-                dir if dir.is_dir() => {
-                    todo.extend(names(&dir)?.into_iter().map(|name| format!("{path}/{name}")));
-                }
-                file if file_kind(&path).is_some() => {
-                    let log = read(&file)?.unwrap_or_default();
-                    logs.push((path, reflog::filtered(&log, |id| exists(id.into()))));
-                }
-                _ => {}
+            let full_path = self.path.join(&path);
+            if full_path.is_dir() {
+                todo.extend(names(&full_path)?.into_iter().map(|name| format!("{path}/{name}")));
+            } else if file_kind(&path).is_some() {
+                let log = read(&full_path)?.unwrap_or_default();
+                logs.push((path, reflog::filtered(&log, |id| exists(id.into()))));
             }
         }
         Ok(logs)
@@ -296,19 +294,18 @@ impl RepositoryFiles {
 
 /// The UTF-8 file names in a directory. Empty if the directory does not exist.
 fn names(dir: &Path) -> io::Result<Vec<String>> {
-    let entries = match fs::read_dir(dir) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let names = entries.map(|entry| Ok(entry?.file_name().into_string().ok()));
-    Ok(names.collect::<io::Result<Vec<_>>>()?.into_iter().flatten().collect())
+    let Some(entries) = if_present(fs::read_dir(dir))? else { return Ok(Vec::new()) };
+    let mut names = Vec::new();
+    for entry in entries {
+        if let Ok(name) = entry?.file_name().into_string() {
+            names.push(name);
+        }
+    }
+    Ok(names)
 }
 
 fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match fs::read(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(Some),
-    }
+    if_present(fs::read(path))
 }
 
 #[cfg(test)]

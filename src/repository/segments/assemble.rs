@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
-use ecconfigd_git::pack_format::undeltified_entry;
+use ecconfigd_git::pack_format::{HASH, HEADER, pack_header, undeltified_entry};
 use git2::{ObjectType, Oid, Repository};
 use sha1::{Digest, Sha1};
 
@@ -29,7 +29,7 @@ impl Segments {
         let mut rest = Vec::new();
         let client_has = external_bases(query.repository, plan)?;
         for segment in &plan.segments {
-            let ids = segment.ids().map_err(|_| self.corrupt(segment))?;
+            let ids = segment.ids().map_err(|_| self.discard_corrupt(segment))?;
             let new: Vec<Oid> = ids
                 .iter()
                 .copied()
@@ -37,28 +37,35 @@ impl Segments {
                 .collect();
             // A pack must not contain an object twice.
             if new.len() == ids.len() {
-                parts.push(PackPart::Segment(segment))
+                parts.push(PackPart::Segment(segment));
             } else {
-                rest.extend(new)
+                rest.extend(new);
             }
         }
-        let built =
-            (!rest.is_empty()).then(|| Objects::of(rest).build(query.repository, query.spool_dir));
-        let built = built.transpose()?;
+
+        let built = if rest.is_empty() {
+            None
+        } else {
+            Some(Objects::of(rest).build(query.repository, query.spool_dir)?)
+        };
         // This part goes first: it is self-contained, and the others may use its objects as delta bases.
-        parts.splice(..0, built.as_ref().map(PackPart::Built));
+        if let Some(built) = &built {
+            parts.insert(0, PackPart::Built(built));
+        }
+
         let tags = query.tags_sent(&sent);
         let entries = tags
             .iter()
             .map(|&tag| tag_entry(query.repository, tag))
             .collect::<Result<Vec<_>, _>>()?;
         parts.extend(entries.iter().map(|entry| PackPart::Entry(entry)));
+
         let mut out = SpoolWriter::new(query.spool_dir);
         match join(&parts, sent.len() + tags.len(), &mut out) {
             Ok(()) => Ok(out.finish()?),
             Err(JoinFailure::Io(error)) => Err(error.into()),
             Err(JoinFailure::Corrupt(index)) => match parts[index] {
-                PackPart::Segment(segment) => Err(self.corrupt(segment)),
+                PackPart::Segment(segment) => Err(self.discard_corrupt(segment)),
                 _ => Err(io::Error::other(
                     "internal error: the pack built for this fetch is corrupt",
                 )
@@ -67,7 +74,8 @@ impl Segments {
         }
     }
 
-    fn corrupt(&self, segment: &Segment) -> Error {
+    /// Returns the error that makes [`Segments::get_pack`] plan again, without this segment.
+    fn discard_corrupt(&self, segment: &Segment) -> Error {
         self.store.remove(segment);
         Error::Io(io::ErrorKind::InvalidData.into())
     }
@@ -82,9 +90,13 @@ fn external_bases(repository: &Repository, plan: &SegmentPlan) -> Result<HashSet
     if plan.segments.len() < 2 || plan.segments[0].is_base() {
         return Ok(found);
     }
-    let sent: HashSet<_> =
-        plan.segments.iter().flat_map(|it| it.tips.iter().chain(&it.inner)).collect();
-    for base in plan.segments.iter().flat_map(|it| &it.bases).filter(|it| !sent.contains(it)) {
+    let sent: HashSet<_> = plan
+        .segments
+        .iter()
+        .flat_map(|segment| segment.tips.iter().chain(&segment.inner))
+        .collect();
+    let bases = plan.segments.iter().flat_map(|segment| &segment.bases);
+    for base in bases.filter(|base| !sent.contains(base)) {
         trees.push(repository.find_commit(*base)?.tree_id());
     }
     while let Some(tree) = trees.pop() {
@@ -92,7 +104,9 @@ fn external_bases(repository: &Repository, plan: &SegmentPlan) -> Result<HashSet
             for entry in &repository.find_tree(tree)? {
                 match entry.kind() {
                     Some(ObjectType::Tree) => trees.push(entry.id()),
-                    Some(ObjectType::Blob) => _ = found.insert(entry.id()),
+                    Some(ObjectType::Blob) => {
+                        found.insert(entry.id());
+                    }
                     _ => {}
                 }
             }
@@ -105,8 +119,6 @@ fn tag_entry(repository: &Repository, tag: Oid) -> Result<Vec<u8>, Error> {
     Ok(undeltified_entry(ObjectType::Tag, repository.odb()?.read(tag)?.data())?)
 }
 
-const HEAD: usize = 12;
-const HASH: usize = 20;
 const CHUNK: usize = 64 << 10;
 
 pub(super) enum PackPart<'a> {
@@ -142,7 +154,8 @@ pub(super) fn join(
     // Stored entries are written a few bytes at a time.
     let out = &mut BufWriter::new(out);
     let mut out = HashingWriter { out, hash: Sha1::new() };
-    out.write(&head(objects))?;
+    let objects = u32::try_from(objects).expect("the object count fits in 32 bits");
+    out.write(&pack_header(objects))?;
     for (index, part) in parts.iter().enumerate() {
         match part {
             PackPart::Entry(bytes) => out.write(bytes)?,
@@ -150,20 +163,13 @@ pub(super) fn join(
             PackPart::Built(spool) => copy(spool.reader(), spool.len(), index, &mut out)?,
             PackPart::Segment(segment) => {
                 let file = File::open(&segment.path).map_err(|_| JoinFailure::Corrupt(index))?;
-                copy(BufReader::with_capacity(CHUNK, file), segment.pack, index, &mut out)?;
+                copy(BufReader::with_capacity(CHUNK, file), segment.pack_length, index, &mut out)?;
             }
         }
     }
     let hash = out.hash.finalize();
     out.out.write_all(&hash)?;
     Ok(out.out.flush()?)
-}
-
-fn head(objects: usize) -> [u8; HEAD] {
-    let objects = u32::try_from(objects).expect("the object count fits in 32 bits");
-    let mut head = *b"PACK\0\0\0\x02\0\0\0\0";
-    head[8..].copy_from_slice(&objects.to_be_bytes());
-    head
 }
 
 /// Copies the entries of a pack, without its header and trailer.
@@ -175,10 +181,10 @@ fn copy<W: Write>(
 ) -> Result<(), JoinFailure> {
     let corrupt = |_| JoinFailure::Corrupt(index);
     let mut hash = Sha1::new();
-    let mut head = [0; HEAD];
+    let mut head = [0; HEADER];
     pack.read_exact(&mut head).map_err(corrupt)?;
     hash.update(head);
-    let mut left = length.checked_sub((HEAD + HASH) as u64).ok_or(JoinFailure::Corrupt(index))?;
+    let mut left = length.checked_sub((HEADER + HASH) as u64).ok_or(JoinFailure::Corrupt(index))?;
     let mut buffer = vec![0; CHUNK];
     while left > 0 {
         let chunk = &mut buffer[..CHUNK.min(usize::try_from(left).unwrap_or(CHUNK))];

@@ -83,8 +83,9 @@ impl Segments {
             let table = plan.table(&wants)?;
             self.store.add(Segment::write(&self.store.dir, pack.reader(), &table)?);
         }
+        // Removed last, or a clone in between would find no base and build its own.
         if let Some(old) = plan.segments.first() {
-            self.store.state().replace_base(old);
+            self.store.state().remove_base(old);
         }
         Ok(true)
     }

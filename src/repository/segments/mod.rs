@@ -23,8 +23,8 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::io;
 use std::path::Path;
-use std::{io, mem};
 
 use git2::Oid;
 use sha1::{Digest, Sha1};
@@ -75,22 +75,26 @@ impl Segments {
         for &want in query.wants {
             self.build_pending_segment(query.repository, want, query.spool_dir)?;
         }
+
         let range = query.range();
         let mut has_built_pending = false;
         for _ in 0..MAX_ATTEMPTS {
             let Some(plan) = self.plan(&range) else {
-                if mem::replace(&mut has_built_pending, true) {
+                if has_built_pending {
                     break;
                 }
+                has_built_pending = true;
                 // Changes between the client's haves and wants may not have segments yet.
                 self.build_pending_now(query.repository, query.spool_dir)?;
                 continue;
             };
             match self.pack_from_plan(query, &plan) {
+                // A corrupt segment has been discarded, so the next plan differs.
                 Err(Error::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {}
                 response => return response,
             }
         }
+
         let common = range.useful_common();
         if common.is_empty() {
             match self.pack_with_new_base(query, &range.tips()) {

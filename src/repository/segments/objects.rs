@@ -92,17 +92,20 @@ impl Objects {
 
     /// Builds a pack that reuses the stored deltas. This is faster, but the pack may be larger.
     pub(super) fn copy(&self, repository: &Repository, spool_dir: &Path) -> Result<Spool, Error> {
-        let copied = || {
-            let stored = StoredEntries::find(&repository.path().join("objects"), &self.ids).ok()?;
-            let list = self.list.iter().filter(|(id, _)| !stored.contains(id)).cloned().collect();
-            let others = Self { list, ..Self::default() }.build(repository, spool_dir).ok()?;
-            let mut out = SpoolWriter::new(spool_dir);
-            join(&[PackPart::Built(&others), PackPart::Stored(&stored)], self.len(), &mut out)
-                .ok()?;
-            out.finish().ok()
-        };
-        // `git gc` may have replaced a pack. Any other error will recur in `build`, which reports it.
-        copied().map_or_else(|| self.build(repository, spool_dir), Ok)
+        match self.try_copy(repository, spool_dir) {
+            Some(pack) => Ok(pack),
+            // `git gc` may have replaced a pack. Any other error will recur in `build`, which reports it.
+            None => self.build(repository, spool_dir),
+        }
+    }
+
+    fn try_copy(&self, repository: &Repository, spool_dir: &Path) -> Option<Spool> {
+        let stored = StoredEntries::find(&repository.path().join("objects"), &self.ids).ok()?;
+        let list = self.list.iter().filter(|(id, _)| !stored.contains(id)).cloned().collect();
+        let others = Self { list, ..Self::default() }.build(repository, spool_dir).ok()?;
+        let mut out = SpoolWriter::new(spool_dir);
+        join(&[PackPart::Built(&others), PackPart::Stored(&stored)], self.len(), &mut out).ok()?;
+        out.finish().ok()
     }
 
     /// Builds the table for a segment that contains these objects.

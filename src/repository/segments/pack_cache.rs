@@ -46,7 +46,7 @@ struct Entries {
 struct CachedPack {
     /// Locked for writing while a request builds the pack.
     response: Arc<RwLock<Option<Spool>>>,
-    used: u64,
+    last_used: u64,
     length: u64,
 }
 
@@ -97,9 +97,12 @@ impl PackCache {
         let Ok(mut response) = slot.try_write() else {
             return Err(Error::InProgress(PackInProgress::Same(slot)));
         };
+        // Another request may have finished the pack between the two attempts to lock.
         if let Some(spool) = &*response {
             return Ok(spool.clone());
         }
+
+        // Only the slot is locked meanwhile, so that requests for other packs do not wait.
         let built = build();
         let mut entries = self.entries.lock();
         match built {
@@ -120,7 +123,7 @@ impl Entries {
     fn slot(&mut self, key: Key) -> Arc<RwLock<Option<Spool>>> {
         self.clock += 1;
         let slot = self.slots.entry(key).or_default();
-        slot.used = self.clock;
+        slot.last_used = self.clock;
         slot.response.clone()
     }
 
@@ -133,7 +136,7 @@ impl Entries {
             |slots: &HashMap<Key, CachedPack>| slots.values().map(|slot| slot.length).sum::<u64>();
         while self.slots.len() > MAX_PACKS || bytes(&self.slots) > MAX_BYTES {
             let others = self.slots.iter().filter(|(other, _)| **other != key);
-            let Some((&oldest, _)) = others.min_by_key(|(_, slot)| slot.used) else { break };
+            let Some((&oldest, _)) = others.min_by_key(|(_, slot)| slot.last_used) else { break };
             self.slots.remove(&oldest);
         }
     }

@@ -108,6 +108,7 @@ impl Segments {
         if let Err(Error::InProgress(_)) = built {
             return built.map(drop);
         }
+        // Removed after a failure too, or `build_pending` would retry it forever.
         self.store.pending.lock().remove(&tip);
         if let Err(error) = built {
             tracing::debug!("cannot build the segment for {tip}: {error}");
@@ -138,6 +139,7 @@ impl Segments {
         {
             bases = vec![old];
         }
+
         let table = objects.table(bases, vec![tip]);
         let pushed = match &pending.pushed {
             Some(pushed) => pushed.segment(repository, &table.bases, &objects).unwrap_or(None),

@@ -11,6 +11,7 @@ use super::objects::sorted;
 use super::segment_file::Segment;
 use super::segment_store::SegmentState;
 use super::table::Table;
+use crate::fetch::selection::AnnotatedTag;
 
 /// Segments in dependency order.
 #[derive(Debug, Default)]
@@ -49,15 +50,15 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
     /// The common commits, omitting revisions that are ancestors of another common revision.
     pub(super) fn useful_common(&self) -> Vec<Oid> {
         let newest = self.newest(self.common);
-        let is_useful = |&&id: &&Oid| (self.number)(id).is_none_or(|number| number == newest);
-        self.common.iter().filter(is_useful).copied().collect()
+        let is_useful = |id: &Oid| (self.number)(*id).is_none_or(|number| number == newest);
+        self.common.iter().copied().filter(is_useful).collect()
     }
 
     /// The wants, omitting revisions that are ancestors of another wanted revision.
     pub(super) fn tips(&self) -> Vec<Oid> {
         let newest = self.newest(self.wants);
-        let is_tip = |&&id: &&Oid| (self.number)(id).is_none_or(|number| number >= newest);
-        self.wants.iter().filter(is_tip).copied().collect()
+        let is_tip = |id: &Oid| (self.number)(*id).is_none_or(|number| number >= newest);
+        self.wants.iter().copied().filter(is_tip).collect()
     }
 
     fn newest(&self, commits: &[Oid]) -> u64 {
@@ -145,8 +146,8 @@ pub(crate) struct SegmentQuery<'a, N> {
     pub(crate) common: &'a [Oid],
     /// Tags that are always sent.
     pub(crate) tags: &'a [Oid],
-    /// Pairs of a tag and its commit. The tag is sent if the commit is sent (`include-tag`).
-    pub(crate) followed_tags: &'a [(Oid, Oid)],
+    /// Tags that are sent if their target is sent (`include-tag`).
+    pub(crate) followed_tags: &'a [AnnotatedTag],
     /// Returns the revision number of a commit, if it is a revision of the live configuration.
     pub(crate) number: N,
     pub(crate) spool_dir: &'a Path,
@@ -160,16 +161,13 @@ impl<N: Fn(Oid) -> Option<u64>> SegmentQuery<'_, N> {
 
 impl<N> SegmentQuery<'_, N> {
     pub(super) fn tag_ids(&self) -> Vec<Oid> {
-        self.followed_tags.iter().map(|(tag, _)| *tag).collect()
+        self.followed_tags.iter().map(|tag| tag.id).collect()
     }
 
     /// The tags to send along with these objects.
     pub(super) fn tags_sent(&self, sent: &HashSet<Oid>) -> Vec<Oid> {
-        let with_commits = self
-            .followed_tags
-            .iter()
-            .filter(|(_, commit)| sent.contains(commit))
-            .map(|(tag, _)| *tag);
+        let with_commits =
+            self.followed_tags.iter().filter(|tag| sent.contains(&tag.peeled)).map(|tag| tag.id);
         let tags = sorted(self.tags.iter().copied().chain(with_commits).collect());
         tags.into_iter().filter(|tag| !sent.contains(tag)).collect()
     }

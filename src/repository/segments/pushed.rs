@@ -4,15 +4,13 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 
-use ecconfigd_git::pack_format::PackIndex;
+use ecconfigd_git::pack_format::{HEADER, PackIndex, pack_header};
 use git2::{ObjectType, Oid, Repository, TreeWalkMode, TreeWalkResult};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 
 use super::objects::Objects;
 use crate::Error;
-
-const HEAD: u64 = 12;
 
 /// The part of a pack that the client pushed. It is followed by the delta bases that complete a thin pack.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,10 +39,11 @@ impl PushedPack {
         let index = PackIndex::read(&file.with_added_extension("idx"))?;
         let pack = BufReader::new(File::open(file.with_added_extension("pack"))?);
         let (pushed, added): (Vec<_>, Vec<_>) =
-            index.0.into_iter().partition(|&(_, offset)| offset < self.length);
+            index.objects.into_iter().partition(|&(_, offset)| offset < self.length);
         let is_exact =
             pushed.len() == objects.len() && pushed.iter().all(|(id, _)| objects.contains(id));
         let added = added.into_iter().map(|(id, _)| id).collect();
+        // Other clients get these bytes unchanged, so they must neither carry extra objects nor need unknown ones.
         if !is_exact || !commits_contain(repository, bases, added)? {
             return Ok(None);
         }
@@ -53,10 +52,9 @@ impl PushedPack {
 
     /// Reads the pushed part as a pack with its own header and trailer.
     fn entries(&self, mut file: BufReader<File>) -> io::Result<impl Read + use<>> {
-        let mut head = *b"PACK\0\0\0\x02\0\0\0\0";
-        head[8..].copy_from_slice(&self.objects.to_be_bytes());
-        io::copy(&mut file.by_ref().take(HEAD), &mut io::sink())?;
-        let entries = file.take(self.length - HEAD);
+        let head = pack_header(self.objects);
+        io::copy(&mut file.by_ref().take(HEADER as u64), &mut io::sink())?;
+        let entries = file.take(self.length - HEADER as u64);
         Ok(HashAppender {
             input: io::Cursor::new(head).chain(entries),
             hash: Sha1::new(),

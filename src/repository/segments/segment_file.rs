@@ -20,7 +20,7 @@ pub(super) const EXTENSION: &str = "segment";
 pub(super) struct Segment {
     pub(super) path: PathBuf,
     /// The length of the pack at the beginning of the file, in bytes.
-    pub(super) pack: u64,
+    pub(super) pack_length: u64,
     /// See [`Table`] for this field and the next three.
     pub(super) bases: Vec<Oid>,
     pub(super) tips: Vec<Oid>,
@@ -33,14 +33,14 @@ pub(super) struct Segment {
 impl Segment {
     /// Opens the segment at `path` and reads its table.
     pub(super) fn open(path: PathBuf) -> io::Result<Self> {
-        let (table, pack, length) = read_table(&File::open(&path)?)?;
+        let StoredTable { table, pack_length, file_length } = read_table(&File::open(&path)?)?;
         let Table { bases, tips, inner, joined, .. } = table;
-        Ok(Self { path, pack, bases, tips, inner, joined, length })
+        Ok(Self { path, pack_length, bases, tips, inner, joined, length: file_length })
     }
 
     /// Reads the sorted object IDs from the file. They are not cached in memory.
     pub(super) fn ids(&self) -> io::Result<Vec<Oid>> {
-        Ok(read_table(&File::open(&self.path)?)?.0.ids)
+        Ok(read_table(&File::open(&self.path)?)?.table.ids)
     }
 
     /// Whether the pack is self-contained.
@@ -60,7 +60,7 @@ impl Segment {
         let Table { bases, tips, inner, joined, .. } = table.clone();
         Ok(Self {
             path,
-            pack: length,
+            pack_length: length,
             bases,
             tips,
             inner,
@@ -72,7 +72,7 @@ impl Segment {
 
 pub(crate) fn ensure_dir(dir: &Path) -> io::Result<()> {
     match std::fs::create_dir(dir) {
-        Err(e) if e.kind() != io::ErrorKind::AlreadyExists => Err(e),
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         _ => Ok(()),
     }
 }
@@ -89,17 +89,25 @@ fn name(table: &Table) -> String {
     format!("{kind}-{id}.{EXTENSION}")
 }
 
-fn read_table(file: &File) -> io::Result<(Table, u64, u64)> {
+struct StoredTable {
+    table: Table,
+    pack_length: u64,
+    file_length: u64,
+}
+
+fn read_table(file: &File) -> io::Result<StoredTable> {
     let length = file.metadata()?.len();
     let truncated =
         || io::Error::new(io::ErrorKind::InvalidData, "a file in the fetch cache is truncated");
     let mut footer = [0; FOOTER_LEN];
     file.read_exact_at(&mut footer, length.checked_sub(FOOTER_LEN as u64).ok_or_else(truncated)?)?;
     let footer = Footer::decode(&footer)?;
+    // The footer's hash is not verified yet, so corrupt counts must not decide how much is allocated.
     if footer.pack.checked_add(footer.table()) != Some(length) {
         return Err(truncated());
     }
     let mut bytes = vec![0; usize::try_from(footer.table()).map_err(|_| truncated())?];
     file.read_exact_at(&mut bytes, footer.pack)?;
-    Ok((Table::decode(&bytes, &footer)?, footer.pack, length))
+    let table = Table::decode(&bytes, &footer)?;
+    Ok(StoredTable { table, pack_length: footer.pack, file_length: length })
 }

@@ -123,7 +123,9 @@ impl SegmentState {
         let segment = self.updates.remove(&tip)?;
         self.order.retain(|other| *other != tip);
         self.bytes -= segment.length;
-        segment.inner.iter().for_each(|commit| _ = self.inner.remove(commit));
+        for commit in &segment.inner {
+            self.inner.remove(commit);
+        }
         Some(segment)
     }
 
@@ -146,7 +148,7 @@ impl SegmentState {
     }
 
     /// Removes a base that has been replaced.
-    pub(super) fn replace_base(&mut self, old: &Segment) {
+    pub(super) fn remove_base(&mut self, old: &Segment) {
         if let Some(index) = self.bases.iter().position(|known| known.path == old.path) {
             let _ = fs::remove_file(&self.bases.remove(index).path);
         }
@@ -167,7 +169,9 @@ fn load(dir: &Path) -> Vec<Arc<Segment>> {
             Ok(segment) => {
                 found.push((written.unwrap_or(SystemTime::UNIX_EPOCH), Arc::new(segment)));
             }
-            Err(_) => _ = fs::remove_file(&path),
+            Err(_) => {
+                let _ = fs::remove_file(&path);
+            }
         }
     }
     found.sort_by_key(|(written, segment)| (*written, segment.path.clone()));

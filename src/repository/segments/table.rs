@@ -75,21 +75,29 @@ impl Table {
 
 impl Footer {
     pub(super) fn decode(bytes: &[u8; FOOTER_LEN]) -> io::Result<Self> {
-        let number = |at: usize| {
-            u32::from_be_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
-        };
-        if !bytes.starts_with(MAGIC) {
-            return Err(corrupt());
-        }
-        let pack = u64::from(number(8)) << 32 | u64::from(number(12));
-        let [ids, bases, tips, inner] = [16, 20, 24, 28].map(|at| number(at) as usize);
-        Ok(Self { pack, ids, bases, tips, inner, joined: number(32) })
+        let mut fields = bytes.strip_prefix(MAGIC).ok_or_else(corrupt)?;
+        let pack = u64::from_be_bytes(take(&mut fields)?);
+        let mut next_count = || take(&mut fields).map(u32::from_be_bytes);
+        Ok(Self {
+            pack,
+            ids: next_count()? as usize,
+            bases: next_count()? as usize,
+            tips: next_count()? as usize,
+            inner: next_count()? as usize,
+            joined: next_count()?,
+        })
     }
 
     /// The length of the table in bytes, including the footer.
     pub(super) fn table(&self) -> u64 {
         ((self.ids + self.bases + self.tips + self.inner) * HASH + FOOTER_LEN) as u64
     }
+}
+
+fn take<const N: usize>(bytes: &mut &[u8]) -> io::Result<[u8; N]> {
+    let (first, rest) = bytes.split_first_chunk::<N>().ok_or_else(corrupt)?;
+    *bytes = rest;
+    Ok(*first)
 }
 
 fn corrupt() -> io::Error {
