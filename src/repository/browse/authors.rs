@@ -12,8 +12,8 @@ const PUSH: &str = "push";
 
 /// Returns a commit's author name, truncated and with control characters replaced.
 pub fn author_name(commit: &Commit<'_>) -> String {
-    let name = commit.author();
-    let name = String::from_utf8_lossy(name.name_bytes());
+    let author = commit.author();
+    let name = String::from_utf8_lossy(author.name_bytes());
     name.chars().take(MAX_NAME).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
@@ -31,8 +31,8 @@ pub fn author_of(subcluster: &Subcluster, commit: Id) -> Result<String, Error> {
 /// their author. Returns each commit with the account that pushed it. Blocks.
 pub fn logged_pushers(subcluster: &Subcluster, count: usize) -> Result<Vec<(Id, String)>, Error> {
     let mut pushers = Vec::new();
-    let oldest = subcluster.snapshot().head.map_or(0, |head| head.revision);
-    let oldest = oldest.saturating_sub(count as u64);
+    let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
+    let oldest = newest.saturating_sub(count as u64);
     subcluster.read(|repository| {
         for line in repository.reflog(BOOT)?.iter() {
             let who = line.committer();
@@ -42,10 +42,12 @@ pub fn logged_pushers(subcluster: &Subcluster, count: usize) -> Result<Vec<(Id, 
             let is_push = address.strip_prefix(account).is_some_and(|rest| rest.starts_with('@'))
                 && line.message().ok().flatten() == Some(PUSH)
                 && account != Author::SERVER;
-            let range = subcluster
-                .revision_number(line.id_old())
-                .zip(subcluster.revision_number(line.id_new()));
-            let Some((before, last)) = range.filter(|_| is_push) else { continue };
+            if !is_push {
+                continue;
+            }
+
+            let Some(before) = subcluster.revision_number(line.id_old()) else { continue };
+            let Some(last) = subcluster.revision_number(line.id_new()) else { continue };
             for revision in before.max(oldest) + 1..=last {
                 let Some(id) = subcluster.revision_commit(revision) else { break };
                 if !matches_account(&author_name(&repository.find_commit(id)?), account) {

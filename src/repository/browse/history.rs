@@ -28,8 +28,11 @@ pub fn history(
         let mut object = object_at(subcluster, repository, revision, path)?;
         while revision > 0 && found.len() < count && started.elapsed() < TIME_LIMIT {
             let before = object_at(subcluster, repository, revision - 1, path)?;
-            found.extend((before != object || path.is_empty()).then_some(revision));
-            (object, revision) = (before, revision - 1);
+            if before != object || path.is_empty() {
+                found.push(revision);
+            }
+            object = before;
+            revision -= 1;
         }
         Ok((found, revision))
     })
@@ -48,7 +51,8 @@ pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Opt
     // Maps each line of the current version to its line in the newest version.
     let mut lines: Vec<Option<usize>> = (0..blamed.len()).map(Some).collect();
     while blamed.contains(&None) && started.elapsed() < TIME_LIMIT {
-        let Some(revision) = history(subcluster, next, path, 1)?.0.pop() else { break };
+        let (changes, _) = history(subcluster, next, path, 1)?;
+        let Some(&revision) = changes.first() else { break };
         let before = content(subcluster, revision - 1, path)?;
         if matches!(before, BrowsedPath::Opaque(..)) {
             break;
@@ -56,7 +60,8 @@ pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Opt
         lines = undo(before.text().as_bytes(), file.text().as_bytes(), &lines, |line| {
             blamed[line] = Some(revision)
         })?;
-        (file, next) = (before, revision - 1);
+        file = before;
+        next = revision - 1;
     }
     Ok(blamed)
 }

@@ -13,6 +13,8 @@ use crate::{Error, Subcluster};
 
 /// Maximum length of a displayed commit message, in bytes.
 const MAX_MESSAGE: usize = 8 << 10;
+/// Maximum length of a displayed subject, in characters.
+const MAX_SUBJECT: usize = 200;
 /// Maximum length of an author's email address, in characters.
 const MAX_EMAIL: usize = 254;
 
@@ -36,7 +38,7 @@ pub struct RevisionInfo {
 impl RevisionInfo {
     /// The first line of the message, truncated.
     pub fn subject(&self) -> String {
-        self.message.lines().next().unwrap_or_default().chars().take(200).collect()
+        self.message.lines().next().unwrap_or_default().chars().take(MAX_SUBJECT).collect()
     }
 
     /// Whether a filter selects this revision. It sees the masked message, so it cannot be used to guess a password.
@@ -62,9 +64,9 @@ pub fn revision_info(subcluster: &Subcluster, number: u64) -> Result<RevisionInf
         let encoding = label
             .and_then(|label| encoding_rs::Encoding::for_label(&label))
             .unwrap_or(encoding_rs::UTF_8);
-        let message = commit.message_bytes();
-        let message =
-            mask(encoding.decode(&message[..message.len().min(MAX_MESSAGE)]).0.trim()).into_owned();
+        let bytes = commit.message_bytes();
+        let (decoded, ..) = encoding.decode(&bytes[..bytes.len().min(MAX_MESSAGE)]);
+        let message = mask(decoded.trim()).into_owned();
         let email = String::from_utf8_lossy(commit.author().email_bytes())
             .chars()
             .take(MAX_EMAIL)

@@ -27,19 +27,14 @@ pub fn is_valid(name: &str) -> bool {
 /// remote-tracking branch (gitrevisions(7)). With a tag named `boot`, `git log boot` would show the tag's history
 /// instead of the live configuration's.
 pub fn is_ambiguous(name: &str) -> bool {
-    let (is_tag, short) = match (name.strip_prefix("refs/tags/"), name.strip_prefix("refs/heads/"))
-    {
-        (Some(short), _) => (true, short),
-        (_, Some(short)) => (false, short),
-        _ => return true,
-    };
-    let (first, is_single_component) = match short.split_once('/') {
-        Some((first, _)) => (first, false),
-        None => (short, true),
-    };
+    let tag = name.strip_prefix("refs/tags/");
+    let Some(short) = tag.or_else(|| name.strip_prefix("refs/heads/")) else { return true };
+    let first = short.split('/').next().unwrap_or(short);
+    let is_single_component = first == short;
+
     let is = |word: &str| first.eq_ignore_ascii_case(word);
     let is_protected_name = is("boot") || is("running");
-    let hides_branch = if is_tag {
+    let hides_branch = if tag.is_some() {
         is_protected_name && is_single_component
     } else {
         // A branch under `running/` would conflict with `running`, which is created only when the first node saves its

@@ -32,16 +32,22 @@ pub(crate) fn append_update(repository: &Repository, update: &RefUpdate, who: &S
     let update = &RefUpdate { old: if exists { update.old } else { Id::ZERO }, ..update.clone() };
     let head = repository.find_reference("HEAD").ok();
     let is_head = head.is_some_and(|head| head.symbolic_target().ok() == Some(Some(&update.name)));
-    for name in [Some(update.name.as_str()), is_head.then_some("HEAD")].into_iter().flatten() {
-        let log = repository.path().join("logs").join(name);
-        if (log.is_file() || is_log_enabled(repository, name))
-            && let Err(error) = append(&log, &line(update, who))
-        {
-            tracing::warn!(
-                "cannot record a change in the git reflog of {name} ({}): {error}",
-                log.display()
-            );
-        }
+    append_if_enabled(repository, &update.name, update, who);
+    if is_head {
+        append_if_enabled(repository, "HEAD", update, who);
+    }
+}
+
+/// Only logs a failure, because the ref has already moved.
+fn append_if_enabled(repository: &Repository, name: &str, update: &RefUpdate, who: &Signature<'_>) {
+    let log = repository.path().join("logs").join(name);
+    if (log.is_file() || is_log_enabled(repository, name))
+        && let Err(error) = append(&log, &line(update, who))
+    {
+        tracing::warn!(
+            "cannot record a change in the git reflog of {name} ({}): {error}",
+            log.display()
+        );
     }
 }
 
@@ -63,8 +69,9 @@ fn newest_value(log: &Path) -> Option<Id> {
     let start = length - end.len() as u64;
     file.read_exact_at(&mut end, start).ok()?;
     let lines = end.strip_suffix(b"\n")?;
-    let start = lines.iter().rposition(|&byte| byte == b'\n')?;
-    ids(&lines[start + 1..])[1].map(Id::from)
+    let last_break = lines.iter().rposition(|&byte| byte == b'\n')?;
+    let [_old, new] = ids(&lines[last_break + 1..]);
+    new.map(Id::from)
 }
 
 /// Removes the reflog entries that refer to missing objects, which `git fsck` reports as errors.
@@ -117,12 +124,12 @@ fn line(update: &RefUpdate, who: &Signature<'_>) -> Vec<u8> {
 fn append(log: &Path, line: &[u8]) -> io::Result<()> {
     let open = || File::options().append(true).create(true).open(log);
     let mut file = match open() {
-        Err(e) if e.kind() == ErrorKind::NotFound => {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
             fs::create_dir_all(log.parent().expect("a reflog has a parent directory"))?;
             open()?
         }
         // git leaves the directories behind when it deletes the refs below this name.
-        Err(e) if e.kind() == ErrorKind::IsADirectory => {
+        Err(error) if error.kind() == ErrorKind::IsADirectory => {
             remove_empty(log)?;
             open()?
         }

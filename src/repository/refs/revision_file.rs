@@ -18,8 +18,10 @@ const RECORD: usize = ID + 4;
 
 pub(super) struct RevisionFile {
     path: PathBuf,
-    /// The number of IDs covered, and their running checksum.
-    checksum: (usize, Crc),
+    /// The number of records that are known to be in the file.
+    saved: usize,
+    /// The running checksum of those records.
+    checksum: Crc,
 }
 
 impl std::fmt::Debug for RevisionFile {
@@ -36,44 +38,53 @@ impl RevisionFile {
         let (records, _) = bytes.as_chunks::<RECORD>();
         let mut ids = Vec::with_capacity(records.len() * ID);
         records.iter().for_each(|record| ids.extend_from_slice(&record[..ID]));
+        let mut saved = records.len();
         // One checksum over all IDs is much faster than one per record.
-        let mut checksum = (records.len(), Crc::new());
-        checksum.1.update(&ids);
-        if records.last().is_some_and(|last| last[ID..] != checksum.1.sum().to_be_bytes()) {
+        let mut checksum = Crc::new();
+        checksum.update(&ids);
+        if records.last().is_some_and(|last| last[ID..] != checksum.sum().to_be_bytes()) {
             ids.truncate(count_intact(records) * ID);
             // Rewrite the entire file on the next save.
-            checksum = (0, Crc::new());
+            saved = 0;
+            checksum = Crc::new();
         }
         let commit = |id| Oid::from_bytes(id).expect("the slice has the length of an id");
-        (Self { path, checksum }, ids.chunks_exact(ID).map(commit).collect())
+        (Self { path, saved, checksum }, ids.chunks_exact(ID).map(commit).collect())
     }
 
     /// Writes the commits after the first `kept`. On failure, the next startup rebuilds them from the history.
     pub(super) fn save(&mut self, commits: &[Oid], kept: usize) {
-        if kept == commits.len() && kept == self.checksum.0 {
+        if kept == commits.len() && kept == self.saved {
             return;
         }
-        let mut from = kept.min(self.checksum.0);
-        if from < self.checksum.0 {
-            (from, self.checksum) = (0, (0, Crc::new()));
+        // A running checksum cannot be rewound, so dropping any record means rewriting all of them.
+        if kept < self.saved {
+            self.start_over();
         }
+
+        let from = self.saved;
         let mut records = Vec::with_capacity((commits.len() - from) * RECORD);
         for commit in &commits[from..] {
-            self.checksum.1.update(commit.as_bytes());
+            self.checksum.update(commit.as_bytes());
             records.extend_from_slice(commit.as_bytes());
-            records.extend_from_slice(&self.checksum.1.sum().to_be_bytes());
+            records.extend_from_slice(&self.checksum.sum().to_be_bytes());
         }
-        self.checksum.0 = commits.len();
+        self.saved = commits.len();
         if let Err(error) = self.write(&records, from * RECORD) {
             tracing::debug!("cannot write {}: {error}", self.path.display());
-            self.checksum = (0, Crc::new());
+            self.start_over();
         }
+    }
+
+    fn start_over(&mut self) {
+        self.saved = 0;
+        self.checksum = Crc::new();
     }
 
     fn write(&self, records: &[u8], at: usize) -> io::Result<()> {
         let open = || File::options().create(true).truncate(false).write(true).open(&self.path);
         let file = match open() {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let dir = self.path.parent().expect("a file has a parent directory");
                 segments::ensure_dir(dir)?;
                 open()?

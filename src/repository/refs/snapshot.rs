@@ -49,12 +49,12 @@ impl Snapshot {
         head: Option<Head>,
         overrides: StoredOverrides,
     ) -> Self {
-        refs.sort_by(|a, b| a.name.cmp(&b.name));
+        refs.sort_by(|left, right| left.name.cmp(&right.name));
         Self { refs, head, stored_overrides: overrides }
     }
 
     /// Returns a copy with different overrides.
-    pub(crate) fn with(&self, overrides: StoredOverrides) -> Self {
+    pub(crate) fn with_overrides(&self, overrides: StoredOverrides) -> Self {
         Self { refs: self.refs.clone(), head: self.head, stored_overrides: overrides }
     }
 
@@ -104,6 +104,11 @@ impl Snapshot {
             .map(|index| &self.refs[index])
     }
 
+    /// The value of a ref, or zero if it does not exist.
+    pub(crate) fn target_or_zero(&self, name: &str) -> Id {
+        self.get(name).map_or(Id::ZERO, |reference| reference.target)
+    }
+
     /// Looks up a branch by its short name.
     pub fn branch(&self, name: &str) -> Option<&RefValue> {
         self.refs
@@ -136,8 +141,8 @@ fn full_name(branch: &str) -> impl Iterator<Item = u8> {
 pub fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Error> {
     match repository.find_reference(name) {
         Ok(reference) => Ok(reference.target().map_or(Id::ZERO, Id::from)),
-        Err(e) if e.code() == ErrorCode::NotFound => Ok(Id::ZERO),
-        Err(e) => Err(e.into()),
+        Err(error) if error.code() == ErrorCode::NotFound => Ok(Id::ZERO),
+        Err(error) => Err(error.into()),
     }
 }
 

@@ -76,10 +76,11 @@ impl<'a> Check<'a> {
         for reference in self.repository.references()? {
             let reference = reference?;
             let Ok(name) = reference.name() else { continue };
-            let (true, Some(target)) = (ref_names::is_allowed(name), reference.target()) else {
-                continue;
-            };
-            tips.push(self.tip(name, target)?);
+            if ref_names::is_allowed(name)
+                && let Some(target) = reference.target()
+            {
+                tips.push(self.tip(name, target)?);
+            }
         }
         Ok(tips)
     }
@@ -114,7 +115,7 @@ impl<'a> Check<'a> {
         let mut files = Files { odb: self.repository.odb()?, tip };
         let walked = tree_walk::walk_new(self.repository, tree, &[], seen, &mut files);
         walked.map_err(|error| match error {
-            Error::Git(e) => missing(e, || format!("a tree is missing from {tip}")),
+            Error::Git(error) => missing(error, || format!("a tree is missing from {tip}")),
             error => error,
         })
     }

@@ -7,10 +7,11 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-use ecconfigd_base::files::sync_dir;
+use ecconfigd_base::files::{if_present, sync_dir};
 use git2::{Config, Odb, Oid};
 use sha1::{Digest, Sha1};
 
+use crate::segments::ensure_dir;
 use crate::updates::{intent_record, overrides};
 use crate::{BOOT, ParseOverrides};
 
@@ -42,9 +43,13 @@ pub(crate) fn files(
         (intent_record::FILE, &|path| intent_record::read(parent_of(path)).is_ok()),
         (overrides::FILE, &|path| overrides::read(parent_of(path), parse_overrides).is_ok()),
     ];
-    let checks = checks.map(|(name, is_intact)| (repository.join(name), is_intact));
-    let corrupt = checks.into_iter().filter(|(path, is_intact)| path.exists() && !is_intact(path));
-    let mut corrupt: Vec<PathBuf> = corrupt.map(|(path, _)| path).collect();
+    let mut corrupt = Vec::new();
+    for (name, is_intact) in checks {
+        let path = repository.join(name);
+        if path.exists() && !is_intact(&path) {
+            corrupt.push(path);
+        }
+    }
     check_loose_refs(&repository.join("refs"), &mut corrupt)?;
     Ok(corrupt)
 }
@@ -70,9 +75,9 @@ pub(super) fn move_all_aside(repository: &Path, corrupt: &[PathBuf]) -> io::Resu
         move_aside(repository, path)?;
         if path.extension().is_some_and(|extension| extension == "pack" || extension == "idx") {
             // A pack and its index are useless without each other.
-            ["pack", "idx", "rev", "bitmap"].iter().try_for_each(|extension| {
-                move_aside(repository, &path.with_extension(extension))
-            })?;
+            for extension in ["pack", "idx", "rev", "bitmap"] {
+                move_aside(repository, &path.with_extension(extension))?;
+            }
             // This file may refer to the removed pack.
             remove_if_exists(&repository.join("objects/pack/multi-pack-index"))?;
         }
@@ -120,14 +125,19 @@ fn check_loose_refs(dir: &Path, corrupt: &mut Vec<PathBuf>) -> io::Result<()> {
     for below in entries(dir, |kind| kind.is_dir())? {
         check_loose_refs(&below, corrupt)?;
     }
-    // Ref names cannot end in `.lock`.
-    let is_lock = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "lock");
-    let is_ref = |text: &String| is_id(text) || text.starts_with("ref: refs/");
-    let files = entries(dir, |kind| !kind.is_dir())?.into_iter();
-    // A file that was removed concurrently is not corrupt.
-    let is_invalid = |path: &PathBuf| path.exists() && read_ref(path).filter(is_ref).is_none();
-    corrupt.extend(files.filter(|path| !is_lock(path) && is_invalid(path)));
+    for path in entries(dir, |kind| !kind.is_dir())? {
+        // Ref names cannot end in `.lock`.
+        let is_lock = path.extension().is_some_and(|extension| extension == "lock");
+        // A file that was removed concurrently is not corrupt.
+        if !is_lock && path.exists() && !is_loose_ref(&path) {
+            corrupt.push(path);
+        }
+    }
     Ok(())
+}
+
+fn is_loose_ref(path: &Path) -> bool {
+    read_ref(path).is_some_and(|text| is_id(&text) || text.starts_with("ref: refs/"))
 }
 
 fn read_ref(path: &Path) -> Option<String> {
@@ -217,10 +227,7 @@ fn loose_objects(objects: &Path) -> Result<Odb<'static>, git2::Error> {
 }
 
 fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<PathBuf>> {
-    let entries = match fs::read_dir(dir) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
+    let Some(entries) = if_present(fs::read_dir(dir))? else { return Ok(Vec::new()) };
     let mut found = Vec::new();
     for entry in entries {
         let entry = entry?;
@@ -234,10 +241,7 @@ fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<Pat
 fn move_aside(repository: &Path, path: &Path) -> io::Result<()> {
     let name = path.strip_prefix(repository).unwrap_or(path).to_string_lossy();
     let dir = repository.join(CORRUPT_DIR);
-    match fs::create_dir(&dir) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
-        _ => {}
-    }
+    ensure_dir(&dir)?;
     let to = dir.join(name.replace('/', "-"));
     if to.is_dir() {
         fs::remove_dir_all(&to)?;
@@ -249,10 +253,7 @@ fn move_aside(repository: &Path, path: &Path) -> io::Result<()> {
 }
 
 pub(super) fn remove_if_exists(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    if_present(fs::remove_file(path)).map(drop)
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ pub(crate) fn restore_dangling_refs(
         }];
         let transaction = write_refs::lock_and_compare(repository, &update)?;
         write_refs::commit_refs(repository, transaction, &update, &server_author())?;
-        reflog::remove_missing(repository, &update[0].name)?;
+        reflog::remove_missing(repository, &restored.name)?;
         all.push(restored);
     }
     Ok(all)
@@ -106,20 +106,16 @@ fn newest_intact(
         if missing.last() != Some(&current) {
             missing.push(current);
         }
-        Some((values[index], missing))
+        Some(RestoredRef { name: name.clone(), to: values[index], missing })
     };
-    let newest = match (newest(&logged), newest(&numbered)) {
+    match (newest(&logged), newest(&numbered)) {
         // The reflog and the revision index may have been copied at different times.
-        (Some(logged), Some(numbered)) => {
-            if repository.graph_descendant_of(numbered.0, logged.0)? {
-                Some(numbered)
-            } else {
-                Some(logged)
-            }
+        (Some(from_reflog), Some(from_index)) => {
+            let is_index_newer = repository.graph_descendant_of(from_index.to, from_reflog.to)?;
+            Ok(Some(if is_index_newer { from_index } else { from_reflog }))
         }
-        (logged, numbered) => logged.or(numbered),
-    };
-    Ok(newest.map(|(to, missing)| RestoredRef { name, to, missing }))
+        (from_reflog, from_index) => Ok(from_reflog.or(from_index)),
+    }
 }
 
 /// Logs the missing commits. The revisions must already be loaded.

@@ -17,7 +17,7 @@ use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
 use crate::subclusters::store::Slot;
 use crate::updates::overrides;
-use crate::{Error, Quarantine, Ref, RefUpdate, Store, StoredOverrides, SubclusterName};
+use crate::{Error, Quarantine, Ref, Store, StoredOverrides, SubclusterName};
 
 /// The refs that a repair corrected.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub fn is_intact(
 /// If the name is invalid.
 pub fn take_offline(store: &Store, name: &str) -> Result<(), Error> {
     let known = store.last_opened(name);
-    let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+    let name = SubclusterName::parse(name)?;
     store.slots_mut().insert(name, Slot::Repairing(known));
     Ok(())
 }
@@ -105,10 +105,11 @@ pub fn bring_online(
     refs: &[Ref],
     overrides: &StoredOverrides,
 ) -> Result<RepairedRefs, Error> {
-    let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+    let name = SubclusterName::parse(name)?;
     let path = store.path(&name);
     let known = store.last_opened(name.as_str());
     let mut repaired = {
+        // A write that began before the repair may still be running. `reread` below takes this lock again.
         let _writer = known.as_ref().map(|known| known.writer());
         overrides::write(&path, overrides)?;
         set_refs(&libgit2::open(&path)?, refs)?
@@ -127,7 +128,7 @@ pub fn bring_online(
 }
 
 fn path_of(store: &Store, name: &str) -> Result<std::path::PathBuf, Error> {
-    let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+    let name = SubclusterName::parse(name)?;
     Ok(store.path(&name))
 }
 
@@ -172,10 +173,14 @@ fn refs_on_disk(repository: &Repository, names: &[Ref]) -> Result<Vec<Ref>, Erro
 fn set_refs(repository: &Repository, refs: &[Ref]) -> Result<RepairedRefs, Error> {
     let odb = repository.odb()?;
     let updates = restore::differences(&refs_on_disk(repository, refs)?, refs);
-    let is_lost = |update: &RefUpdate| update.old.is_zero() || !odb.exists(update.old.into());
-    let (lost, manual): (Vec<_>, Vec<_>) = updates.iter().partition(|update| is_lost(update));
-    let names = |updates: &[&RefUpdate]| updates.iter().map(|update| update.name.clone()).collect();
-    let repaired = RepairedRefs { lost: names(&lost), manual: names(&manual) };
+    let mut repaired = RepairedRefs::default();
+    for update in &updates {
+        if update.old.is_zero() || !odb.exists(update.old.into()) {
+            repaired.lost.push(update.name.clone());
+        } else {
+            repaired.manual.push(update.name.clone());
+        }
+    }
     restore::write_updates(repository, &updates)?;
     Ok(repaired)
 }

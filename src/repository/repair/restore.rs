@@ -22,7 +22,7 @@ pub fn haves_and_missing(
     refs: &[Ref],
 ) -> Result<(Vec<Id>, Vec<Id>), Error> {
     let subcluster = get_or_create(store, name)?;
-    let haves = subcluster.snapshot().refs().iter().map(|r| r.target).collect();
+    let haves = subcluster.snapshot().refs().iter().map(|reference| reference.target).collect();
     let missing = subcluster.read(|repository| {
         let odb = repository.odb()?;
         odb.refresh()?;
@@ -85,7 +85,12 @@ fn published_refs_on_disk(
     subcluster: &Subcluster,
     repository: &git2::Repository,
 ) -> Result<Vec<Ref>, Error> {
-    let names = subcluster.snapshot().refs().iter().map(|r| r.name.clone()).collect::<Vec<_>>();
+    let names = subcluster
+        .snapshot()
+        .refs()
+        .iter()
+        .map(|reference| reference.name.clone())
+        .collect::<Vec<_>>();
     let value = |name: String| Ok((name.clone(), ref_on_disk(repository, &name)?));
     names.into_iter().map(value).collect()
 }

@@ -31,10 +31,11 @@ impl Store {
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+        let name = SubclusterName::parse(name)?;
         let _guard = self.lock_list();
         if self.is_taken(&name) {
             return match self.slots().get(&name) {
+                // The log may replay a creation that has already been applied.
                 Some(Slot::Open(subcluster)) if subcluster.has_values(updates) => {
                     let head = subcluster.snapshot().head;
                     Ok(Applied { unchanged: true, head, ..Applied::default() })
@@ -42,10 +43,13 @@ impl Store {
                 _ => Err(Error::Exists(name)),
             };
         }
+
+        // Built under a temporary name, so that a crash cannot leave half a repository to be served.
         let new = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(self.dir())?;
         create_repository(new.path(), &name, updates, overrides, author, quarantine)?;
         fs::rename(new.path(), self.path(&name))?;
         sync_dir(self.dir())?;
+
         let slot = self.open_slot(&name);
         let head = slot.open().and_then(|subcluster| subcluster.snapshot().head);
         self.slots_mut().insert(name, slot);

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::Error;
 
+/// Bounds the open files, because an idle handle keeps every pack open that it has read.
 const MAX_IDLE: usize = 8;
 
 pub(crate) struct Handles {
@@ -26,6 +27,7 @@ struct Idle {
 /// The handles opened between two repacks.
 struct Generation {
     number: u64,
+    /// Each lease holds a clone. Nothing is ever sent: `ended` disconnects when the last one is dropped.
     in_use: Sender<Infallible>,
     ended: Receiver<Infallible>,
 }
@@ -80,8 +82,9 @@ impl Handles {
         };
         let result = work(&repository);
         // After a repository error, the handle may refer to deleted files, so discard it.
-        if result.as_ref().err().is_none_or(|error| !error.is_broken()) {
+        if !result.as_ref().is_err_and(Error::is_broken) {
             let mut idle = self.idle.lock();
+            // In the pool, the lease of an old generation would keep a repack waiting.
             if idle.handles.len() < MAX_IDLE && lease.generation == idle.current.number {
                 idle.handles.push((repository, lease));
             }
@@ -96,11 +99,12 @@ impl Handles {
 
     /// Closes all idle handles. Handles that are in use are closed as soon as they are returned.
     pub(crate) fn invalidate(&self) -> OldReaders {
-        let (old_handles, old) = {
-            let mut idle = self.idle.lock();
-            let next = Generation::new(idle.current.number + 1);
-            (std::mem::take(&mut idle.handles), std::mem::replace(&mut idle.current, next))
-        };
+        let mut idle = self.idle.lock();
+        let next = Generation::new(idle.current.number + 1);
+        let old_handles = std::mem::take(&mut idle.handles);
+        let old = std::mem::replace(&mut idle.current, next);
+        // Unlocked first, so that readers do not wait while the files are closed.
+        drop(idle);
         drop(old_handles);
         OldReaders(old.ended)
     }

@@ -61,20 +61,17 @@ impl MaintenanceQueue {
         let mut all = self.due.lock();
         loop {
             let first = all.iter().min_by_key(|(_, due)| due.at);
-            let wait = match first.map(|(name, due)| (name.clone(), *due)) {
-                None => None,
-                Some((name, due)) => match due.at.checked_duration_since(Instant::now()) {
-                    Some(wait) if !wait.is_zero() => Some(wait),
-                    _ => {
-                        all.remove(&name);
-                        return (name, due.is_quiet);
-                    }
-                },
+            let Some((name, &due)) = first else {
+                self.wakeup.wait(&mut all);
+                continue;
             };
-            match wait {
-                Some(wait) => _ = self.wakeup.wait_for(&mut all, wait),
-                None => self.wakeup.wait(&mut all),
+            let wait = due.at.saturating_duration_since(Instant::now());
+            if wait.is_zero() {
+                let name = name.clone();
+                all.remove(&name);
+                return (name, due.is_quiet);
             }
+            self.wakeup.wait_for(&mut all, wait);
         }
     }
 }
@@ -117,7 +114,7 @@ fn build_and_repack(
     is_quiet: bool,
     spool_dir: &Path,
 ) -> Result<RepackOutcome, Error> {
-    let bases = subcluster.read(|repository| {
+    let are_segments_done = subcluster.read(|repository| {
         if !is_quiet && subcluster.segments.has_backlog() {
             return Ok(false);
         }
@@ -130,7 +127,7 @@ fn build_and_repack(
         }
     })?;
     Ok(match repack::repack(subcluster, is_quiet)? {
-        RepackOutcome::Done if bases => RepackOutcome::Done,
+        RepackOutcome::Done if are_segments_done => RepackOutcome::Done,
         _ => RepackOutcome::Later,
     })
 }

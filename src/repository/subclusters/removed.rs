@@ -100,7 +100,7 @@ impl RemovedRepository {
         overrides: &StoredOverrides,
         objects: &Quarantine,
     ) -> Result<(), Error> {
-        let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+        let name = SubclusterName::parse(name)?;
         let creation = |(name, id): &Ref| RefUpdate { name: name.clone(), old: Id::ZERO, new: *id };
         let updates = Vec::from_iter(refs.iter().map(creation));
         let temporary = tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir_in(store.dir())?;

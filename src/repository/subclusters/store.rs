@@ -127,11 +127,13 @@ impl Store {
         if let Some(opened) = self.get_if_open(name) {
             return opened;
         }
+
         let _guard = self.lock_list();
+        // Another request may have reopened it while this one waited for the lock.
         if let Some(opened) = self.get_if_open(name) {
             return opened;
         }
-        let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+        let name = SubclusterName::parse(name)?;
         if let Some(Slot::Repairing(_)) = self.slots().get(&name) {
             let source = Error::Corrupt("repair in progress".into()).into();
             return Err(Error::Unreadable { name: name.to_string(), source });
@@ -152,7 +154,8 @@ impl Store {
 
     /// The snapshots of all subclusters that can be read. They show all of a change to several subclusters, or none.
     pub fn snapshots(&self) -> Vec<(SubclusterName, Arc<Snapshot>)> {
-        let (held, slots) = (self.held.read(), self.slots());
+        let held = self.held.read();
+        let slots = self.slots();
         let open = slots.iter().filter_map(|(name, slot)| Some((name, slot.open()?)));
         open.map(|(name, subcluster)| (name.clone(), visible_snapshot(&held, subcluster))).collect()
     }
@@ -298,7 +301,8 @@ impl Store {
     }
 
     fn log_unreadable(&self, name: &SubclusterName, error: &Error) {
-        let cause = std::error::Error::source(error).map(|e| format!(": {e}")).unwrap_or_default();
+        let cause =
+            std::error::Error::source(error).map(|cause| format!(": {cause}")).unwrap_or_default();
         let advice = match error {
             _ if self.is_repaired_by_members => "it will be repaired from the other members",
             Error::Unreadable { source, .. } if matches!(**source, Error::Subversion) => {

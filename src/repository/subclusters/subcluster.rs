@@ -92,6 +92,8 @@ impl Subcluster {
         if is_subversion_repository(&self.path) {
             return Err(Error::Subversion);
         }
+
+        // First, because the lock files of a crashed process would block the ref updates below.
         startup_cleanup::clean_up(&self.path)?;
         self.read(|repository| intent_record::complete_interrupted(self, repository))?;
         let restored_refs =
@@ -113,6 +115,7 @@ impl Subcluster {
     }
 
     fn read_all(&self) -> Result<(), Error> {
+        // Without the lock, the refs read here could replace the snapshot of a newer change.
         let writer = self.writer();
         self.invalidate_handles();
         self.segments.reread();
@@ -143,24 +146,22 @@ impl Subcluster {
     /// Whether every ref already has its new value.
     pub(super) fn has_values(&self, updates: &[RefUpdate]) -> bool {
         let snapshot = self.snapshot();
-        let value = |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
-        updates.iter().all(|update| value(&update.name) == update.new)
+        updates.iter().all(|update| snapshot.target_or_zero(&update.name) == update.new)
     }
 
     /// Whether all these updates have been applied: each new value is the ref's tip or an ancestor of it. Blocks.
     pub fn has_applied(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
         let snapshot = self.snapshot();
-        let value = |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
         self.read(|repository| {
-            let is_descendant = |commit: Id, ancestor: Id| -> Result<bool, Error> {
-                let both_exist =
-                    [commit, ancestor].iter().all(|&id| repository.find_commit(id.into()).is_ok());
-                Ok(both_exist && repository.graph_descendant_of(commit.into(), ancestor.into())?)
-            };
             for RefUpdate { name, old, new } in updates {
-                let current = value(name);
-                if current != *new && !(is_descendant(current, *new)? && is_descendant(*new, *old)?)
-                {
+                let current = snapshot.target_or_zero(name);
+                if current == *new {
+                    continue;
+                }
+                // The target of a rewind is an ancestor of the tip even before the update, so only fast-forwards count.
+                let is_in_history = is_descendant(repository, current, *new)?
+                    && is_descendant(repository, *new, *old)?;
+                if !is_in_history {
                     return Ok(false);
                 }
             }
@@ -170,12 +171,12 @@ impl Subcluster {
 
     /// Whether any of these refs was updated manually since it was loaded. Blocks.
     pub fn is_changed_manually(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
+        // Without the lock, a change that is written but not yet published would look like a manual one.
         let writer = self.writer();
         let snapshot = self.snapshot();
         writer.write_refs(|repository| {
             for RefUpdate { name, .. } in updates {
-                let known = snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
-                if ref_on_disk(repository, name)? != known {
+                if ref_on_disk(repository, name)? != snapshot.target_or_zero(name) {
                     return Ok(true);
                 }
             }
@@ -294,9 +295,11 @@ impl SubclusterWriter<'_> {
         }
         let head = revisions.head();
         let overrides = overrides::read(&self.path, self.parse_overrides)?;
+
+        // Replaced before the snapshot, so that whoever sees the new head can look up its number.
         *self.revisions.write() = revisions;
-        if let (Some(author), None) =
-            (&overrides.conflict, &self.snapshot().stored_overrides.conflict)
+        if let Some(author) = &overrides.conflict
+            && self.snapshot().stored_overrides.conflict.is_none()
         {
             self.warn_conflict(author);
         }
@@ -317,6 +320,7 @@ impl SubclusterWriter<'_> {
     }
 
     pub(crate) fn publish_snapshot(&self, snapshot: Snapshot) {
+        // Stored first, or a waiter could wake up, see the old snapshot and wait again.
         self.snapshot.store(Arc::new(snapshot));
         if !self.is_held.load(Ordering::SeqCst) {
             self.published.notify_waiters();
@@ -329,7 +333,7 @@ impl SubclusterWriter<'_> {
             let refs = apply_updates(repository, self.snapshot().refs().to_vec(), updates)?;
             let mut renumbered = 0;
             if updates.iter().any(|update| update.name == BOOT)
-                && let Some(boot) = refs.iter().find(|r| r.name == BOOT)
+                && let Some(boot) = refs.iter().find(|reference| reference.name == BOOT)
             {
                 renumbered = self.revisions.write().move_to(repository, boot.target.into())?;
             }
@@ -352,6 +356,12 @@ impl SubclusterWriter<'_> {
             .with(work)
             .map_err(|error| self.suspected_corruption.report(&self.name, error))
     }
+}
+
+/// False if either ID is not a commit in the repository.
+fn is_descendant(repository: &Repository, commit: Id, ancestor: Id) -> Result<bool, Error> {
+    let both_exist = [commit, ancestor].iter().all(|&id| repository.find_commit(id.into()).is_ok());
+    Ok(both_exist && repository.graph_descendant_of(commit.into(), ancestor.into())?)
 }
 
 fn apply_updates(

@@ -3,6 +3,8 @@
 use std::borrow::Borrow;
 use std::fmt;
 
+use crate::Error;
+
 /// A lowercase letter followed by lowercase letters, digits, `-` and `_`, at most 64 bytes in total. The name is used
 /// as a directory name and in URLs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,6 +19,11 @@ impl SubclusterName {
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c);
         (starts_with_letter && text.len() <= Self::MAX_LEN && text.chars().all(allowed))
             .then(|| Self(text.to_owned()))
+    }
+
+    /// Like [`Self::new`], for a requested subcluster, which cannot exist if its name is invalid.
+    pub(crate) fn parse(text: &str) -> Result<Self, Error> {
+        Self::new(text).ok_or_else(|| Error::NoSubcluster(text.to_owned()))
     }
 
     /// The name as text.

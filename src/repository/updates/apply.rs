@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository, Transaction};
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +41,7 @@ impl SubclusterWriter<'_> {
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
+        // Checked under the write lock, so that no other change can invalidate the result before the refs move.
         self.check_not_in_conflict()?;
         check_name_conflicts(updates, &self.snapshot())?;
         self.write_refs(|repository| self.move_refs(repository, updates, author, quarantine))?;
@@ -65,6 +65,8 @@ impl SubclusterWriter<'_> {
         quarantine: Option<&Quarantine>,
     ) -> Result<(), Error> {
         let transaction = self.lock_and_compare(repository, updates)?;
+
+        // The pack goes first, or git could read a ref whose objects are not there yet.
         if let Some(quarantine) = quarantine
             && let Some(pack) = quarantine.pack()
         {
@@ -79,7 +81,9 @@ impl SubclusterWriter<'_> {
             }
             Ok(())
         })?;
+
         let written = self.write(repository, transaction, updates, author);
+        // Even a failed write may have replaced ref files, which must be synced too.
         self.unsynced_files.record_refs(updates);
         written
     }
@@ -90,9 +94,10 @@ impl SubclusterWriter<'_> {
         updates: &[RefUpdate],
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
+        // Queued before the snapshot wakes the nodes, or their fetches would not find the segment.
         let tips: Vec<Oid> = self.snapshot().commits().collect();
         self.segments.queue_change(updates, &tips, quarantine);
-        // Schedule this last: overdue maintenance may start immediately and would miss the change.
+        // Scheduled only after that: overdue maintenance may start immediately and would miss the change.
         self.schedule_maintenance();
         self.publish_updates(updates)
     }
@@ -106,8 +111,7 @@ impl SubclusterWriter<'_> {
     ) -> Result<Transaction<'r>, Error> {
         let result = write_refs::lock_and_compare(repository, updates);
         if let Err(Error::Stale { name }) = &result {
-            let published =
-                self.snapshot().get(name).map_or(Id::ZERO, |reference| reference.target);
+            let published = self.snapshot().target_or_zero(name);
             if ref_on_disk(repository, name)? != published {
                 self.publish_refs_on_disk(repository)?;
             }
@@ -124,14 +128,15 @@ impl SubclusterWriter<'_> {
     ) -> Result<(), Error> {
         // A single ref is updated by an atomic rename. A multi-ref update needs an intent record, so that the next
         // startup can complete it after a crash.
-        let several = updates.len() > 1;
-        // Rolling back needs free space too, in case the disk fills up partway through.
-        let reserve =
-            several.then(|| DiskReserve::allocate(self.path(), updates.len())).transpose()?;
-        if several {
+        let is_multi_ref = updates.len() > 1;
+        let mut reserve = None;
+        if is_multi_ref {
+            // Rolling back needs free space too, in case the disk fills up partway through.
+            reserve = Some(DiskReserve::allocate(self.path(), updates.len())?);
             let record = IntentRecord { updates: updates.to_vec(), author: author.clone() };
             intent_record::write(self.path(), &record)?;
         }
+
         let result = commit_refs(repository, transaction, updates, author);
         if result.is_err() {
             drop(reserve);
@@ -140,7 +145,9 @@ impl SubclusterWriter<'_> {
                 self.publish_refs_on_disk(repository)?;
             }
         }
-        if several && let Err(error) = intent_record::clear(self.path()) {
+
+        // Cleared after a failure too, or the next startup would complete a change that was reported as failed.
+        if is_multi_ref && let Err(error) = intent_record::clear(self.path()) {
             tracing::error!(
                 subcluster = %self.name(),
                 "a change was stored, but its crash recovery record cannot be removed: {error}",
@@ -153,15 +160,17 @@ impl SubclusterWriter<'_> {
     /// a transaction one by one and does not undo them on failure (`git_transaction_commit` in transaction.c).
     fn roll_back(&self, repository: &Repository, updates: &[RefUpdate], author: &Author) -> bool {
         let mut all_restored = true;
-        for update in updates.iter().map(RefUpdate::reversed) {
-            let written =
-                ref_on_disk(repository, &update.name).is_ok_and(|current| current == update.old);
-            if !written || update.old == update.new {
+        for undo in updates.iter().map(RefUpdate::reversed) {
+            let was_written =
+                ref_on_disk(repository, &undo.name).is_ok_and(|current| current == undo.old);
+            if !was_written || undo.old == undo.new {
                 continue;
             }
-            let undo = std::slice::from_ref(&update);
-            let undone = write_refs::lock_and_compare(repository, undo)
-                .and_then(|t| commit_refs(repository, t, undo, author));
+
+            // Each ref gets its own transaction, so that one failure does not keep the others from being restored.
+            let batch = std::slice::from_ref(&undo);
+            let undone = write_refs::lock_and_compare(repository, batch)
+                .and_then(|transaction| commit_refs(repository, transaction, batch, author));
             if let Err(error) = undone {
                 all_restored = false;
                 let name = self.name();
@@ -169,8 +178,8 @@ impl SubclusterWriter<'_> {
                     subcluster = %name,
                     "cannot roll back {} in subcluster {name} after a failed update: {error}; reset it to \
                      {} manually",
-                    update.name,
-                    update.new,
+                    undo.name,
+                    undo.new,
                 );
             }
         }

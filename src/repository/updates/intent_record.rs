@@ -31,10 +31,9 @@ pub(crate) fn write(repository: &Path, record: &IntentRecord) -> Result<(), Erro
 
 /// Reads the record of an interrupted update, if there is one.
 pub(crate) fn read(repository: &Path) -> Result<Option<IntentRecord>, Error> {
-    match fs::read(repository.join(FILE)) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(e.into()),
-        Ok(content) => Ok(Some(serde_json::from_slice(&content).map_err(io::Error::from)?)),
+    match files::if_present(fs::read(repository.join(FILE)))? {
+        None => Ok(None),
+        Some(content) => Ok(Some(serde_json::from_slice(&content).map_err(io::Error::from)?)),
     }
 }
 
@@ -51,13 +50,14 @@ pub(crate) fn complete_interrupted(
     let Some(IntentRecord { mut updates, author }) = read(subcluster.path())? else {
         return Ok(());
     };
-    // Skip the refs that were already written.
+    // A ref that was already written would fail the comparison with its old value.
     updates.retain(|update| {
-        ref_on_disk(repository, &update.name).map_or(true, |current| current != update.new)
+        !ref_on_disk(repository, &update.name).is_ok_and(|current| current == update.new)
     });
     if !updates.is_empty() {
         complete(subcluster, repository, &updates, &author)?;
     }
+    // Cleared last, so that another crash leaves the record for the next startup.
     Ok(clear(subcluster.path())?)
 }
 

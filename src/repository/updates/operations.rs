@@ -35,10 +35,11 @@ impl Store {
     /// If the sync fails. The data may then be lost even though it can still be read, and a retry would falsely succeed
     /// (fsync(2)). The caller must restart and replay the changes.
     pub fn sync(&self) -> Result<(), Error> {
-        Ok(self
-            .opened_subclusters()
-            .iter()
-            .try_for_each(|subcluster| subcluster.unsynced_files.sync())?)
+        // A subcluster that has become unreadable may still have unsynced files.
+        for subcluster in self.opened_subclusters() {
+            subcluster.unsynced_files.sync()?;
+        }
+        Ok(())
     }
 
     /// Marks as unsynced any files that `updates` may have written before a crash, because replay will find the updates
@@ -51,10 +52,13 @@ impl Store {
         if !unsynced.begin_replay() {
             return Ok(false);
         }
+
+        // Which packs were synced before the crash is unknown, so all of them count as unsynced.
         for entry in fs::read_dir(subcluster.objects().join("pack"))? {
-            let name = entry?.file_name();
-            if let Some(pack) =
-                name.to_str().and_then(|name| name.strip_prefix("pack-")?.strip_suffix(".pack"))
+            let file_name = entry?.file_name();
+            if let Some(pack) = file_name
+                .to_str()
+                .and_then(|name| name.strip_prefix("pack-")?.strip_suffix(".pack"))
             {
                 unsynced.record_pack(pack);
             }

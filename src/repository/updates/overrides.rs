@@ -75,10 +75,9 @@ impl Eq for StoredOverrides {}
 
 pub(crate) fn read(repository: &Path, parse: ParseOverrides) -> Result<StoredOverrides, Error> {
     let corrupt = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{FILE}: {error}"));
-    match fs::read(repository.join(FILE)) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(StoredOverrides::default()),
-        Err(e) => Err(e.into()),
-        Ok(content) => Ok(parse(&content).map_err(corrupt)?),
+    match files::if_present(fs::read(repository.join(FILE)))? {
+        None => Ok(StoredOverrides::default()),
+        Some(content) => Ok(parse(&content).map_err(corrupt)?),
     }
 }
 
@@ -100,8 +99,9 @@ impl SubclusterWriter<'_> {
         let overrides = change(&snapshot.stored_overrides);
         let unchanged = overrides == snapshot.stored_overrides;
         if !unchanged {
+            // Written first, so that readers never act on overrides that could not be stored.
             write(self.path(), &overrides)?;
-            self.publish_snapshot(snapshot.with(overrides));
+            self.publish_snapshot(snapshot.with_overrides(overrides));
         }
         Ok(Applied { unchanged, head: snapshot.head, ..Applied::default() })
     }

@@ -34,6 +34,7 @@ impl UnsyncedFiles {
         let mut paths = self.paths.lock();
         for update in updates {
             let file = self.repository.join(&update.name);
+            // A new ref may have created any of the directories above it.
             let above = file.ancestors().take_while(|path| path.starts_with(&self.repository));
             paths.extend(above.map(Path::to_owned));
             if update.new.is_zero() {
@@ -50,19 +51,23 @@ impl UnsyncedFiles {
     }
 
     pub(super) fn sync(&self) -> io::Result<()> {
+        // Taken out of the lock, so that changes do not wait for the disk.
         let paths = std::mem::take(&mut *self.paths.lock());
-        paths.iter().try_for_each(|path| match File::open(path) {
-            Ok(file) => file.sync_all(),
-            // The ref was deleted or never written, or the pack was repacked.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::InvalidFilename
-                ) =>
-            {
-                Ok(())
+        for path in paths {
+            match File::open(path) {
+                Ok(file) => file.sync_all()?,
+                // The ref was deleted or never written, or the pack was repacked.
+                Err(error) if is_absent(&error) => {}
+                Err(error) => return Err(error),
             }
-            Err(error) => Err(error),
-        })
+        }
+        Ok(())
     }
+}
+
+fn is_absent(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::InvalidFilename
+    )
 }

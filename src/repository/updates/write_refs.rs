@@ -37,6 +37,7 @@ pub(crate) fn lock_and_compare<'r>(
     for update in updates {
         lock_retry::retry_while_locked(|| transaction.lock_ref(&update.name))
             .map_err(|error| lock_error(error, &update.name))?;
+        // Read under the ref's lock, or another program's update could slip in and be overwritten.
         if ref_on_disk(repository, &update.name)? != update.old {
             return Err(Error::Stale { name: update.name.clone() });
         }
@@ -74,6 +75,8 @@ pub(crate) fn commit_refs(
         }
     }
     transaction.commit().map_err(|error| lock_error(error, "packed-refs"))?;
+
+    // Written last, so that a reflog never names a value that its ref did not get.
     updates.iter().for_each(|update| reflog::append_update(repository, update, &who));
     Ok(())
 }
@@ -81,9 +84,10 @@ pub(crate) fn commit_refs(
 /// Makes ref deletions durable. libgit2 syncs only the files that it writes.
 pub(crate) fn sync_deletions(repository: &Repository, updates: &[RefUpdate]) -> Result<(), Error> {
     for deleted in updates.iter().filter(|update| update.new.is_zero()) {
-        let above = Path::new(&deleted.name).ancestors().skip(1);
-        let mut above = above.map(|dir| repository.path().join(dir));
-        if let Some(dir) = above.find(|dir| dir.is_dir()) {
+        // The ref's own directory may have been removed with it.
+        let ancestors = Path::new(&deleted.name).ancestors().skip(1);
+        let mut directories = ancestors.map(|dir| repository.path().join(dir));
+        if let Some(dir) = directories.find(|dir| dir.is_dir()) {
             sync_dir(&dir)?;
         }
         // The ref may have been removed from `packed-refs`.
