@@ -168,7 +168,9 @@ impl HeadsQuery<'_> {
         }
         if let Some(node) = self.node {
             parameters.push(format!("rollouts={}", percent_encode(node)));
-            parameters.extend(self.wants_newest.then(|| "newest=1".to_owned()));
+            if self.wants_newest {
+                parameters.push("newest=1".to_owned());
+            }
         }
         format!("/subclusters?{}", parameters.join("&"))
     }

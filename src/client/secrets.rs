@@ -90,6 +90,7 @@ impl Remote {
             read_json(self.client.execute(&request, &mut |_| {})?)?;
         let decoded = plaintexts.iter().map(|text| BASE64.decode(text.as_bytes()).ok());
         let decoded = decoded.collect::<Option<Vec<_>>>();
+        // An empty response would make the caller loop forever, and surplus plaintexts would belong to no path.
         let complete = decoded.filter(|decoded| (1..=paths.len()).contains(&decoded.len()));
         complete.ok_or_else(|| not_an_ecconfigd(self.address()))
     }

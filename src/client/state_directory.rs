@@ -27,6 +27,7 @@ fn create_directory(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(()),
         created => created?,
     }
+    // Without O_NOFOLLOW, a link swapped in here would make root hand its target to the service user.
     let mut options = File::options();
     let directory = options.read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)?;
     // Set the mode after creation, so that the umask does not apply.
@@ -49,6 +50,9 @@ pub(crate) fn write_error(path: &Path, source: io::Error) -> Error {
 
 /// The service user, if running as root and that user exists. With `None`, files belong to the current user.
 pub fn file_owner() -> Option<Owner> {
-    let account = geteuid().is_root().then(|| User::from_name(SERVICE)).and_then(Result::ok);
-    account.flatten().map(|user| Owner::of_account(&user))
+    if !geteuid().is_root() {
+        return None;
+    }
+    let user = User::from_name(SERVICE).ok().flatten()?;
+    Some(Owner::of_account(&user))
 }

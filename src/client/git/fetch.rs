@@ -35,26 +35,30 @@ impl Remote {
         progress: &mut dyn FnMut(TransferProgress<'_>),
     ) -> Result<(), Error> {
         let start = Instant::now();
-        let odb =
-            repository.odb().map_err(|e| Error::git("read the working copy's repository", e))?;
+        let odb = repository
+            .odb()
+            .map_err(|error| Error::git("read the working copy's repository", error))?;
         let have: Vec<Id> =
             have.iter().filter(|oid| odb.exists(**oid)).map(|&oid| Id::from(oid)).collect();
         let progress = RefCell::new(progress);
         let mut result = self.fetch_pack(subcluster, repository, &odb, want, &have, &progress)?;
-        if let (Err(reason), false) = (&result, have.is_empty()) {
+        if let Err(reason) = &result
+            && !have.is_empty()
+        {
             // The pack depends on objects that the repository has lost. A full fetch repairs that.
             tracing::warn!(
                 "the working copy's repository is damaged ({reason}); fetching the full history to repair it"
             );
             result = self.fetch_pack(subcluster, repository, &odb, want, &[], &progress)?;
         }
+
         let corrupt = |reason| {
             let server = self.address().clone();
             let subcluster = subcluster.to_owned();
             Error::from(ConnectionError::CorruptPack { server, subcluster, reason })
         };
         result.map_err(corrupt)?;
-        odb.refresh().map_err(|e| Error::git("read the working copy's repository", e))?;
+        odb.refresh().map_err(|error| Error::git("read the working copy's repository", error))?;
         tracing::debug!(subcluster, %want, time = ?start.elapsed(), "fetched");
         if odb.exists(want) { Ok(()) } else { Err(corrupt(format!("commit {want} is missing"))) }
     }
@@ -77,6 +81,7 @@ impl Remote {
         let reader = response.body_of_type(UPLOAD_PACK_RESULT)?;
         let mut bands =
             SidebandReader::for_pack(reader).map_err(|error| protocol_error(&address, error))?;
+
         // Without common history the pack must be self-contained, so skip local lookups.
         let known = (!have.is_empty()).then_some(odb);
         let mut incoming = IncomingPack::begin(repository, known, |received| {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ecconfigd_base::files::Owner;
+use ecconfigd_git::pack_format::{HASH, HEADER};
 use ecconfigd_git::pack_intake::{
     INCOMING_PREFIX, PackFiles, create_incoming_dir, remove_abandoned,
 };
@@ -18,7 +19,7 @@ use crate::Error;
 /// Files left behind by a killed process are deleted after this long.
 const MAX_LEFTOVER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// The size of a pack without objects: header and trailing hash.
-const EMPTY_PACK_BYTES: usize = 12 + 20;
+const EMPTY_PACK_BYTES: usize = HEADER + HASH;
 const ACTION: &str = "store the fetched objects";
 
 /// Dropping this deletes the partial pack.
@@ -42,9 +43,10 @@ impl<'a> IncomingPack<'a> {
             // The next fetch tries again.
             tracing::debug!("cannot clean up after an interrupted fetch: {error}");
         }
-        let dir = create_incoming_dir(&objects).map_err(|e| Error::io(ACTION, e))?;
-        let indexer = Indexer::new(known, dir.path(), 0o444, true);
-        let mut indexer = indexer.map_err(|e| Error::git(ACTION, e))?;
+        let dir = create_incoming_dir(&objects).map_err(|error| Error::io(ACTION, error))?;
+        let verifies_connectivity = true;
+        let indexer = Indexer::new(known, dir.path(), 0o444, verifies_connectivity);
+        let mut indexer = indexer.map_err(|error| Error::git(ACTION, error))?;
         indexer.progress(move |progress| {
             on_progress(progress);
             true
@@ -98,6 +100,7 @@ pub(crate) fn publish(from: &Path, objects: &Path, name: &str) -> io::Result<()>
     if geteuid().is_root() {
         files.chown(Owner::of(&fs::metadata(objects.join("pack"))?))?;
     }
+    // The content goes first, or a power loss could leave a published name with an empty file.
     files.content_sync()?.wait()?;
     files.publish_by_move(objects)?;
     PackFiles::sync_names(objects)

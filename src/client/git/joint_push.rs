@@ -53,8 +53,9 @@ pub(super) fn push(
     progress: &mut dyn FnMut(TransferProgress<'_>),
 ) -> Result<[PushResult; 2], Error> {
     let branch = &proposal.map_or(BOOT.to_owned(), |name| format!("proposals/{name}"));
-    let content = encode(updates, branch, &remote.push_options, progress)?;
-    let reports = match send(remote, updates[0].subcluster, &content, progress) {
+    let [own, global] = updates;
+    let content = encode(own, global, branch, &remote.push_options, progress)?;
+    let [own_report, global_report] = match send(remote, own.subcluster, &content, progress) {
         Ok(reports) => reports,
         Err(RequestError::NotExecuted(error)) => return Err(error),
         Err(RequestError::ConnectionLost(error) | RequestError::TimedOut(error)) => {
@@ -62,18 +63,20 @@ pub(super) fn push(
             return Err(remote.outcome_unknown());
         }
     };
-    let updates = updates.map(|BootUpdate { subcluster, new, .. }| BranchUpdate {
+
+    let [own, global] = updates.map(|BootUpdate { subcluster, new, .. }| BranchUpdate {
         subcluster,
         branch,
         new,
         content: content.clone(),
     });
-    // The other half has the reason.
-    let order = if is_atomic_failure(&reports[0]) { [1, 0] } else { [0, 1] };
-    for half in order {
-        updates[half].check(&reports[half], remote.address())?;
+    // If the first half failed only because of the second, the second has the reason.
+    if is_atomic_failure(&own_report) {
+        global.check(&global_report, remote.address())?;
     }
-    Ok([0, 1].map(|half| updates[half].result(reports[half].revision)))
+    own.check(&own_report, remote.address())?;
+    global.check(&global_report, remote.address())?;
+    Ok([own.result(own_report.revision), global.result(global_report.revision)])
 }
 
 fn send(
@@ -101,7 +104,8 @@ fn is_atomic_failure(ServerReport { report, .. }: &ServerReport) -> bool {
 
 /// Builds the request body.
 fn encode(
-    [own, global]: [BootUpdate<'_>; 2],
+    own: BootUpdate<'_>,
+    global: BootUpdate<'_>,
     branch: &str,
     options: &[String],
     progress: &mut dyn FnMut(TransferProgress<'_>),
@@ -120,7 +124,9 @@ fn encode(
             progress,
         )
     };
+
     let mut spool = spooled_tempfile_in(MAX_IN_MEMORY, own.repository.path());
+    // The length of the first push is known only once it is packed.
     let placeholder = encode_joint_head(0);
     spool.write_all(&placeholder).map_err(failed)?;
     append(&mut spool, own)?;

@@ -43,28 +43,31 @@ impl Remote {
         progress: &mut dyn FnMut(TransferProgress<'_>),
     ) -> Result<PushResult, Error> {
         let name = format!("refs/heads/{branch}");
-        let known = old;
-        let old = old.filter(|_| !branch.starts_with("proposals/"));
-        let command = RefCommand { old: old.map_or(Id::ZERO, Id::from), new: Id::from(new), name };
+        let expected = if branch.starts_with("proposals/") { None } else { old };
+        let command =
+            RefCommand { old: expected.map_or(Id::ZERO, Id::from), new: Id::from(new), name };
         let head = encode_push_head(&command, &self.push_options);
         let mut spool = spooled_tempfile_in(MAX_IN_MEMORY, repository.path());
-        append_push(&mut spool, repository, &head, known, new, progress)?;
+        append_push(&mut spool, repository, &head, old, new, progress)?;
         let content = into_content(spool)?;
         if let RequestContent::File(..) = content {
             self.check_push_access(subcluster)?;
         }
+
         let update = BranchUpdate { subcluster, branch, new, content };
         let (failure, may_retry) = match self.send_update(&update, progress) {
             Ok(result) => return Ok(result),
             Err(RequestError::NotExecuted(error)) => return Err(error),
             Err(RequestError::ConnectionLost(error)) => (error, true),
+            // The server may still be working on the first attempt.
             Err(RequestError::TimedOut(error)) => (error, false),
         };
+
         tracing::debug!("checking whether the commit was applied: {failure}");
         match self.branch_and_revision(subcluster, branch) {
             Err(_) => Err(self.outcome_unknown()),
             Ok((head, revision)) if head == Some(new) => Ok(update.result(revision)),
-            Ok((head, _)) if head != old => Err(update.stale()),
+            Ok((head, _)) if head != expected => Err(update.stale()),
             Ok(_) if may_retry => self.retry_update(&update, progress),
             Ok(_) => Err(self.outcome_unknown()),
         }
@@ -181,30 +184,31 @@ pub(super) fn append_push(
     new: Oid,
     progress: &mut dyn FnMut(TransferProgress<'_>),
 ) -> Result<(), Error> {
-    spool.write_all(head).map_err(|e| Error::io(ACTION, e))?;
+    spool.write_all(head).map_err(|error| Error::io(ACTION, error))?;
     let mut failure = None;
-    let packed = write(repository, old, new, progress, &mut |chunk| {
+    let packed = write_pack(repository, old, new, progress, &mut |chunk| {
         let written = spool.write_all(chunk);
         failure = written.err();
         failure.is_none()
     });
+    // Takes precedence, because libgit2 reports only that the callback failed.
     if let Some(error) = failure {
         return Err(Error::io(ACTION, error));
     }
-    packed.map_err(|e| Error::git(ACTION, e))
+    packed.map_err(|error| Error::git(ACTION, error))
 }
 
 pub(super) fn into_content(spool: SpooledTempFile) -> Result<RequestContent, Error> {
     match spool.into_inner() {
         SpooledData::InMemory(content) => Ok(RequestContent::Memory(content.into_inner().into())),
         SpooledData::OnDisk(mut file) => {
-            let length = file.seek(SeekFrom::End(0)).map_err(|e| Error::io(ACTION, e))?;
+            let length = file.seek(SeekFrom::End(0)).map_err(|error| Error::io(ACTION, error))?;
             Ok(RequestContent::File(Arc::new(file), length))
         }
     }
 }
 
-fn write(
+fn write_pack(
     repository: &Repository,
     old: Option<Oid>,
     new: Oid,

@@ -60,13 +60,13 @@ impl HttpConnection {
         response_timeout: Duration,
         on_sent: &mut dyn FnMut(u64),
     ) -> Result<Response<Incoming>, SendError> {
-        let sent = request.body().sent.clone();
+        let sent_counter = request.body().sent.clone();
         let length = request.body().content.len();
         let response = self.sender.try_send_request(request);
         tokio::pin!(response);
         // The connection's task sends a small body at once, so a long poll need not wake up to check its progress.
         yield_now().await;
-        let mut sent_before = sent.load(Ordering::Relaxed);
+        let mut sent_before = sent_counter.load(Ordering::Relaxed);
         let mut last_progress = Instant::now();
         loop {
             let wait = if sent_before < length {
@@ -80,9 +80,10 @@ impl HttpConnection {
                     None => SendError::ConnectionLost(error.into_error()),
                 });
             }
-            let sent = sent.load(Ordering::Relaxed);
+            let sent = sent_counter.load(Ordering::Relaxed);
             if sent != sent_before {
-                (sent_before, last_progress) = (sent, Instant::now());
+                sent_before = sent;
+                last_progress = Instant::now();
                 on_sent(sent);
             }
             let limit = if sent < length { IDLE_TIMEOUT } else { response_timeout };

@@ -73,8 +73,10 @@ fn combined(mut errors: Vec<Error>) -> Error {
     if errors.is_empty() {
         return ConnectionError::NoServer.into();
     }
-    let untrusted = errors.iter().position(|error| matches!(error, Error::Certificate(_)));
-    if let Some(index) = untrusted.or((errors.len() == 1).then_some(0)) {
+    if errors.len() == 1 {
+        return errors.swap_remove(0);
+    }
+    if let Some(index) = errors.iter().position(|error| matches!(error, Error::Certificate(_))) {
         return errors.swap_remove(index);
     }
     ConnectionError::NoneReachable(errors).into()
@@ -137,6 +139,7 @@ async fn connect(
     if let Err(error) = enable_keep_alive(&stream) {
         tracing::debug!("cannot enable TCP keepalive: {error}");
     }
+
     let start = Instant::now();
     let stream = start_tls(address, candidate, stream, tls).await?;
     let (_, session) = stream.get_ref();
@@ -174,19 +177,18 @@ fn connect_error(server: Address, error: io::Error) -> ConnectionError {
 }
 
 fn handshake_error(server: Address, error: io::Error) -> Error {
-    let failure =
-        match (error.get_ref().and_then(|inner| inner.downcast_ref()).cloned(), error.kind()) {
-            (Some(rustls::Error::InvalidCertificate(reason)), _) => {
-                return TrustError::Rejected { server, reason }.into();
-            }
-            (Some(rustls::Error::InvalidMessage(_)), _) => ConnectionError::NotTls(server),
-            (Some(reason), _) => ConnectionError::Tls(server, reason),
-            (
-                None,
-                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe,
-            ) => ConnectionError::ClosedInHandshake(server),
-            (None, _) => ConnectionError::Network(server, error),
-        };
+    let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+    let failure = match (tls_error.cloned(), error.kind()) {
+        (Some(rustls::Error::InvalidCertificate(reason)), _) => {
+            return TrustError::Rejected { server, reason }.into();
+        }
+        (Some(rustls::Error::InvalidMessage(_)), _) => ConnectionError::NotTls(server),
+        (Some(reason), _) => ConnectionError::Tls(server, reason),
+        (None, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => {
+            ConnectionError::ClosedInHandshake(server)
+        }
+        (None, _) => ConnectionError::Network(server, error),
+    };
     failure.into()
 }
 
@@ -207,7 +209,7 @@ pub fn probe_certificate(address: &Address) -> Result<CertificateDer<'static>, E
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Error::io("set up the connection", e))?;
+        .map_err(|error| Error::io("set up the connection", error))?;
     let config = Arc::new(config);
     let connection =
         runtime.block_on(dial_any(std::slice::from_ref(address), &config, &RESTART_RETRY_DELAYS));

@@ -67,7 +67,7 @@ impl HttpClient {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|e| Error::io("set up the connection", e))?;
+            .map_err(|error| Error::io("set up the connection", error))?;
         let tls = Arc::new(tls);
         let (address, dialed) = runtime.block_on(dial_any(addresses, &tls, retry_delays))?;
         let address = address.clone();
@@ -122,9 +122,12 @@ impl HttpClient {
                 _ => break response,
             }
         };
+
         self.requires_health = false;
         let members = response.headers().get(MEMBERS_HEADER).and_then(|list| list.to_str().ok());
-        if let Some((list, known)) = members.zip(self.known_members.as_mut()) {
+        if let Some(list) = members
+            && let Some(known) = &mut self.known_members
+        {
             *known = member_list_tag(list);
             self.new_members = Some(list.to_owned());
         }

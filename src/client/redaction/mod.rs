@@ -68,10 +68,13 @@ impl Redactor {
         let mut hidden_until = 0;
         for (position, &byte) in text.iter().enumerate() {
             let end = self.end_of_match(text, position);
-            match end {
-                _ if position < hidden_until => {}
-                Some(_) => redacted.extend(MASK.bytes()),
-                None => redacted.push(byte),
+            // Matches are also sought within a match, or the tail of an overlapping secret would show.
+            if position >= hidden_until {
+                if end.is_some() {
+                    redacted.extend(MASK.bytes());
+                } else {
+                    redacted.push(byte);
+                }
             }
             hidden_until = hidden_until.max(end.unwrap_or(0));
         }
@@ -108,30 +111,42 @@ fn parts_of(plaintexts: &[Vec<u8>]) -> impl Iterator<Item = ([u8; MIN_BYTES], &[
 fn confidential_parts(line: &[u8]) -> Vec<&[u8]> {
     let line = line.trim_ascii();
     let mut parts = vec![line];
-    // Quotes stay, so that a redacted configuration can still be parsed.
-    let is_unquoted = |part: &&[u8]| {
-        let mut text = part.iter().filter(|byte| !b"(),;".contains(byte));
-        ![text.next(), text.next_back()].contains(&Some(&b'"'))
-    };
     // The words of a comment are not values.
     if !line.starts_with(b"# ") {
-        for quote in [b'"', b'\''] {
-            let mut previous = 0;
-            let is_delimiter =
-                move |&byte: &u8| std::mem::replace(&mut previous, byte) != b'\\' && byte == quote;
-            parts.extend(line.split(is_delimiter).skip(1).step_by(2));
-        }
+        parts.extend(quoted_strings(line, b'"'));
+        parts.extend(quoted_strings(line, b'\''));
         for rest in line.split(|byte| b"=:".contains(byte)).skip(1) {
             let mut words = rest.split(|byte| b" \t\"';,()@&{}".contains(byte));
-            parts.extend(Some(rest.trim_ascii()).filter(is_unquoted));
+            let value = rest.trim_ascii();
+            if is_unquoted(value) {
+                parts.push(value);
+            }
             parts.extend(words.find(|word| !word.is_empty()));
         }
-        parts.extend(line.rsplit(u8::is_ascii_whitespace).next().filter(is_unquoted));
+        let last_word = line.rsplit(u8::is_ascii_whitespace).next();
+        parts.extend(last_word.filter(|word| is_unquoted(word)));
         parts.extend(assigned_values(line));
     }
     let is_syntax = |part: &[u8]| part.iter().all(|byte| b" \t\"'(){}[];,#".contains(byte));
     parts.retain(|part| !is_syntax(part) && !KEYWORDS.contains(part));
     parts
+}
+
+/// Quotes are not redacted with a value, so that a redacted configuration can still be parsed.
+fn is_unquoted(value: &[u8]) -> bool {
+    let mut text = value.iter().filter(|byte| !b"(),;".contains(byte));
+    text.next() != Some(&b'"') && text.next_back() != Some(&b'"')
+}
+
+fn quoted_strings(line: &[u8], quote: u8) -> impl Iterator<Item = &[u8]> {
+    let mut previous = 0;
+    let is_delimiter = move |&byte: &u8| {
+        let is_escaped = previous == b'\\';
+        previous = byte;
+        byte == quote && !is_escaped
+    };
+    // The pieces alternate between outside and inside of the quotes.
+    line.split(is_delimiter).skip(1).step_by(2)
 }
 
 /// The words and strings after a line's first `=`, as the mail server reads them, except for the names of further
@@ -151,7 +166,9 @@ fn assigned_values(line: &[u8]) -> Vec<&[u8]> {
         let (word, after) = rest.split_at(rest.iter().position(is_separator).unwrap_or(rest.len()));
         // Base64 ends with the same sign.
         let is_name = after.starts_with(b" =") || after.starts_with(b"=\"");
-        values.extend((!is_name).then_some(word));
+        if !is_name {
+            values.push(word);
+        }
         rest = after;
     }
     values

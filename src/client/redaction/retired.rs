@@ -68,6 +68,7 @@ impl RetiredSecrets {
         });
         let added: Vec<RetiredPart> = added.collect();
         let repeated: HashSet<&RetiredPart> = added.iter().collect();
+        // A repeated part moves to the end, so that it is not dropped as one of the oldest.
         self.parts.retain(|part| !repeated.contains(part));
         self.parts.extend(added);
         self.parts.drain(..self.parts.len().saturating_sub(MAX_PARTS));

@@ -117,12 +117,14 @@ impl KnownMembers {
         } else {
             self.origin_key().or_else(|| self.pin_of_origin(trust))
         };
+        // The origin is standalone and pinned, so nothing needs to be remembered.
         if list.is_empty()
             && self.pin_of_origin(trust) == Some(sender.key)
             && address == self.origin
         {
             return Some(Self::default().for_origin(&sender.address));
         }
+
         let updated = Self {
             origin: self.origin.clone(),
             origin_key: origin_key.map(|key| key.to_string()),
@@ -130,6 +132,7 @@ impl KnownMembers {
             is_distrusted: false,
             standalone: list.is_empty().then(|| member_list([(&*key, &*address)].into_iter())),
         };
+
         let is_origin = |(key, address): (KeyId, Option<Address>)| {
             Some(key) == origin_key
                 || address.is_some_and(|address| address.to_string() == self.origin)

@@ -120,8 +120,12 @@ impl TrustStore {
             Self::Keys(pins) => (keys_file(layout), to_text(pins), authorities_file(layout)),
             Self::Authorities(text) => (authorities_file(layout), text.clone(), keys_file(layout)),
         };
-        state_directory::replace(layout, &path, &text).map_err(|e| write_error(&path, e))?;
-        files::if_present(fs::remove_file(&other)).map(drop).map_err(|e| write_error(&other, e))
+        // Written before the other file is removed, so that a crash cannot leave the machine without a trust store.
+        state_directory::replace(layout, &path, &text)
+            .map_err(|error| write_error(&path, error))?;
+        files::if_present(fs::remove_file(&other))
+            .map(drop)
+            .map_err(|error| write_error(&other, error))
     }
 }
 

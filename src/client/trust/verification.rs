@@ -1,6 +1,6 @@
 //! Verifies a server on first use.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
@@ -54,7 +54,7 @@ impl TrustStore {
         verification: ServerVerification<'_>,
     ) -> Result<(), Error> {
         let address = &address.with_default_port();
-        let (expected, file) = match verification {
+        let pin = match verification {
             ServerVerification::Authorities(authorities) => {
                 *self = authorities;
                 return Ok(());
@@ -64,8 +64,7 @@ impl TrustStore {
                 if !confirm(address, presented) {
                     return Err(TrustError::Declined(address.clone()).into());
                 }
-                self.pin(pin);
-                return Ok(());
+                pin
             }
             ServerVerification::Key(expected) => {
                 let (_, pin) = presented_by(address)?;
@@ -74,34 +73,43 @@ impl TrustStore {
                     let presented = pin.key;
                     return Err(TrustError::KeyMismatch { server, presented, expected }.into());
                 }
-                self.pin(pin);
-                return Ok(());
+                pin
             }
-            ServerVerification::Fingerprint(expected) => (expected, None),
+            ServerVerification::Fingerprint(expected) => {
+                verify_fingerprint(address, expected, None)?
+            }
             ServerVerification::LocalServer(layout) => {
                 let directory = layout.certificates();
                 let local = tls::fingerprint(&directory).map_err(TrustError::Tls)?;
-                (local, Some(directory.join("server.crt")))
+                verify_fingerprint(address, local, Some(directory.join("server.crt")))?
             }
         };
-        let (presented, pin) = presented_by(address)?;
-        if presented != expected {
-            return Err(
-                TrustError::Mismatch { server: pin.address, presented, expected, file }.into()
-            );
-        }
         self.pin(pin);
         Ok(())
     }
 
     fn pin(&mut self, new: PinnedKey) {
-        let old = match self {
+        let mut pins = match self {
             Self::Keys(pins) => std::mem::take(pins),
             Self::Authorities(_) => Vec::new(),
         };
-        let others = old.into_iter().filter(|pin| pin.key != new.key && pin.address != new.address);
-        *self = Self::Keys(others.chain([new.clone()]).collect());
+        pins.retain(|pin| pin.key != new.key && pin.address != new.address);
+        pins.push(new);
+        *self = Self::Keys(pins);
     }
+}
+
+/// `file` is where `expected` came from, for the error message.
+fn verify_fingerprint(
+    address: &Address,
+    expected: Fingerprint,
+    file: Option<PathBuf>,
+) -> Result<PinnedKey, Error> {
+    let (presented, pin) = presented_by(address)?;
+    if presented != expected {
+        return Err(TrustError::Mismatch { server: pin.address, presented, expected, file }.into());
+    }
+    Ok(pin)
 }
 
 /// The fingerprint and key of a server's certificate. The server has proved that it holds the key.
