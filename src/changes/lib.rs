@@ -30,8 +30,8 @@ mod store;
 
 pub use checks::{
     ClusterFacts, Findings, InspectionRequest, MAX_ANALYSIS_BYTES, MAX_DIRECTORY_BYTES,
-    MAX_FINDINGS, MAX_SITE_BYTES, SubclusterReport, check_applied, check_new, check_proposal,
-    compare_proposal, compare_revisions, known_nodes, preview_commit, scope_names,
+    MAX_FINDINGS, MAX_SITE_BYTES, ScopeNames, SubclusterReport, check_applied, check_new,
+    check_proposal, compare_proposal, compare_revisions, known_nodes, preview_commit, scope_names,
     summarize_proposal, summarize_revisions, unaffected_by_release,
 };
 pub use overrides::{SnapshotOverrides, stored_overrides};

@@ -21,14 +21,16 @@ use crate::ConfigStore;
 #[derive(Default)]
 pub(crate) struct SettingsCache(Mutex<Option<(SettingsKey, Arc<ActiveSettings>)>>);
 
-/// The commit of `global`, and the names of the live and the deleted subclusters.
-type SettingsKey = (Id, Vec<SubclusterName>, Vec<String>);
+#[derive(PartialEq, Eq)]
+struct SettingsKey {
+    /// The newest commit of `global`.
+    head: Id,
+    subclusters: Vec<SubclusterName>,
+    deleted: Vec<String>,
+}
 
 /// Whether two revisions of `global` differ at most in the settings, which take effect without a rollout. False for any
 /// other subcluster. Blocks.
-///
-/// # Errors
-/// If a revision cannot be read.
 pub fn is_settings_only(subcluster: &Subcluster, from: u64, to: u64) -> Result<bool, Error> {
     Ok(subcluster.name().as_str() == GLOBAL
         && browse::changed_files(subcluster, from, to)?.iter().all(|file| file == SETTINGS_NAME))
@@ -46,15 +48,18 @@ pub fn active_settings(store: &ConfigStore) -> Result<Arc<ActiveSettings>, Error
     // The head is read under the lock, so that older settings never replace newer ones.
     let mut cache = store.checks.settings.0.lock();
     let head = global.snapshot().head.map_or(Id::ZERO, |head| head.commit);
-    let key = (head, store.names(), store.deleted.lock().clone());
+    let key =
+        SettingsKey { head, subclusters: store.names(), deleted: store.deleted.lock().clone() };
     if let Some((_, active)) = cache.as_ref().filter(|(cached, _)| *cached == key) {
         return Ok(active.clone());
     }
+
     let mut active = global.read(|repository| settings_at(repository, head))?;
     // Deleting a subcluster must not turn a grant for it into one for directories with its name.
     active.settings.subclusters =
-        key.1.iter().map(ToString::to_string).chain(key.2.clone()).collect();
+        key.subclusters.iter().map(ToString::to_string).chain(key.deleted.clone()).collect();
     let active = Arc::new(active);
+
     let before =
         cache.replace((key, active.clone())).and_then(|(_, previous)| previous.problem.clone());
     match &active.problem {
@@ -66,9 +71,6 @@ pub fn active_settings(store: &ConfigStore) -> Result<Arc<ActiveSettings>, Error
 }
 
 /// Whether one of these subclusters is frozen, but has not been in every revision of `global` from `since` on. Blocks.
-///
-/// # Errors
-/// If `global` cannot be read.
 pub fn has_later_freeze(
     store: &ConfigStore,
     subclusters: &[&str],
@@ -82,6 +84,7 @@ pub fn has_later_freeze(
     if frozen.is_empty() {
         return Ok(false);
     }
+
     let global = store.get(GLOBAL)?;
     let newest = global.snapshot().head.map_or(0, |head| head.revision);
     let Some(first) = global.revision_of(since) else { return Ok(true) };
@@ -90,9 +93,10 @@ pub fn has_later_freeze(
         for commit in (first..=newest).filter_map(|number| global.revision_commit(number)) {
             let tree = repository.find_commit(commit)?.tree()?;
             let file = tree.get_name(SETTINGS_NAME).map(|entry| entry.id());
-            if last_file.replace(file) == Some(file) {
+            if last_file == Some(file) {
                 continue;
             }
+            last_file = Some(file);
             let then = settings_at(repository, commit.into())?;
             if frozen.iter().any(|name| !is_frozen(&then, name)) {
                 return Ok(true);
@@ -121,9 +125,6 @@ pub fn may_change_rules(
 }
 
 /// Like [`active_settings`], for a command that runs outside the server process.
-///
-/// # Errors
-/// If `global` cannot be read.
 pub fn settings_on_disk(repositories: &Path) -> Result<ActiveSettings, Error> {
     let repository = libgit2::open(&repositories.join(GLOBAL))?;
     settings_at(&repository, repository.refname_to_id(BOOT)?.into())

@@ -34,17 +34,11 @@ impl Deref for ConfigStore {
 
 impl ConfigStore {
     /// See [`Store::open`].
-    ///
-    /// # Errors
-    /// If `dir` cannot be read or cleaned up.
     pub fn open(dir: PathBuf) -> Result<Self, Error> {
         Store::open(dir, overrides::parse).map(Self::new)
     }
 
     /// See [`Store::open_for_member`].
-    ///
-    /// # Errors
-    /// Same as [`Self::open`].
     pub fn open_for_member(dir: PathBuf) -> Result<Self, Error> {
         Store::open_for_member(dir, overrides::parse).map(Self::new)
     }
@@ -65,9 +59,6 @@ impl ConfigStore {
     }
 
     /// See [`Store::start_maintenance`].
-    ///
-    /// # Errors
-    /// If the thread cannot be started.
     pub fn start_maintenance(&self, spool_dir: PathBuf) -> io::Result<()> {
         self.store.start_maintenance(spool_dir)
     }
@@ -99,9 +90,6 @@ impl ConfigStore {
     }
 
     /// Replaces the overrides of a subcluster.
-    ///
-    /// # Errors
-    /// If the overrides cannot be written.
     pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
         self.change_overrides(name, |_| stored_overrides(overrides)).map(drop)
     }

@@ -31,10 +31,11 @@ const MAX_RECENT: usize = 8;
 const BUSY: &str = "the effective changes were not computed because the server is busy";
 const FAILED: &str = "the effective changes could not be computed";
 
-/// The last results of [`compare_revisions`], which a live page requests every few seconds. The key has the name and
-/// commit of everything that was read.
-pub(super) type RecentComparisons =
-    Mutex<VecDeque<(Vec<(String, Id)>, Arc<Vec<PreviewedSubcluster>>)>>;
+/// The last results of [`compare_revisions`], which a live page requests every few seconds.
+pub(super) type RecentComparisons = Mutex<VecDeque<(ComparisonKey, Arc<Vec<PreviewedSubcluster>>)>>;
+
+/// The subcluster and the commit of everything that a comparison reads.
+type ComparisonKey = Vec<(String, Id)>;
 
 /// A change to one repository: the files at `paths` are taken from `source` and applied to `base`.
 struct RepositoryChange<'a> {
@@ -53,12 +54,15 @@ impl<'a> RepositoryChange<'a> {
             quarantined: None,
             base: half.head.into(),
             source: half.proposal.commit,
-            paths: entries.iter().map(|it| String::from_utf8_lossy(&it.path).into()).collect(),
+            paths: entries
+                .iter()
+                .map(|entry| String::from_utf8_lossy(&entry.path).into())
+                .collect(),
         });
         halves.collect()
     }
 
-    fn between(subcluster: &'a Subcluster, [from, to]: [u64; 2]) -> Result<Self, Error> {
+    fn between(subcluster: &'a Subcluster, from: u64, to: u64) -> Result<Self, Error> {
         Ok(Self {
             subcluster,
             quarantined: None,
@@ -95,10 +99,11 @@ pub fn compare_proposal(
 pub fn summarize_revisions(
     store: &ConfigStore,
     name: &str,
-    [from, to]: [u64; 2],
+    from: u64,
+    to: u64,
 ) -> Result<Vec<String>, Error> {
     let subcluster = store.get(name)?;
-    Ok(summarize(store, &[RepositoryChange::between(&subcluster, [from, to])?], &|_| true))
+    Ok(summarize(store, &[RepositoryChange::between(&subcluster, from, to)?], &|_| true))
 }
 
 /// Like [`summarize_revisions`], but complete. Blocks.
@@ -108,24 +113,21 @@ pub fn summarize_revisions(
 pub fn compare_revisions(
     store: &ConfigStore,
     name: &str,
-    revisions: [u64; 2],
+    from: u64,
+    to: u64,
 ) -> Result<Arc<Vec<PreviewedSubcluster>>, Error> {
     let subcluster = store.get(name)?;
-    let changes = [RepositoryChange::between(&subcluster, revisions)?];
-    let key = || {
-        let others = store.snapshots().into_iter().map(|(other, it)| (other.to_string(), it.head));
-        let others = others.filter(|(other, _)| (other == GLOBAL) != (name == GLOBAL));
-        let heads = others.map(|(other, head)| (other, head.map_or(Id::ZERO, |it| it.commit)));
-        let compared = [changes[0].base, changes[0].source].map(|id| (name.to_owned(), id));
-        Vec::from_iter(heads.chain(compared))
-    };
+    let changes = [RepositoryChange::between(&subcluster, from, to)?];
     let recent = &store.checks.comparisons;
-    let before = key();
+    let before = comparison_key(store, &changes[0]);
     if let Some((_, known)) = recent.lock().iter().find(|(key, _)| *key == before) {
         return Ok(known.clone());
     }
+
     let all = Arc::new(compare_all(store, &changes, &|_| true));
-    if all.iter().take(MAX_SUBCLUSTERS).all(|it| it.error.is_none()) && key() == before {
+    let is_complete = all.iter().take(MAX_SUBCLUSTERS).all(|preview| preview.error.is_none());
+    // After a commit during the comparison, the result may not belong to the key.
+    if is_complete && comparison_key(store, &changes[0]) == before {
         let mut recent = recent.lock();
         recent.push_front((before, all.clone()));
         recent.truncate(MAX_RECENT);
@@ -133,12 +135,23 @@ pub fn compare_revisions(
     Ok(all)
 }
 
+fn comparison_key(store: &ConfigStore, change: &RepositoryChange<'_>) -> ComparisonKey {
+    let name = change.subcluster.name().as_str();
+    let mut key = Vec::new();
+    for (other, snapshot) in store.snapshots() {
+        // A subcluster is read with `global`, and `global` with every subcluster.
+        if (other.as_str() == GLOBAL) != (name == GLOBAL) {
+            key.push((other.to_string(), snapshot.head.map_or(Id::ZERO, |head| head.commit)));
+        }
+    }
+    key.push((name.to_owned(), change.base));
+    key.push((name.to_owned(), change.source));
+    key
+}
+
 /// What updates of `boot` would change: of one repository, or of a subcluster and `global`. Their commits must have
 /// passed the content checks. A change to `global` is evaluated only for the subclusters that `is_visible` accepts.
 /// Blocks.
-///
-/// # Errors
-/// If an object cannot be read.
 pub fn preview_commit(
     store: &ConfigStore,
     halves: &[(&Subcluster, &RefCommand, &Quarantine)],
@@ -164,6 +177,7 @@ pub fn preview_commit(
                 .collect(),
         });
     }
+
     let diff = builder.finish();
     Ok(CommitPreview {
         patch: diff.text(),
@@ -182,10 +196,12 @@ fn compare_all(
     let guard = store.checks.summary_lock.try_lock_for(MAX_WAIT);
     let names = affected(store, changes, is_visible).into_iter().enumerate();
     let effective = names.map(|(index, name)| {
-        let diff = match index {
-            _ if guard.is_none() => Err(BUSY.to_owned()),
-            MAX_SUBCLUSTERS.. => Err(format!("only {MAX_SUBCLUSTERS} subclusters are compared")),
-            _ => try_compare(store, &name, changes).ok_or_else(|| FAILED.to_owned()),
+        let diff = if guard.is_none() {
+            Err(BUSY.to_owned())
+        } else if index >= MAX_SUBCLUSTERS {
+            Err(format!("only {MAX_SUBCLUSTERS} subclusters are compared"))
+        } else {
+            try_compare(store, &name, changes).ok_or_else(|| FAILED.to_owned())
         };
         let error = diff.as_ref().err().cloned();
         PreviewedSubcluster { subcluster: name, diff: diff.ok(), error }
@@ -197,7 +213,7 @@ fn change_of<'a>(
     changes: &'a [RepositoryChange<'a>],
     name: &str,
 ) -> Option<&'a RepositoryChange<'a>> {
-    changes.iter().find(|it| it.subcluster.name().as_str() == name)
+    changes.iter().find(|change| change.subcluster.name().as_str() == name)
 }
 
 /// The subclusters whose nodes get one of the changes, starting with those that have a change of their own.
@@ -225,6 +241,7 @@ fn summarize(
     let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
         return vec![BUSY.to_owned()];
     };
+
     let mut lines = Vec::new();
     for name in names.iter().take(MAX_SUBCLUSTERS) {
         let prefix = if global.is_some() { format!("{name}: ") } else { String::new() };
@@ -260,24 +277,27 @@ fn compare(
 ) -> Result<EffectiveDiff, Error> {
     let subcluster = store.get(name)?;
     let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
-    let mut changed = own.map(|it| it.paths.clone()).unwrap_or_default();
-    changed.extend(global.iter().flat_map(|it| &it.paths).map(|path| format!("{GLOBAL}/{path}")));
+    let mut changed = own.map(|change| change.paths.clone()).unwrap_or_default();
+    changed.extend(
+        global.iter().flat_map(|change| &change.paths).map(|path| format!("{GLOBAL}/{path}")),
+    );
+
     subcluster.read(|repository| {
         with_global(store, |latest| {
             let list = |commit: fn(&RepositoryChange<'_>) -> Id| -> Result<_, Error> {
-                let repository = own.and_then(|it| it.quarantined).unwrap_or(repository);
+                let repository = own.and_then(|change| change.quarantined).unwrap_or(repository);
                 let own = RevisionTree::of(repository, own.map_or(head, commit))?;
                 let global = match (latest, global) {
-                    (Some(latest), Some(it)) => {
-                        let repository = it.quarantined.unwrap_or(latest.repository);
-                        Some(RevisionTree::of(repository, commit(it))?)
+                    (Some(latest), Some(change)) => {
+                        let repository = change.quarantined.unwrap_or(latest.repository);
+                        Some(RevisionTree::of(repository, commit(change))?)
                     }
                     _ => latest,
                 };
                 SiteFiles::list(Some(own), global, &store.checks.analyses)
             };
-            let before = list(|it| it.base)?;
-            let after = before.with_versions(list(|it| it.source)?, &changed);
+            let before = list(|change| change.base)?;
+            let after = before.with_versions(list(|change| change.source)?, &changed);
             let diff = inspect_change(&before, &after, &changed, &[], None);
             Ok(diff.map_err(io::Error::other)?)
         })

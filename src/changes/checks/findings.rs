@@ -41,13 +41,16 @@ impl Findings {
         found.sort_by_key(|found| std::cmp::Reverse(found.diagnostic.severity));
         let Some(worst) = found.first() else { return Self::default() };
         let mut summary = summarize(worst, content);
-        if let more @ 1.. = found.len() - 1 {
+        let more = found.len() - 1;
+        if more > 0 {
             summary.push_str(&format!(" (and {more} more)"));
         }
+
         let shown =
             Report { diagnostics: found.iter().take(MAX_SHOWN).copied().cloned().collect() };
         let mut text = truncate(human(&shown, content));
-        if let Some(more @ 1..) = found.len().checked_sub(MAX_SHOWN) {
+        if found.len() > MAX_SHOWN {
+            let more = found.len() - MAX_SHOWN;
             text.push_str(&format!("and {more} more\n"));
         }
         let diagnostics = shown.diagnostics.iter().map(|found| locate(found, content)).collect();
@@ -59,7 +62,8 @@ impl Findings {
         let name = subcluster.name();
         tracing::error!(
             subcluster = %name,
-            "cannot validate a change to subcluster {name}, so it is accepted without validation: {error}",
+            "cannot validate a change to subcluster {name}, so it is accepted without validation: \
+             {error}",
         );
         let text = "warning: the files could not be validated; see the server's log for details\n"
             .to_owned();
@@ -114,7 +118,7 @@ impl Findings {
 
 /// Truncates the text at a line boundary and replaces control characters.
 fn truncate(text: String) -> String {
-    let text = text.replace(|c: char| c.is_control() && c != '\n', " ");
+    let text = text.replace(|character: char| character.is_control() && character != '\n', " ");
     let mut end = 0;
     for line in text.split_inclusive('\n') {
         if end + line.len() > MAX_FINDINGS {
@@ -151,6 +155,7 @@ fn summarize(
     let bytes = content(file).unwrap_or_default();
     let Position { line, .. } = Position::of(diagnostic.span.start, &decode(&bytes).0);
     let message = diagnostic.message.chars().take(MAX_SUMMARY_MESSAGE);
-    let message: String = message.map(|c| if c.is_control() { ' ' } else { c }).collect();
+    let message: String =
+        message.map(|character| if character.is_control() { ' ' } else { character }).collect();
     format!("{file}, line {line}: {message}")
 }

@@ -44,27 +44,30 @@ impl InspectionRequest {
     ) -> Result<Result<Inspection, InspectionError>, Error> {
         let own = store.get(name)?;
         let global = store.get(GLOBAL)?;
+        // Taken together, so that they have both halves of a joint push or neither.
         let mut latest = [0; 2];
         for (latest, snapshot) in latest.iter_mut().zip(store.snapshots_of([name, GLOBAL])) {
-            *latest = snapshot.transpose()?.and_then(|it| it.head).map_or(0, |head| head.revision);
+            *latest = snapshot
+                .transpose()?
+                .and_then(|snapshot| snapshot.head)
+                .map_or(0, |head| head.revision);
         }
-        let revision = self.revision.unwrap_or(latest[0]);
+        let [latest_own, latest_global] = latest;
+        let revision = self.revision.unwrap_or(latest_own);
         let global_revision = match name {
             GLOBAL => revision,
-            _ => self.global_revision.unwrap_or(latest[1]),
+            _ => self.global_revision.unwrap_or(latest_global),
         };
+
         let commit = browse::commit_of(&own, revision)?.into();
         let global_commit = browse::commit_of(&global, global_revision)?.into();
         let result = global.read(|repository| {
             let global = Some(RevisionTree::of(repository, global_commit)?);
             match name {
-                GLOBAL => self.on_trees(store, nodes, [None, global]),
+                GLOBAL => self.on_trees(store, nodes, None, global),
                 _ => own.read(|repository| {
-                    self.on_trees(
-                        store,
-                        nodes,
-                        [Some(RevisionTree::of(repository, commit)?), global],
-                    )
+                    let own = RevisionTree::of(repository, commit)?;
+                    self.on_trees(store, nodes, Some(own), global)
                 }),
             }
         })?;
@@ -73,7 +76,9 @@ impl InspectionRequest {
             Err(InspectionError::Io(error)) => return Err(error.into()),
             Err(error) => return Ok(Err(error)),
         };
-        (inspection.revision, inspection.global_revision) = (Some(revision), Some(global_revision));
+        inspection.revision = Some(revision);
+        inspection.global_revision = Some(global_revision);
+
         let started = Instant::now();
         for origin in
             origins_to_blame(&mut inspection).take_while(|_| started.elapsed() < BLAME_TIME)
@@ -91,7 +96,8 @@ impl InspectionRequest {
         &self,
         store: &ConfigStore,
         nodes: &[NodeProfile],
-        [own, global]: [Option<RevisionTree<'_>>; 2],
+        own: Option<RevisionTree<'_>>,
+        global: Option<RevisionTree<'_>>,
     ) -> Result<Result<Inspection, InspectionError>, Error> {
         let _guard = store.checks.summary_lock.lock();
         let files = SiteFiles::list(own, global, &store.checks.analyses)?;
@@ -99,11 +105,16 @@ impl InspectionRequest {
     }
 }
 
+/// The arguments of the stanzas that options can be scoped to.
+pub struct ScopeNames {
+    /// Those of `Binding` stanzas.
+    pub bindings: BTreeSet<String>,
+    /// Those of `Domain` stanzas.
+    pub domains: BTreeSet<String>,
+}
+
 /// The names of the bindings and of the domains that have a stanza in a subcluster's latest revision. Blocks.
-///
-/// # Errors
-/// If the subcluster does not exist, or a repository cannot be read.
-pub fn scope_names(store: &ConfigStore, name: &str) -> Result<[BTreeSet<String>; 2], Error> {
+pub fn scope_names(store: &ConfigStore, name: &str) -> Result<ScopeNames, Error> {
     let subcluster = store.get(name)?;
     let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
     let _guard = store.checks.summary_lock.lock();
@@ -112,22 +123,21 @@ pub fn scope_names(store: &ConfigStore, name: &str) -> Result<[BTreeSet<String>;
             let own = RevisionTree::of(repository, head)?;
             let files = SiteFiles::list(Some(own), global, &store.checks.analyses)?;
             let site = Site::read_configuration(&files)?;
-            Ok(["binding", "domain"].map(|kind| {
+            let names_of = |kind| {
                 let stanzas = site.configuration().stanzas().filter(|stanza| stanza.is(kind));
                 stanzas.filter_map(|stanza| Some(stanza.argument()?.to_owned())).collect()
-            }))
+            };
+            Ok(ScopeNames { bindings: names_of("binding"), domains: names_of("domain") })
         })
     })
 }
 
 /// The names of the `nodes` that read none of the paths that have `changed` between two releases. Blocks.
-///
-/// # Errors
-/// If the subcluster does not exist, or a repository cannot be read.
 pub fn unaffected_by_release(
     store: &ConfigStore,
     name: &str,
-    [from, to]: [ReleaseId; 2],
+    from: ReleaseId,
+    to: ReleaseId,
     changed: &BTreeSet<String>,
     nodes: &[NodeProfile],
 ) -> Result<BTreeSet<String>, Error> {

@@ -41,9 +41,9 @@ impl NodeSelection {
         }
         let profile = NodeProfile::new(node, search_path.as_deref(), main_file.as_deref());
         if is_custom(&profile) {
-            let shared = profile.search_path.iter().map(|it| match it.rsplit_once('/') {
+            let shared = profile.search_path.iter().map(|dir| match dir.rsplit_once('/') {
                 Some((parent, name)) if name.eq_ignore_ascii_case(node) => format!("{parent}/"),
-                _ => it.clone(),
+                _ => dir.clone(),
             });
             let shared = (shared.collect(), profile.main_file.clone());
             if self.custom.len() == MAX_CUSTOM_PROFILES && !self.custom.contains(&shared) {
@@ -81,7 +81,7 @@ mod tests {
         let others = [report("mta1", "west", None), report("mta1", "missing", None)];
         let reports: Vec<_> = peers.chain(others).chain(custom).chain(plain).collect();
         let nodes = known_nodes(reports.iter(), "west");
-        let count = |prefix| nodes.iter().filter(|it| it.name.starts_with(prefix)).count();
+        let count = |prefix| nodes.iter().filter(|node| node.name.starts_with(prefix)).count();
         assert_eq!((count("mta"), count("custom")), (50, MAX_CUSTOM_PROFILES - 1));
         assert_eq!(nodes.len(), MAX_KNOWN_NODES);
         assert!(nodes.contains(&NodeProfile::new("mta1", Some("mta1:peer"), None)));

@@ -53,13 +53,28 @@ pub(crate) struct OtherHalf<'a> {
 }
 
 impl LiveChange<'_> {
+    /// The errors in the settings, or else the findings for the files. Only the latter may go unchecked
+    /// after a failure, because the settings hold the rules for all later changes.
+    pub(crate) fn findings(&self) -> Result<Findings, Error> {
+        if let Some(invalid) = self.check_settings()? {
+            return Ok(invalid);
+        }
+        Ok(self.check().unwrap_or_else(|error| self.unchecked(&error)))
+    }
+
+    fn is_global(&self) -> bool {
+        self.subcluster.name().as_str() == GLOBAL
+    }
+
+    /// What precedes the paths of this repository in a working copy.
+    fn path_prefix(&self) -> &'static str {
+        if self.is_global() { "global/" } else { "" }
+    }
+
     /// Returns the errors in the settings file, if the change breaks it or edits it without fixing it. Other files in
     /// `global` may change while it is invalid, as long as the fallback version stays the same.
-    ///
-    /// # Errors
-    /// If the history cannot be read.
-    pub(crate) fn check_settings(&self) -> Result<Option<Findings>, Error> {
-        if self.subcluster.name().as_str() != GLOBAL {
+    fn check_settings(&self) -> Result<Option<Findings>, Error> {
+        if !self.is_global() {
             return Ok(None);
         }
         let Some(SettingsProblem::Invalid { error, fallback }) =
@@ -67,6 +82,7 @@ impl LiveChange<'_> {
         else {
             return Ok(None);
         };
+
         let file = |commit| -> Result<_, Error> {
             let Some(tree) = RevisionTree::of(self.repository, commit)?.tree else {
                 return Ok(None);
@@ -88,11 +104,8 @@ impl LiveChange<'_> {
     }
 
     /// Compares changed `writers` rules with the accounts and the members.
-    ///
-    /// # Errors
-    /// If the history cannot be read.
     pub(crate) fn check_writers(&self, cluster: &dyn ClusterFacts) -> Result<Findings, Error> {
-        if self.subcluster.name().as_str() != GLOBAL {
+        if !self.is_global() {
             return Ok(Findings::default());
         }
         let changed = settings_at(self.repository, self.new)?.settings;
@@ -106,23 +119,24 @@ impl LiveChange<'_> {
     }
 
     /// Validates the new files and their effect on other files.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub(crate) fn check(&self) -> Result<Findings, Error> {
         let old = RevisionTree::of(self.repository, self.old)?;
         let new = RevisionTree::of(self.repository, self.new)?;
-        let is_global = self.subcluster.name().as_str() == GLOBAL;
+        let is_global = self.is_global();
         let paths = changed_paths(self.repository, old.tree, new.tree)?;
-        let edited = self.edited_paths(old, new, &paths, is_global)?;
+        let edited = self.edited_paths(old, new, &paths)?;
         let edited = edited.as_deref();
+
         let (mut findings, reported) = match self.other_half {
             // The other half can break files that this one does not change.
-            Some(other) => self.check_half(old, new, other, is_global)?,
+            Some(other) => self.check_half(old, new, other)?,
             None if paths.is_empty() => Default::default(),
-            None if is_global => self.check_site([old, new].map(|it| [None, Some(it)]), edited)?,
+            None if is_global => self.check_site(
+                [old, new].map(|global| SiteTrees { own: None, global: Some(global) }),
+                edited,
+            )?,
             None => with_global(self.store, |global| {
-                self.check_site([old, new].map(|own| [Some(own), global]), edited)
+                self.check_site([old, new].map(|own| SiteTrees { own: Some(own), global }), edited)
             })?,
         };
         if is_global && !paths.is_empty() {
@@ -130,8 +144,9 @@ impl LiveChange<'_> {
             // A subcluster that cannot be read must not discard the findings for `global`.
             findings.add(self.check_rules(old, new).unwrap_or_default());
         }
-        findings.add(self.check_private_keys(old, new, is_global)?);
-        if findings.has_errors && self.is_exempt(is_global)? {
+        findings.add(self.check_private_keys(old, new)?);
+
+        if findings.has_errors && self.is_exempt()? {
             findings.has_errors = false;
             findings.text.push_str(
                 "note: the errors are ignored because this change restores an earlier revision\n",
@@ -142,10 +157,10 @@ impl LiveChange<'_> {
 
     /// The findings if [`Self::check`] fails. That must not block a change that may be urgent, except with
     /// `refuse_risks`, because anyone can cause it by adding too many files.
-    pub(crate) fn unchecked(&self, error: &Error) -> Findings {
+    fn unchecked(&self, error: &Error) -> Findings {
         let name = self.subcluster.name().as_str();
         let is_lenient = self.settings.validation.of(name).refused_risks.is_empty();
-        if is_lenient || self.is_exempt(name == GLOBAL).unwrap_or(false) {
+        if is_lenient || self.is_exempt().unwrap_or(false) {
             Findings::unchecked(self.subcluster, error)
         } else {
             Findings::unenforceable(self.subcluster, error)
@@ -158,19 +173,19 @@ impl LiveChange<'_> {
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
         paths: &[String],
-        is_global: bool,
     ) -> Result<Option<Vec<String>>, Error> {
         for tree in [old.tree, new.tree] {
             let Some(tree) = tree else { return Ok(None) };
             let tree = self.repository.find_tree(tree)?;
             let is_file = |path: &String| {
-                tree.get_path(path.as_ref()).is_ok_and(|it| it.kind() == Some(ObjectType::Blob))
+                tree.get_path(path.as_ref())
+                    .is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob))
             };
             if !paths.iter().all(is_file) {
                 return Ok(None);
             }
         }
-        let dir = if is_global { format!("{GLOBAL}/") } else { String::new() };
+        let dir = self.path_prefix();
         Ok(Some(paths.iter().map(|path| format!("{dir}{path}")).collect()))
     }
 
@@ -178,17 +193,16 @@ impl LiveChange<'_> {
         &self,
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
-        is_global: bool,
     ) -> Result<Findings, Error> {
         let policy = self.settings.validation.of(self.subcluster.name().as_str());
-        let dir = if is_global { format!("{GLOBAL}/") } else { String::new() };
+        let dir = self.path_prefix();
         let odb = self.repository.odb()?;
         let tree =
             |of: RevisionTree<'_>| of.tree.map(|id| self.repository.find_tree(id)).transpose();
         let before = tree(old)?;
         let after = tree(new)?;
         let content = |tree: &Option<git2::Tree<'_>>, path: &str| {
-            let id = tree.as_ref()?.get_path(path.strip_prefix(&dir)?.as_ref()).ok()?.id();
+            let id = tree.as_ref()?.get_path(path.strip_prefix(dir)?.as_ref()).ok()?.id();
             odb.read_header(id).ok().filter(|(size, _)| *size <= MAX_KEY_SEARCH)?;
             Some(self.repository.find_blob(id).ok()?.content().to_owned())
         };
@@ -213,7 +227,8 @@ impl LiveChange<'_> {
             return Ok(Default::default());
         }
         let change = self.store.checks.compare(name, self.cluster, trees, edited, policy)?;
-        Ok(change.map(|it| (Findings::new(&it.report, &it.files), it.report)).unwrap_or_default())
+        let Some(SiteChange { report, files }) = change else { return Ok(Default::default()) };
+        Ok((Findings::new(&report, &files), report))
     }
 
     /// Validates both halves of a change together, and returns the problems in the files of this one.
@@ -222,17 +237,24 @@ impl LiveChange<'_> {
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
         other: OtherHalf<'_>,
-        is_global: bool,
     ) -> Result<(Findings, Report), Error> {
+        let is_global = self.is_global();
         let policy = self.settings.validation.of(self.subcluster.name().as_str());
         // The settings file in `global` is validated regardless of the policy.
         if policy.is_off() && !is_global {
             return Ok(Default::default());
         }
-        let others = |commit| RevisionTree::of(other.repository, commit);
-        let trees = [(old, others(other.old)?), (new, others(other.new)?)].map(|(this, other)| {
-            if is_global { [Some(other), Some(this)] } else { [Some(this), Some(other)] }
-        });
+        let site = |this, other| {
+            if is_global {
+                SiteTrees { own: Some(other), global: Some(this) }
+            } else {
+                SiteTrees { own: Some(this), global: Some(other) }
+            }
+        };
+        let trees = [
+            site(old, RevisionTree::of(other.repository, other.old)?),
+            site(new, RevisionTree::of(other.repository, other.new)?),
+        ];
         let name = if is_global { other.subcluster.name() } else { self.subcluster.name() };
         let change = self.store.checks.compare(name.as_str(), self.cluster, trees, None, policy)?;
         let Some(SiteChange { mut report, files }) = change else {
@@ -254,11 +276,9 @@ impl LiveChange<'_> {
         reported: &Report,
         findings: &mut Findings,
     ) {
-        let identity = |it: &FileDiagnostic| {
-            (it.file.clone(), it.diagnostic.span, it.diagnostic.message.clone())
+        let identity = |found: &FileDiagnostic| {
+            (found.file.clone(), found.diagnostic.span, found.diagnostic.message.clone())
         };
-        let is_global_error =
-            |it: &FileDiagnostic| is_in_global(it) && it.diagnostic.severity == Severity::Error;
         let mut seen: HashSet<_> = reported.diagnostics.iter().map(identity).collect();
         // By the wall clock, slow pushes of others would use up the time while they hold the validation lock.
         let timer = WorkTimer::start();
@@ -275,9 +295,11 @@ impl LiveChange<'_> {
                 skipped += 1;
                 continue;
             }
+
             let result: Result<(), Error> = subcluster.read(|repository| {
                 let own = RevisionTree::of(repository, head.commit)?;
-                let trees = globals.map(|global| [Some(own), Some(global)]);
+                let trees =
+                    globals.map(|global| SiteTrees { own: Some(own), global: Some(global) });
                 let compare = |policy| {
                     self.store.checks.compare(name.as_str(), self.cluster, trees, edited, policy)
                 };
@@ -287,23 +309,27 @@ impl LiveChange<'_> {
                 // A subcluster's stricter policy must not block `global`.
                 let rejects = !findings.has_errors
                     && report.diagnostics.iter().any(is_global_error)
-                    && compare(self.settings.validation.of(GLOBAL))?
-                        .is_some_and(|change| change.report.diagnostics.iter().any(is_global_error));
+                    && compare(self.settings.validation.of(GLOBAL))?.is_some_and(|change| {
+                        change.report.diagnostics.iter().any(is_global_error)
+                    });
                 if !rejects && findings.is_full() {
                     return Ok(());
                 }
+
                 // Notes about `global` are dropped: a file that this subcluster does not read may be for another.
-                report.diagnostics.retain(|it| {
-                    !is_in_global(it)
-                        || it.diagnostic.severity != Severity::Note && seen.insert(identity(it))
-                        || rejects && is_global_error(it)
+                report.diagnostics.retain(|found| {
+                    if !is_in_global(found) {
+                        return true;
+                    }
+                    let is_note = found.diagnostic.severity == Severity::Note;
+                    let is_new = !is_note && seen.insert(identity(found));
+                    is_new || rejects && is_global_error(found)
                 });
                 let mut effects = Findings { has_errors: rejects, ..Findings::default() };
-                if !self.actor.sees(name.as_str())
-                    && redact(&mut report)
-                {
+                if !self.actor.sees(name.as_str()) && redact(&mut report) {
                     effects.text = format!(
-                        "warning: the change causes problems in subcluster {name}, which you may not read\n"
+                        "warning: the change causes problems in subcluster {name}, \
+                         which you may not read\n"
                     );
                 }
                 effects.add_from(name.as_str(), Findings::new(&report, &files));
@@ -312,12 +338,16 @@ impl LiveChange<'_> {
             });
             // One subcluster, such as one with too many files, must not switch off the validation of `global`.
             if let Err(error) = result {
-                tracing::warn!(subcluster = %name, "cannot validate a change to global with subcluster {name}: {error}");
+                tracing::warn!(
+                    subcluster = %name,
+                    "cannot validate a change to global with subcluster {name}: {error}",
+                );
                 let text =
                     format!("warning: the change was not validated with subcluster {name}\n");
                 findings.add(Findings { text, ..Findings::default() });
             }
         }
+
         if skipped > 0 {
             let text = format!(
                 "warning: the change was not validated with {} because the time limit was reached\n",
@@ -329,8 +359,8 @@ impl LiveChange<'_> {
 
     /// Warns about the rules that a change to `global` adds, if they are ambiguous or match nothing.
     fn check_rules(&self, old: RevisionTree<'_>, new: RevisionTree<'_>) -> Result<Findings, Error> {
-        if !changed_paths(self.repository, old.tree, new.tree)?.iter().any(|it| it == SETTINGS_NAME)
-        {
+        let paths = changed_paths(self.repository, old.tree, new.tree)?;
+        if !paths.iter().any(|path| path == SETTINGS_NAME) {
             return Ok(Findings::default());
         }
         let changed = settings_at(self.repository, self.new)?.settings;
@@ -339,6 +369,7 @@ impl LiveChange<'_> {
         if after.is_empty() {
             return Ok(Findings::default());
         }
+
         let cache = &self.store.checks.analyses;
         for name in self.store.names() {
             let paths = match self.other_half.filter(|half| *half.subcluster.name() == name) {
@@ -346,6 +377,7 @@ impl LiveChange<'_> {
                 Some(half) => paths_of(RevisionTree::of(half.repository, half.new)?, cache)?,
                 None => {
                     let open = self.store.get_if_open(name.as_str()).and_then(Result::ok);
+                    // Without its files, a rule for them would seem to match nothing.
                     let Some(subcluster) = open else { return Ok(Findings::default()) };
                     let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
                     subcluster
@@ -355,16 +387,20 @@ impl LiveChange<'_> {
             before.add(name.as_str(), &paths);
             after.add(name.as_str(), &paths);
         }
+
         let known = before.warnings();
         let mut diagnostics = warnings_of(&after);
-        diagnostics.retain(|found| known.iter().all(|it| it.message != found.diagnostic.message));
+        diagnostics.retain(|found| {
+            known.iter().all(|warning| warning.message != found.diagnostic.message)
+        });
         Ok(Findings::new(&Report { diagnostics }, &SiteFiles::list(None, Some(new), cache)?))
     }
 
     /// Whether errors are ignored. A rollback may be urgent and must not be blocked.
-    fn is_exempt(&self, is_global: bool) -> Result<bool, Error> {
+    fn is_exempt(&self) -> Result<bool, Error> {
         // The errors in `global` may come from the subcluster's half, so an unchanged `global` must not excuse them.
-        if let Some(own) = self.other_half.filter(|_| is_global)
+        if self.is_global()
+            && let Some(own) = self.other_half
             && !is_rollback(own.subcluster, own.repository, own.new)?
         {
             return Ok(false);
@@ -389,13 +425,18 @@ fn is_rollback(subcluster: &Subcluster, repository: &Repository, new: Id) -> Res
 /// Removes everything that can quote the files of a subcluster. Returns whether one of them had an error or a warning.
 fn redact(report: &mut Report) -> bool {
     let has_problems = (report.diagnostics.iter())
-        .any(|it| !is_in_global(it) && it.diagnostic.severity != Severity::Note);
+        .any(|found| !is_in_global(found) && found.diagnostic.severity != Severity::Note);
     report.diagnostics.retain(is_in_global);
     for FileDiagnostic { diagnostic, .. } in &mut report.diagnostics {
         diagnostic.message = "the details need read access to this subcluster".into();
-        (diagnostic.help, diagnostic.related) = Default::default();
+        diagnostic.help = None;
+        diagnostic.related = Default::default();
     }
     has_problems
+}
+
+fn is_global_error(found: &FileDiagnostic) -> bool {
+    is_in_global(found) && found.diagnostic.severity == Severity::Error
 }
 
 fn is_in_global(found: &FileDiagnostic) -> bool {

@@ -35,7 +35,7 @@ pub use effective::{
     compare_proposal, compare_revisions, preview_commit, summarize_proposal, summarize_revisions,
 };
 pub use findings::{Findings, MAX_FINDINGS};
-pub use inspect::{InspectionRequest, scope_names, unaffected_by_release};
+pub use inspect::{InspectionRequest, ScopeNames, scope_names, unaffected_by_release};
 pub use known_nodes::known_nodes;
 pub(super) use live_change::{LiveChange, OtherHalf};
 pub use proposal::check_proposal;
@@ -145,7 +145,8 @@ impl AnalysesInUse {
             return shared;
         }
         if self.analyses.len() >= self.prune_at {
-            self.analyses.retain(|_, it| it.strong_count() > 0);
+            self.analyses.retain(|_, analysis| analysis.strong_count() > 0);
+            // Doubling keeps the cost of pruning constant per insertion.
             self.prune_at = 2 * self.analyses.len() + 64;
             self.analyses.shrink_to(self.prune_at);
         }

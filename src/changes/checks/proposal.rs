@@ -10,9 +10,6 @@ use crate::proposals::Review;
 use crate::{ConfigStore, active_settings};
 
 /// The problems that a proposal introduces, under the current settings. `actor` receives them. Blocks.
-///
-/// # Errors
-/// If a repository or the settings cannot be read.
 pub fn check_proposal(
     store: &ConfigStore,
     cluster: &dyn ClusterFacts,
@@ -24,7 +21,9 @@ pub fn check_proposal(
         let text = "warning: the files were not validated because the server is busy\n".to_owned();
         return Ok(Findings { text, ..Findings::default() });
     };
-    let repositories = review.halves.iter().map(|it| Repository::open_bare(it.subcluster.path()));
+
+    let repositories =
+        review.halves.iter().map(|half| Repository::open_bare(half.subcluster.path()));
     let repositories = repositories.collect::<Result<Vec<_>, _>>()?;
     let mut halves = Vec::new();
     for (half, repository) in review.halves.iter().zip(&repositories) {
@@ -33,6 +32,7 @@ pub fn check_proposal(
         let old = half.base.into();
         halves.push(OtherHalf { subcluster, repository, old, new });
     }
+
     let mut findings = Findings::default();
     for (index, &OtherHalf { subcluster, repository, old, new }) in halves.iter().enumerate() {
         let settings = &active.settings;
@@ -48,10 +48,7 @@ pub fn check_proposal(
             actor,
             cluster: Some(cluster),
         };
-        findings.add(match change.check_settings()? {
-            Some(invalid) => invalid,
-            None => change.check().unwrap_or_else(|error| change.unchecked(&error)),
-        });
+        findings.add(change.findings()?);
     }
     Ok(findings)
 }

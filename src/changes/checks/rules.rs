@@ -118,7 +118,7 @@ mod tests {
     fn new_rules_must_suit_the_accounts() {
         let severities = |before: &str, changed: &str| {
             let [before, changed] =
-                [before, changed].map(|it| Settings::parse(it.as_bytes()).unwrap());
+                [before, changed].map(|text| Settings::parse(text.as_bytes()).unwrap());
             let found = problems_in(&OneAdministrator, &before, &changed);
             Vec::from_iter(found.iter().map(|found| found.diagnostic.severity))
         };

@@ -21,13 +21,18 @@ use super::{CheckCaches, ClusterFacts};
 pub const MAX_SITE_BYTES: usize = 32 << 20;
 
 /// The revisions of a subcluster and of `global` that make up a site.
-pub(super) type SiteTrees<'a> = [Option<RevisionTree<'a>>; 2];
+#[derive(Clone, Copy)]
+pub(super) struct SiteTrees<'a> {
+    /// `None` if `global` is validated by itself.
+    pub(super) own: Option<RevisionTree<'a>>,
+    pub(super) global: Option<RevisionTree<'a>>,
+}
 
 /// What a site is read from.
 #[derive(PartialEq, Eq)]
 struct SiteKey {
-    /// The root trees of the subcluster and of `global`.
-    trees: [Option<Oid>; 2],
+    own_tree: Option<Oid>,
+    global_tree: Option<Oid>,
     nodes: Vec<NodeProfile>,
     /// A site that was read while a key was missing does not know all of its secrets.
     recipients: Vec<String>,
@@ -46,7 +51,11 @@ struct CachedSite {
 
 impl SiteCache {
     fn get(&self, key: &SiteKey) -> Option<Arc<Site>> {
-        self.0.lock().iter().find(|it| it.key == *key).map(|it| Arc::clone(&it.site))
+        self.0
+            .lock()
+            .iter()
+            .find(|cached| cached.key == *key)
+            .map(|cached| Arc::clone(&cached.site))
     }
 
     /// Replaces the subcluster's site, and evicts others until the total fits into `max_bytes`.
@@ -55,12 +64,12 @@ impl SiteCache {
         // Freeing a large site takes milliseconds, so it happens after the lock is released.
         let mut evicted = Vec::new();
         let mut sites = self.0.lock();
-        let own = sites.iter().position(|it| it.subcluster == subcluster);
+        let own = sites.iter().position(|cached| cached.subcluster == subcluster);
         evicted.extend(own.and_then(|index| sites.remove(index)));
         if bytes <= max_bytes {
             sites.push_back(CachedSite { subcluster: subcluster.to_owned(), key, site, bytes });
         }
-        let mut total: usize = sites.iter().map(|it| it.bytes).sum();
+        let mut total: usize = sites.iter().map(|cached| cached.bytes).sum();
         while total > max_bytes
             && let Some(oldest) = sites.pop_front()
         {
@@ -84,9 +93,6 @@ impl CheckCaches {
     /// and on the files that it analyzes. If none of those is edited, both sites are equal and the result is `None`.
     ///
     /// The files are checked for each registered node of the subcluster, and for the nodes that the directories suggest.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub(super) fn compare<'a>(
         &'a self,
         subcluster: &str,
@@ -107,6 +113,7 @@ impl CheckCaches {
         if nodes.is_empty() || found.all(|found| found.diagnostic.severity == Severity::Note) {
             return Ok(change);
         }
+
         // A node with its own search path may find what seems to be missing. Only the reports have that path, and
         // collecting them takes too long to do for every change.
         let mut reported = cluster.reported_profiles(subcluster);
@@ -130,12 +137,14 @@ impl CheckCaches {
         policy: &ValidationSettings,
     ) -> Result<Option<SiteChange<'a>>, Error> {
         let _guard = self.validation_lock.lock();
-        let list = |[own, global]: SiteTrees<'a>| SiteFiles::list(own, global, &self.analyses);
+        let list = |trees: SiteTrees<'a>| SiteFiles::list(trees.own, trees.global, &self.analyses);
         let key = |trees: SiteTrees<'_>| SiteKey {
-            trees: trees.map(|revision| revision?.tree),
+            own_tree: trees.own.and_then(|own| own.tree),
+            global_tree: trees.global.and_then(|global| global.tree),
             nodes: nodes.to_vec(),
             recipients: secrets.recipients(),
         };
+
         let before = match self.sites.get(&key(old)) {
             Some(site) => site,
             None => Arc::new(Site::read_with_nodes(&list(old)?.with_secrets(secrets), nodes)?),
@@ -144,6 +153,7 @@ impl CheckCaches {
             self.sites.insert(subcluster, key(new), before, MAX_SITE_BYTES);
             return Ok(None);
         }
+
         let files = list(new)?;
         let after = match self.sites.get(&key(new)) {
             Some(site) => site,
@@ -191,7 +201,8 @@ mod tests {
         }
         let mut root = repository.treebuilder(None).unwrap();
         root.insert("default", default.write().unwrap(), 0o040000).unwrap();
-        [Some(RevisionTree { repository, tree: Some(root.write().unwrap()) }), None]
+        let own = RevisionTree { repository, tree: Some(root.write().unwrap()) };
+        SiteTrees { own: Some(own), global: None }
     }
 
     #[test]
@@ -207,7 +218,9 @@ mod tests {
             let sites = [trees(&repository, &files), trees(&repository, &changed)];
             let edited = [format!("default/{name}")];
             let change = caches.compare("west", None, sites, Some(&edited), &policy).unwrap()?;
-            Some(Vec::from_iter(change.report.diagnostics.iter().map(|it| it.diagnostic.code)))
+            Some(Vec::from_iter(
+                change.report.diagnostics.iter().map(|found| found.diagnostic.code),
+            ))
         };
         assert_eq!(codes("notes.txt", "b"), None::<Vec<Code>>);
         assert_eq!(codes("limits.conf", "# Why"), Some(vec![]));
@@ -273,11 +286,12 @@ mod tests {
         let site = Arc::new(Site::default());
         let limit = 2 * (size_of::<CachedSite>() + site.size());
         let key = |number: u8| SiteKey {
-            trees: [Some(Oid::from_bytes(&[number; 20]).unwrap()), None],
+            own_tree: Some(Oid::from_bytes(&[number; 20]).unwrap()),
+            global_tree: None,
             nodes: Vec::new(),
             recipients: Vec::new(),
         };
-        let cached = || Vec::from_iter((1..=4).filter(|&it| cache.get(&key(it)).is_some()));
+        let cached = || Vec::from_iter((1..=4).filter(|&number| cache.get(&key(number)).is_some()));
         for (number, name) in [(1, "west"), (2, "east"), (3, "east")] {
             cache.insert(name, key(number), Arc::clone(&site), limit);
         }

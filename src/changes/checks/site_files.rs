@@ -42,12 +42,8 @@ pub(super) fn with_global<T>(
     store: &Store,
     work: impl FnOnce(Option<RevisionTree<'_>>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let global = store.get_if_open(GLOBAL).and_then(Result::ok);
-    let Some((global, head)) =
-        global.and_then(|global| Some((global.clone(), global.snapshot().head?)))
-    else {
-        return work(None);
-    };
+    let Some(Ok(global)) = store.get_if_open(GLOBAL) else { return work(None) };
+    let Some(head) = global.snapshot().head else { return work(None) };
     global.read(|repository| work(Some(RevisionTree::of(repository, head.commit)?)))
 }
 
@@ -116,7 +112,9 @@ impl<'a> SiteFiles<'a> {
     /// A copy in which these paths have the versions of `source`, or are removed.
     pub(super) fn with_versions(&self, mut source: Self, paths: &[String]) -> Self {
         let mut files = self.files.clone();
-        paths.iter().for_each(|path| _ = files.remove(path));
+        for path in paths {
+            files.remove(path);
+        }
         files.extend(paths.iter().filter_map(|path| source.files.remove_entry(path)));
         Self { files, cache: self.cache }
     }
@@ -128,14 +126,13 @@ impl<'a> SiteFiles<'a> {
 
     pub(super) fn content(&self, path: &str) -> Option<Vec<u8>> {
         let File { repository, blob } = self.files.get(path)?;
+        let blob = (*blob)?;
+        let (size, _) = repository.odb().ok()?.read_header(blob).ok()?;
         // No diagnostic quotes a file that is too large to be checked.
-        repository
-            .odb()
-            .ok()?
-            .read_header((*blob)?)
-            .ok()
-            .filter(|(size, _)| *size <= MAX_CONFIGURATION)?;
-        Some(repository.find_blob((*blob)?).ok()?.content().to_owned())
+        if size > MAX_CONFIGURATION {
+            return None;
+        }
+        Some(repository.find_blob(blob).ok()?.content().to_owned())
     }
 }
 

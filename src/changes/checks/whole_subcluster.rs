@@ -48,23 +48,30 @@ impl SubclusterReport {
         };
         let own = open(name.as_str())?;
         let global = open(GLOBAL).ok();
-        let active = global.as_ref().map(|global| settings_at(global, ref_on_disk(global, BOOT)?));
-        let active = active.transpose()?.unwrap_or_default();
-        let own = (name.as_str() != GLOBAL).then(|| live(&own)).transpose()?;
+        let active = match &global {
+            Some(global) => settings_at(global, ref_on_disk(global, BOOT)?)?,
+            None => Default::default(),
+        };
+
+        let own = if name.as_str() == GLOBAL { None } else { Some(live(&own)?) };
         let cache = AnalysisCache::default();
         let files = SiteFiles::list(own, global.as_ref().map(live).transpose()?, &cache)?;
         let mut report =
             validate_all(&Site::read(&files)?, active.settings.validation.of(name.as_str()));
+
         let mut survey = RuleSurvey::new(&active.settings);
         if name.as_str() == GLOBAL && !survey.is_empty() && active.problem.is_none() {
             let is_complete = RepositoryFiles::names(repositories)?.iter().all(|name| {
-                let paths = open(name.as_str()).and_then(|it| paths_of(live(&it)?, &cache));
+                let paths =
+                    open(name.as_str()).and_then(|repository| paths_of(live(&repository)?, &cache));
                 paths.map(|paths| survey.add(name.as_str(), &paths)).is_ok()
             });
+            // A rule for an unreadable subcluster would seem to match nothing.
             if is_complete {
                 report.diagnostics.extend(warnings_of(&survey));
             }
         }
+
         let paths = report.diagnostics.iter().map(|found| found.file.clone());
         let contents = paths.filter_map(|path| Some((path.clone(), files.content(&path)?)));
         Ok(Self { contents: contents.collect(), report, settings_problem: active.problem })
@@ -77,9 +84,6 @@ fn live(repository: &Repository) -> Result<RevisionTree<'_>, Error> {
 }
 
 /// Validates the files of a subcluster before it is created. Blocks.
-///
-/// # Errors
-/// If a file cannot be read.
 pub fn check_new(
     store: &ConfigStore,
     name: &SubclusterName,
@@ -104,9 +108,6 @@ pub fn check_new(
 }
 
 /// Validates a change to the live configuration after it has been applied. Blocks.
-///
-/// # Errors
-/// If the subcluster or a file cannot be read.
 pub fn check_applied(store: &ConfigStore, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
     let subcluster = store.get(name)?;
     let active = active_settings(store)?;

@@ -35,18 +35,26 @@ pub(super) fn check(
             return Ok(Some(rejection));
         }
     }
+
+    // The net change hides a file that one commit changes and a later one restores.
     let paths = if change.authorizes_each_commit(active) {
         &touched_paths(repository, live, change.commit.into())?
     } else {
         paths
     };
-    let signed =
-        change.signed_commit(&active.settings).map(|tip| new_commits(repository, live, tip.into()));
-    let signed = signed.transpose()?.into_iter().flatten();
-    let signatures = signed.map(|commit| (commit.into(), CommitSignature::of(repository, commit)));
+    let must_be_signed = match change.signed_commit(&active.settings) {
+        Some(tip) => new_commits(repository, live, tip.into())?,
+        None => Vec::new(),
+    };
+    let signatures = must_be_signed
+        .into_iter()
+        .map(|commit| (commit.into(), CommitSignature::of(repository, commit)));
     if let Err(rejection) = change.authorize(active, paths, signatures) {
         return Ok(Some(rejection));
     }
+
+    // A signature names neither a subcluster nor a branch, so anyone who can fetch a signed commit
+    // could replay it elsewhere.
     let is_reused =
         change.needs_new_signature(&active.settings) && is_reused(store, repository, change)?;
     Ok(is_reused.then_some(PolicyRejection::ReusedSignature { commit: change.commit }))
@@ -68,9 +76,6 @@ fn is_reused(
 
 /// Whether any subcluster has this pushed commit, or another one with the same signed payload, even if its branch or
 /// its subcluster has been deleted. Blocks.
-///
-/// # Errors
-/// If the pushed commit cannot be read.
 pub fn is_signed_payload_stored(
     store: &ConfigStore,
     subcluster: &Subcluster,
@@ -136,9 +141,6 @@ impl SignedCommit {
 }
 
 /// Returns the rejection if `account` may not create this subcluster. Blocks.
-///
-/// # Errors
-/// If the settings or the prepared history cannot be read.
 pub fn authorize_creation(
     store: &ConfigStore,
     name: &SubclusterName,
@@ -206,8 +208,11 @@ fn touched_paths(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<Str
     let mut paths = BTreeSet::new();
     let mut budget = PathBudget::default();
     for commit in new_commits(repository, live, tip)? {
-        let parents: Vec<Oid> = repository.find_commit(commit)?.parent_ids().collect();
-        for parent in if parents.is_empty() { vec![Oid::ZERO_SHA1] } else { parents } {
+        let mut parents: Vec<Oid> = repository.find_commit(commit)?.parent_ids().collect();
+        if parents.is_empty() {
+            parents.push(Oid::ZERO_SHA1);
+        }
+        for parent in parents {
             for path in changed_between(repository, parent, commit)? {
                 if !paths.contains(&path) {
                     budget.charge(path.as_bytes())?;

@@ -72,11 +72,15 @@ impl PushedContent<'_> {
                 )));
             }
             let parents = commit.parents().map(|parent| parent.tree_id()).collect::<Vec<_>>();
+            // `parents` ends silently at a commit that it cannot read.
             if parents.len() != commit.parent_count() {
                 return Err(Error::BadPack("missing parent commit".into()));
             }
             self.check_tree(commit.tree_id(), &parents, exempt, &mut seen)?;
         }
+
+        // Only now, because `seen` also has the tree at which a walk has failed, and
+        // `check_rest_of_pack` must not skip that.
         let mut passed = self.passed.borrow_mut();
         passed.extend(commits);
         passed.extend(seen.into_trees());
@@ -102,9 +106,6 @@ impl PushedContent<'_> {
 
     /// Checks the new objects that no other check has reached: those of rejected refs, and any that the client has
     /// merely added. A pack is stored whole, and fetches, repacks and searches rely on the limits for all of it.
-    ///
-    /// # Errors
-    /// Same as [`PushedContent::check`].
     pub(super) fn check_rest_of_pack(
         &self,
         subcluster: &Subcluster,
@@ -117,6 +118,7 @@ impl PushedContent<'_> {
         if rest.is_empty() {
             return Ok(());
         }
+
         // git also sends objects that the server has, for example after a revert.
         let new = subcluster.read(|stored| -> Result<Vec<Oid>, Error> {
             let odb = stored.odb()?;
@@ -125,6 +127,7 @@ impl PushedContent<'_> {
             let is_new = |id: &Oid| !odb.exists_ext(*id, OdbLookupFlags::NO_REFRESH);
             Ok(rest.iter().copied().filter(is_new).collect())
         })?;
+
         let mut commits = Vec::new();
         let mut trees = Vec::new();
         for id in new {
@@ -139,6 +142,8 @@ impl PushedContent<'_> {
                 _ => {}
             }
         }
+
+        // Commits first, so that only the trees that none of them has are checked as roots.
         if !commits.is_empty() {
             self.check_all(&commits)?;
         }
@@ -162,14 +167,14 @@ impl PushedContent<'_> {
             .flat_map(tip)
             .map(|commit| commit.id())
             .collect();
-        self.check_all(&tips).map(|()| tips.into_iter().collect()).unwrap_or_default()
+        match self.check_all(&tips) {
+            Ok(()) => tips.into_iter().collect(),
+            Err(_) => HashSet::new(),
+        }
     }
 
     /// Checks that nodes can check out `tip` next to `global`, even if its objects were first pushed to another branch,
     /// and that it adds or modifies nothing in `.svn`. Existing `.svn` entries may stay or be deleted.
-    ///
-    /// # Errors
-    /// Same as [`PushedContent::check`].
     pub(super) fn check_live(&self, tip: Oid, changed: &[String]) -> Result<(), Error> {
         let tree = self.repository.find_commit(tip)?.tree()?;
         self.tree_sizes.check(self.repository, tree.id(), None)?;
@@ -178,6 +183,7 @@ impl PushedContent<'_> {
             let reason = "is Subversion metadata; remove .svn from the commit";
             return Err(reject_path(path.as_bytes(), reason));
         }
+
         for entry in tree.iter() {
             let name = entry.name_bytes();
             if let Some(reason) = checkout_obstacle(self.subcluster, name, None) {
@@ -188,9 +194,6 @@ impl PushedContent<'_> {
     }
 
     /// Checks a tag and the tags that it points to.
-    ///
-    /// # Errors
-    /// Same as [`PushedContent::check`].
     pub(super) fn check_tags(&self, mut next: Option<Tag<'_>>) -> Result<(), Error> {
         while let Some(tag) = next {
             self.check_header(tag.id(), headers::check_tag)?;
@@ -212,6 +215,7 @@ impl PushedContent<'_> {
             return Ok(vec![tip]);
         }
         let mut walk = self.repository.revwalk()?;
+        // `walk_new` needs this order, or a commit that reverts another could hide new objects.
         walk.set_sorting(tree_walk::PARENTS_FIRST)?;
         tips.iter().try_for_each(|tip| walk.push(*tip))?;
         for commit in self.snapshot.commits() {
@@ -257,7 +261,6 @@ impl NewObjects<'_> {
             Ok(_) => return Err(reject_path(path, "has a file mode but is not a blob")),
             Err(_) => return Err(reject_path(path, "is missing from the push")),
         };
-        let is_link = file.filemode_raw() == LINK;
         if !self.is_special(file) {
             return Ok(());
         }
@@ -268,7 +271,7 @@ impl NewObjects<'_> {
             ));
         }
         let object = self.odb.read(file.id())?;
-        if !is_link {
+        if file.filemode_raw() != LINK {
             return attributes::check(object.data()).map_err(|reason| reject_path(path, &reason));
         }
         // The location matters only on the live branch: see `check_live`.

@@ -30,10 +30,16 @@ impl OtherAuthorRevisions {
         repository: &Repository,
         subcluster: &Subcluster,
         pusher: Pusher<'_>,
-        (old, tip): (Oid, Oid),
+        old: Oid,
+        tip: Oid,
     ) -> Result<Self, Error> {
         let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
-        let is_approved = matches!(pusher.source, ChangeSource::Approved(proposal) if !proposal.approved_by.is_empty());
+        let is_approved = match pusher.source {
+            ChangeSource::Approved(proposal) => !proposal.approved_by.is_empty(),
+            _ => false,
+        };
+        let lists_all = is_approved || matches!(pusher.actor, Actor::ApiToken { .. });
+
         let mut found = Self::default();
         let mut next = Some(tip);
         for _ in 0..MAX_REVISIONS {
@@ -41,7 +47,7 @@ impl OtherAuthorRevisions {
             let commit = repository.find_commit(id)?;
             let author = author_name(&commit);
             let is_other = !matches_account(&author, pusher.account);
-            if is_other || is_approved || matches!(pusher.actor, Actor::ApiToken { .. }) {
+            if is_other || lists_all {
                 found.commits.push(id.into());
             }
             if is_other {

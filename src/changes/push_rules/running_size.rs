@@ -7,9 +7,6 @@ use ecconfigd_repository::{Error, Quarantine, Subcluster};
 use git2::{ObjectType, Repository, TreeEntry};
 
 /// Measures a command that has passed [`validate_push`](super::validate_push).
-///
-/// # Errors
-/// If an object or the pack cannot be read.
 pub fn measure_running(
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,

@@ -11,6 +11,7 @@ use git2::{Odb, Repository, Tree, TreeEntry};
 const DIRECTORY: i32 = 0o040000;
 const FILE: i32 = 0o100644;
 const EXECUTABLE: i32 = 0o100755;
+const SUBMODULE: i32 = 0o160000;
 pub(super) const LINK: i32 = 0o120000;
 
 /// Checks each new tree.
@@ -25,7 +26,7 @@ impl<'a> TreeRules<'a> {
 
     /// Rejects zero-padded modes (`zeroPaddedFilemode` in git fsck), which give the same directory a different ID.
     /// libgit2 strips the zeros, so only the size of the tree reveals them.
-    fn check_size(&self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
+    fn check_no_padding(&self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         let sizes = tree.iter().map(|entry| {
             let mode = format!("{:o} ", entry.filemode_raw());
             mode.len() + entry.name_bytes().len() + b"\0".len() + Id::ZERO.as_bytes().len()
@@ -55,7 +56,7 @@ impl<'a> TreeRules<'a> {
             }
             last = key;
         }
-        self.check_size(tree, path)
+        self.check_no_padding(tree, path)
     }
 }
 
@@ -78,7 +79,7 @@ fn sort_key(entry: &TreeEntry<'_>) -> Vec<u8> {
 fn check_mode(entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
     match entry.filemode_raw() {
         DIRECTORY | FILE | EXECUTABLE | LINK => Ok(()),
-        0o160000 => Err(reject_path(path, "is a submodule, which is not supported")),
+        SUBMODULE => Err(reject_path(path, "is a submodule, which is not supported")),
         mode => Err(reject_path(path, &format!("has invalid file mode {mode:o}"))),
     }
 }

@@ -115,8 +115,11 @@ pub fn validate_push(
 ) -> Result<Vec<PushValidation>, Error> {
     let snapshots: Vec<_> = parts.iter().map(|part| part.subcluster.snapshot()).collect();
     let live_part = parts.iter().find(|part| part.commands.iter().any(targets_live_config));
+    // Read before the settings. Otherwise a push that passed the old rules could carry the generation
+    // of the new ones, and the log would accept it.
     let rules = live_part.and_then(|part| part.pusher.cluster).map(ClusterFacts::rules_generation);
     let active = if live_part.is_some() { active_settings(store)? } else { Arc::default() };
+
     with_repositories(parts, &[], &|repositories| {
         let mut validators = Vec::new();
         let mut validations = Vec::new();
@@ -131,6 +134,7 @@ pub fn validate_push(
                 should_continue,
                 passed: Default::default(),
             };
+            // A pusher with fewer rights must be authorized for a ref before its history is walked.
             let checked = match pusher.rights {
                 PushRights::All => content.check_batch(commands),
                 _ => HashSet::new(),
@@ -145,21 +149,24 @@ pub fn validate_push(
             validations.push(PushValidation { verdicts, rules, ..Default::default() });
             validators.push(validator);
         }
+
         // The trees of a rejected part may be unsafe to read.
         if parts.len() > 1 && validations.iter().any(PushValidation::has_rejection) {
             return Ok(validations);
         }
         for (index, validation) in validations.iter_mut().enumerate() {
-            let other = (0..parts.len()).find(|other| *other != index);
-            let other =
-                other.map(|other| validators[other].as_other_half(&parts[other].commands[0]));
-            validators[index].check_files(parts[index].commands, other.transpose()?, validation)?;
+            let other_half = match (0..parts.len()).find(|other| *other != index) {
+                Some(other) => Some(validators[other].as_other_half(&parts[other].commands[0])?),
+                None => None,
+            };
+            validators[index].check_files(parts[index].commands, other_half, validation)?;
         }
         Ok(validations)
     })
 }
 
 /// Calls `work` with the repository of each part, after those that are `open` already.
+/// It recurses because a subcluster lends its repository only to a closure.
 fn with_repositories<T>(
     parts: &[PushPart<'_>],
     open: &[&Repository],
@@ -235,6 +242,7 @@ impl PushValidator<'_> {
         verdicts: &mut [Verdict],
     ) -> Result<(), Error> {
         let is_allowed = |verdict: &Verdict| matches!(verdict, Verdict::Allowed { .. });
+        // Without an allowed command, the pack is discarded.
         if !verdicts.iter().any(is_allowed) {
             return Ok(());
         }
@@ -265,6 +273,7 @@ impl PushValidator<'_> {
         if !ref_names::is_valid(name) {
             return reject("invalid ref name");
         }
+
         let subcluster = self.subcluster.name().as_str();
         if let Err(rejection) = self.pusher.actor.check_change(subcluster) {
             return Ok(Verdict::Rejected(rejection.into()));
@@ -272,20 +281,18 @@ impl PushValidator<'_> {
         if let Err(rejection) = self.pusher.rights.check_ref(name) {
             return reject(rejection.to_string());
         }
+
         if name.starts_with(CANCELLED) && !command.new.is_zero() {
             return reject("cancelled/ is reserved for the server");
         }
         if command.new.is_zero() {
-            return if ref_names::is_protected(name) {
-                reject("protected branch cannot be deleted")
-            } else {
-                Ok(Verdict::Allowed {
-                    paths: Vec::new(),
-                    more: 0,
-                    other_authors: OtherAuthorRevisions::default(),
-                })
-            };
+            if ref_names::is_protected(name) {
+                return reject("protected branch cannot be deleted");
+            }
+            let other_authors = OtherAuthorRevisions::default();
+            return Ok(Verdict::Allowed { paths: Vec::new(), more: 0, other_authors });
         }
+
         // Checked after deletions, so that an existing ref with such a name can still be deleted.
         if ref_names::is_ambiguous(name) {
             return reject("reserved or ambiguous ref name");
@@ -296,9 +303,11 @@ impl PushValidator<'_> {
                  hint: use at most 100 letters, digits, '.', '-' and '_', starting with a letter or digit",
             );
         }
+        // git cannot have both `proposals` and `proposals/NAME`, so this branch would block them all.
         if [CANCELLED, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
             return reject("branch name is reserved for proposals");
         }
+
         self.validate_objects(command).or_else(|error| reject(reason_for(error)?))
     }
 
@@ -315,6 +324,8 @@ impl PushValidator<'_> {
         if let Some(reason) = fast_forward::check(self.repository, command, tip)? {
             return Ok(Verdict::Rejected(Problem::new(ErrorCode::Stale, reason)));
         }
+
+        // Before the diff, which must not expand trees that exceed the size limits.
         if !self.checked.contains(&tip) {
             self.content.check(&command.name, tip)?;
         }
@@ -329,9 +340,11 @@ impl PushValidator<'_> {
                 return Ok(Verdict::Rejected(rejection.into()));
             }
         }
+        // Before the list is truncated, or a forbidden path could hide behind allowed ones.
         if let Err(rejection) = self.pusher.rights.check_paths(&paths) {
             return reject(rejection.to_string());
         }
+
         let more = paths.len().saturating_sub(MAX_PATHS);
         paths.truncate(MAX_PATHS);
         let other_authors = if command.name == BOOT {
@@ -339,7 +352,8 @@ impl PushValidator<'_> {
                 self.repository,
                 self.subcluster,
                 self.pusher,
-                (command.old.into(), tip),
+                command.old.into(),
+                tip,
             )?
         } else {
             OtherAuthorRevisions::default()
@@ -362,6 +376,7 @@ impl PushValidator<'_> {
         let Some((command, verdict)) = live.max_by_key(|(command, _)| command.name == BOOT) else {
             return Ok(());
         };
+
         let Self { store, repository, subcluster, .. } = *self;
         let settings = &self.active.settings;
         let old = self.before(command)?.into();
@@ -376,27 +391,27 @@ impl PushValidator<'_> {
             actor: self.pusher.actor,
             cluster: self.pusher.cluster,
         };
-        let mut findings = change
-            .check_settings()?
-            .unwrap_or_else(|| change.check().unwrap_or_else(|error| change.unchecked(&error)));
-        if let Some(cluster) = self.pusher.cluster.filter(|_| !findings.is_fatal) {
+        let mut findings = change.findings()?;
+        if !findings.is_fatal
+            && let Some(cluster) = self.pusher.cluster
+        {
             findings.add(change.check_writers(cluster)?);
         }
         // No warning for `global`, because this change may be the fix.
-        if let Some(problem) =
-            self.active.problem.as_ref().filter(|_| subcluster.name().as_str() != GLOBAL)
+        if let Some(problem) = &self.active.problem
+            && subcluster.name().as_str() != GLOBAL
         {
             findings.text.push_str(&format!("warning: {problem}\n"));
         }
-        match self.pusher.force_invalid.filter(|_| !findings.is_fatal) {
-            Some(reason) if findings.has_errors => validation.forced = Some(reason.to_owned()),
-            None if findings.has_errors => {
-                *verdict = Verdict::Rejected(Problem::new(
-                    ErrorCode::InvalidConfiguration,
-                    &findings.summary,
-                ));
+
+        if findings.has_errors {
+            match self.pusher.force_invalid {
+                Some(reason) if !findings.is_fatal => validation.forced = Some(reason.to_owned()),
+                _ => {
+                    let problem = Problem::new(ErrorCode::InvalidConfiguration, &findings.summary);
+                    *verdict = Verdict::Rejected(problem);
+                }
             }
-            _ => {}
         }
         validation.findings = findings;
         Ok(())
@@ -422,6 +437,7 @@ impl PushValidator<'_> {
         let is_proposal = command.name != BOOT;
         let change = ConfigChange { subcluster, account, source, is_proposal, commit: command.new };
         let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
+        // The old value of a proposal's branch is not live, so its commits are authorized again.
         let live = if is_proposal { head } else { command.old };
         commit_rules::check(self.store, self.repository, self.active, &change, live.into(), paths)
     }

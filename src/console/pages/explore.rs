@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_api::{
     EffectiveValue, Evaluation, EvaluationNote, Inspection, InspectionResult, ValueOrigin,
 };
-use ecconfigd_changes::{InspectionRequest, known_nodes, scope_names};
+use ecconfigd_changes::{InspectionRequest, ScopeNames, known_nodes, scope_names};
 use ecconfigd_control::Error;
 use ecconfigd_evaluate::options::ValueType;
 use ecconfigd_evaluate::{NodeProfile, OptionQuery, options};
@@ -82,7 +82,7 @@ fn form(
     let text = |form: HtmlForm, name, label| {
         form.field(FieldKind::Text, name, label, visit.parameters.get(name))
     };
-    let [bindings, domains] = scope_names(&visit.app.store, name)?;
+    let ScopeNames { bindings, domains } = scope_names(&visit.app.store, name)?;
     let options = options::all().iter().filter(|spec| spec.value_type != ValueType::Stanza);
     let choices = subclusters.iter().map(|name| (name, name));
     let mut form = HtmlForm::get("explore").select("s", "Subcluster", name, choices);

@@ -120,7 +120,7 @@ pub(super) fn add_revisions(
     from: u64,
     to: u64,
 ) -> Result<(), Error> {
-    let all = changes::compare_revisions(&visit.app.store, subcluster, [from, to])?;
+    let all = changes::compare_revisions(&visit.app.store, subcluster, from, to)?;
     add_effective(page, &all, Some(CommittedAs { subcluster, revision: to }));
     Ok(())
 }

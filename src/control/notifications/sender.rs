@@ -14,8 +14,9 @@ use tokio::task::{self, JoinSet};
 use crate::app::App;
 use crate::approval;
 
-/// The initial and the maximum backoff between attempts.
-const BACKOFF: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(600)];
+/// The backoff after the first attempt. Each further one doubles it.
+const FIRST_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(600);
 /// A failing notification is abandoned this many seconds after its event.
 const GIVE_UP_AFTER: i64 = 24 * 60 * 60;
 
@@ -46,7 +47,10 @@ impl NotificationSender {
             {
                 continue;
             }
-            let backoff = last.map_or(BACKOFF[0], |(_, backoff)| BACKOFF[1].min(*backoff * 2));
+            let backoff = match last {
+                Some((_, backoff)) => MAX_BACKOFF.min(*backoff * 2),
+                None => FIRST_BACKOFF,
+            };
             self.tried.insert(key.clone(), (Instant::now(), backoff));
             let receiver = receivers.iter().find(|receiver| receiver.name == *name).cloned();
             let task = self.running.spawn(attempt(
@@ -61,12 +65,12 @@ impl NotificationSender {
 
     /// Waits for an attempt to finish. Never returns if none is running.
     pub(super) async fn finished(&mut self) {
-        match self.running.join_next_with_id().await {
-            Some(ended) => {
-                _ = self.busy.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id))
-            }
+        let id = match self.running.join_next_with_id().await {
+            Some(Ok((id, ()))) => id,
+            Some(Err(error)) => error.id(),
             None => std::future::pending().await,
-        }
+        };
+        self.busy.remove(&id);
     }
 }
 
@@ -92,6 +96,7 @@ async fn attempt(
             Some("its webhook or mail stanza was removed from global/ecconfigd.conf".to_owned())
         }
     };
+
     let age = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() - event.time;
     let is_finished =
         failure.is_none() || age > GIVE_UP_AFTER || receiver.is_none() && before.is_some();
@@ -101,6 +106,7 @@ async fn attempt(
         Some(reason) if is_finished => {
             tracing::error!("cannot notify {name} of {kind} event {id}, giving up: {reason}")
         }
+        // Recording the same failure again would add a log entry for each retry.
         Some(_) if failure == before => return,
         Some(reason) => tracing::warn!(
             "cannot notify {name} of {kind} event {id}, will retry for up to a day: {reason}"
@@ -110,7 +116,8 @@ async fn attempt(
         app.log.change_outbox(OutboxChange::Attempt { key, failure, is_finished }).await
     {
         tracing::debug!(
-            "cannot record the attempt to notify {name} of event {id}, so it may be sent twice: {error}"
+            "cannot record the attempt to notify {name} of event {id}, so it may be sent twice: \
+             {error}"
         );
     }
 }
@@ -124,7 +131,7 @@ fn effective_changes(app: &App, event: &Event) -> Option<Vec<String>> {
             .filter(|review| review.record.is_open())?;
         return Some(summarize_proposal(&app.store, &review, &|_| true));
     }
-    summarize_revisions(&app.store, subcluster, [event.previous?, event.revision?]).ok()
+    summarize_revisions(&app.store, subcluster, event.previous?, event.revision?).ok()
 }
 
 /// The message and patch of a commit event, or the node names of any other event. Blocks.

@@ -50,7 +50,7 @@ impl ChangeLog for RecordedChanges<'_> {
         changed.extend(in_global.iter().map(|path| format!("{GLOBAL}/{path}")));
         let reports = Handle::current().block_on(self.app.nodes.recent());
         let nodes = known_nodes(reports.most_trusted_first(), name);
-        unaffected_by_release(&self.app.store, name, [from, to], &changed, &nodes)
+        unaffected_by_release(&self.app.store, name, from, to, &changed, &nodes)
             .inspect_err(|error| tracing::debug!("cannot evaluate {} of {name}: {error}", to.own))
             .ok()
     }
