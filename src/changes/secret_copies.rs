@@ -18,8 +18,8 @@ use ecconfigd_secrets::{CiphertextId, MAX_CIPHERTEXT_BYTES};
 use git2::{ErrorClass, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use crate::secrets::{
-    ChangeWalker, Error, VisitedFile, is_link, is_tree, pushed_steps, quoted, rejection,
-    visit_pushed, with_repository,
+    ChangeWalker, Error, PushedStep, StepScope, VisitedFile, is_link, is_tree, pushed_steps,
+    quoted, rejection, visit_pushed, with_pushed_objects, with_repository,
 };
 
 const COPY_HINT: &str = "if you have the contents, run `eccfg secret add --from SOURCE FILE`";
@@ -56,28 +56,21 @@ pub struct PossibleCopies(BTreeMap<Placement, Exposure>);
 
 impl PossibleCopies {
     /// Examines commands that [`check_push`](crate::secrets::check_push) has accepted. Blocks.
-    ///
-    /// # Errors
-    /// If the repository cannot be read.
     pub fn find(
         subcluster: &Subcluster,
         quarantine: Option<&Quarantine>,
         commands: &[RefCommand],
     ) -> Result<Self, Error> {
-        let find = |repository: &Repository| {
+        with_pushed_objects(subcluster, quarantine, |repository| {
             let mut found = BTreeMap::new();
-            visit_pushed(subcluster, repository, commands, true, &mut |file| {
+            visit_pushed(subcluster, repository, commands, StepScope::EachRevision, &mut |file| {
                 if let Some(exposure) = exposure_of(repository, file)? {
                     found.insert(Placement::of(file.path, file.entry), exposure);
                 }
                 Ok(())
             })?;
             Ok(Self(found))
-        };
-        match quarantine {
-            Some(quarantine) => find(&quarantine.repository(subcluster)?),
-            None => with_repository(subcluster, find),
-        }
+        })
     }
 
     /// Whether the push adds an encrypted file that could be a copy.
@@ -152,6 +145,7 @@ impl PossibleCopies {
         repository: &Repository,
     ) -> Result<(), Error> {
         let odb = repository.odb()?;
+        // No revision can have a blob that is new, so the search need not go on for those.
         let mut remaining = self.0.keys().filter(|file| odb.exists(file.blob)).count();
         let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
         let revisions = (0..=newest).rev().filter_map(|number| subcluster.revision_commit(number));
@@ -229,11 +223,12 @@ pub fn check_existing_links(
     quarantine: Option<&Quarantine>,
     commands: &[RefCommand],
 ) -> Result<(), Error> {
-    let check = |repository: &Repository| {
-        let steps = pushed_steps(subcluster, repository, commands, true)?;
+    with_pushed_objects(subcluster, quarantine, |repository| {
+        let steps = pushed_steps(subcluster, repository, commands, StepScope::EachRevision)?;
         let mut walker = ChangeWalker::new(repository);
+        // Finding the links reads the whole tree, so it waits until a file is removed.
         let mut links = None;
-        for &(old, new) in steps.iter().filter(|(old, _)| !old.is_zero()) {
+        for &PushedStep { old, new } in steps.iter().filter(|step| !step.old.is_zero()) {
             let new_root = repository.find_commit(new)?.tree()?;
             // Comparing backward visits what the step removes.
             walker.between(new, old, &mut |file| {
@@ -266,24 +261,22 @@ pub fn check_existing_links(
             })?;
         }
         Ok(())
-    };
-    match quarantine {
-        Some(quarantine) => check(&quarantine.repository(subcluster)?),
-        None => with_repository(subcluster, check),
-    }
+    })
 }
 
 /// The links in the old commits of these steps, and some others, by their direct targets.
 fn links_by_target(
     repository: &Repository,
-    steps: &[(Oid, Oid)],
+    steps: &[PushedStep],
 ) -> Result<HashMap<String, Vec<Placement>>, Error> {
     let mut walker = ChangeWalker::new(repository);
     let mut links = BTreeSet::new();
     let mut previous = Oid::ZERO_SHA1;
-    for &(commit, _) in steps.iter().filter(|(old, _)| !old.is_zero()) {
+    for commit in steps.iter().map(|step| step.old).filter(|old| !old.is_zero()) {
         walker.between(previous, commit, &mut |file| {
-            links.extend(is_link(file.entry).then(|| Placement::of(file.path, file.entry)));
+            if is_link(file.entry) {
+                links.insert(Placement::of(file.path, file.entry));
+            }
             Ok(())
         })?;
         previous = commit;
@@ -392,6 +385,7 @@ impl<'a> OriginalSearch<'a> {
                 return Ok(found);
             }
         }
+        // A tree with a match is harmless only at this path, so it must be searched at any other.
         if self.matches == earlier_matches {
             self.irrelevant.insert((old, new));
         }

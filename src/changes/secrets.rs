@@ -70,6 +70,18 @@ pub(crate) fn with_repository<T>(
     })?
 }
 
+/// Like [`with_repository`], including the objects of a push.
+pub(crate) fn with_pushed_objects<T>(
+    subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
+    work: impl FnOnce(&Repository) -> Result<T, Error>,
+) -> Result<T, Error> {
+    match quarantine {
+        Some(quarantine) => work(&quarantine.repository(subcluster)?),
+        None => with_repository(subcluster, work),
+    }
+}
+
 /// The keys of one subcluster that have not been destroyed.
 #[derive(Debug, Default)]
 pub struct SubclusterKeys {
@@ -160,7 +172,8 @@ pub fn check_push(
     commands: &[RefCommand],
     keys: &SubclusterKeys,
 ) -> Result<BTreeSet<String>, Error> {
-    let check = |repository: &Repository| {
+    let scope = if keys.is_empty() { StepScope::NetChange } else { StepScope::EachRevision };
+    with_pushed_objects(subcluster, quarantine, |repository| {
         let mut checked = HashSet::new();
         let mut needed = BTreeSet::new();
         let mut check_file = |file: &VisitedFile<'_>| {
@@ -180,53 +193,70 @@ pub fn check_push(
             needed.insert(key.to_owned());
             Ok(())
         };
-        visit_pushed(subcluster, repository, commands, !keys.is_empty(), &mut check_file)?;
+        visit_pushed(subcluster, repository, commands, scope, &mut check_file)?;
         Ok(needed)
-    };
-    match quarantine {
-        Some(quarantine) => check(&quarantine.repository(subcluster)?),
-        None => with_repository(subcluster, check),
-    }
+    })
 }
 
-/// Visits the files that a push changes on `boot` or in a proposal. With `each_revision`, that includes those which
-/// are only in an intermediate revision.
+/// Which commits of a push to `boot` are compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StepScope {
+    NetChange,
+    /// Also the intermediate revisions, because [`read`] decrypts the secrets of any revision.
+    EachRevision,
+}
+
+/// Two commits to compare.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PushedStep {
+    /// Zero for the empty tree.
+    pub(crate) old: Oid,
+    pub(crate) new: Oid,
+}
+
+/// Visits the files that a push changes on `boot` or in a proposal.
 pub(crate) fn visit_pushed(
     subcluster: &Subcluster,
     repository: &Repository,
     commands: &[RefCommand],
-    each_revision: bool,
+    scope: StepScope,
     visit: &mut Visitor<'_>,
 ) -> Result<(), Error> {
     let mut walk = ChangeWalker::new(repository);
-    let steps = pushed_steps(subcluster, repository, commands, each_revision)?;
-    steps.into_iter().try_for_each(|(old, new)| walk.between(old, new, visit))
+    let steps = pushed_steps(subcluster, repository, commands, scope)?;
+    steps.into_iter().try_for_each(|step| walk.between(step.old, step.new, visit))
 }
 
-/// The pairs of an old and a new commit that [`visit_pushed`] compares. The old one may be zero.
+/// What [`visit_pushed`] compares.
 pub(crate) fn pushed_steps(
     subcluster: &Subcluster,
     repository: &Repository,
     commands: &[RefCommand],
-    each_revision: bool,
-) -> Result<Vec<(Oid, Oid)>, Error> {
+    scope: StepScope,
+) -> Result<Vec<PushedStep>, Error> {
     let mut steps = Vec::new();
     for command in commands.iter().filter(|command| targets_live_config(command)) {
         let old = Oid::from(command.old);
         let tip = Oid::from(command.new);
         if command.name != BOOT {
-            steps.push((base_of(subcluster, repository, &subcluster.snapshot(), tip)?, tip));
+            let base = base_of(subcluster, repository, &subcluster.snapshot(), tip)?;
+            steps.push(PushedStep { old: base, new: tip });
             continue;
         }
         // A merge can bring back the files of an older revision, so the net change is checked too.
-        steps.push((old, tip));
-        let mut next = Some(tip).filter(|_| each_revision);
+        let net_change = PushedStep { old, new: tip };
+        steps.push(net_change);
+        if scope == StepScope::NetChange {
+            continue;
+        }
+
+        let mut next = Some(tip);
         let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
         while let Some(commit) = next.filter(is_new) {
             next = repository.find_commit(commit)?.parent_ids().next();
-            let parent = next.unwrap_or(Oid::ZERO_SHA1);
-            if (parent, commit) != (old, tip) {
-                steps.push((parent, commit));
+            let step = PushedStep { old: next.unwrap_or(Oid::ZERO_SHA1), new: commit };
+            if step != net_change {
+                steps.push(step);
             }
         }
     }
@@ -251,7 +281,8 @@ fn check_names(subcluster: &str, file: &VisitedFile<'_>) -> Result<(), Error> {
         let hint = "remove one of them from the commit; nodes write a secret without `.age`";
         Err(invalid(&format!("{plain}{}", secret_path::SUFFIX), &reason, hint))
     };
-    if file.siblings.get_name_bytes(&secret_path::encrypted(name)).is_some_and(|it| !is_tree(&it)) {
+    let encrypted = file.siblings.get_name_bytes(&secret_path::encrypted(name));
+    if encrypted.is_some_and(|entry| !is_tree(&entry)) {
         return both(path);
     }
     let Some(plain_name) = secret_path::decrypted(name).filter(|_| file.is_secret()) else {
@@ -264,6 +295,7 @@ fn check_names(subcluster: &str, file: &VisitedFile<'_>) -> Result<(), Error> {
     if is_link(file.entry) {
         return Err(invalid(path, "is a symbolic link, but is named like a secret", RENAME_HINT));
     }
+
     let reason = if secret_path::decrypted(plain_name).is_some() {
         Some("is itself named like a secret")
     } else if subcluster == GLOBAL && (plain == SETTINGS_NAME || peers::FILES.contains(&plain)) {
@@ -310,6 +342,7 @@ pub fn read(
     keys: &SubclusterKeys,
 ) -> Result<Vec<DecryptedSecret>, Error> {
     let name = subcluster.name();
+    // Any other commit, such as one on an ordinary branch, may have passed no check of its secrets.
     if subcluster.revision_of(commit).is_none() && !is_release() {
         return Err(not_a_revision(subcluster, commit));
     }
@@ -321,10 +354,7 @@ pub fn read(
             let path = format!("{plain}{}", secret_path::SUFFIX);
             // libgit2 fails on other paths, which would look like corruption.
             let is_valid = path_obstacle(plain.as_bytes()).is_none();
-            let entry = match is_valid.then(|| tree.get_path(path.as_ref())).transpose() {
-                Err(error) if error.code() == git2::ErrorCode::NotFound => None,
-                entry => entry?.filter(|entry| !is_tree(entry)),
-            };
+            let entry = if is_valid { find_file(&tree, &path)? } else { None };
             let entry = entry.ok_or_else(|| {
                 let revision = describe(subcluster, commit);
                 let plain = quoted(plain);
@@ -345,6 +375,15 @@ pub fn read(
     })
 }
 
+fn find_file(tree: &Tree<'_>, path: &str) -> Result<Option<TreeEntry<'static>>, git2::Error> {
+    match tree.get_path(path.as_ref()) {
+        Ok(entry) if is_tree(&entry) => Ok(None),
+        Ok(entry) => Ok(Some(entry)),
+        Err(error) if error.code() == git2::ErrorCode::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// A file that is named like a secret, and that nodes have or may get.
 #[derive(Debug)]
 pub struct LiveSecret {
@@ -355,9 +394,6 @@ pub struct LiveSecret {
 
 /// The secrets of the newest revision, of `releases` and of the open proposals, each content once. `releases` are
 /// commits with a description, such as `the stable release of west`. Blocks.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn live(subcluster: &Subcluster, releases: &[(Id, String)]) -> Result<Vec<LiveSecret>, Error> {
     let snapshot = subcluster.snapshot();
     with_repository(subcluster, |repository| {
@@ -375,6 +411,7 @@ pub fn live(subcluster: &Subcluster, releases: &[(Id, String)]) -> Result<Vec<Li
                 Ok(())
             })
         };
+
         let Some(head) = snapshot.head else { return Ok(Vec::new()) };
         add(Oid::ZERO_SHA1, head.commit, &format!("revision {} (the newest)", head.revision))?;
         let mut commits = HashSet::new();
@@ -397,9 +434,6 @@ pub fn live(subcluster: &Subcluster, releases: &[(Id, String)]) -> Result<Vec<Li
 
 /// For each key that one of `secrets` needs, its recipient and the location of that secret. A secret that cannot be
 /// decrypted here may need any key that this server lacks. Blocks.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn needed_keys(
     subcluster: &Subcluster,
     secrets: &[LiveSecret],
@@ -422,17 +456,11 @@ pub fn needed_keys(
 }
 
 /// The files in this commit that are named like secrets, by their paths without the suffix. Blocks.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn all_in(subcluster: &Subcluster, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
     with_repository(subcluster, |repository| find_all(repository, commit))
 }
 
 /// Like [`all_in`] for the repository in this directory, so that it also works outside the server process. Blocks.
-///
-/// # Errors
-/// If the repository cannot be read.
 pub fn all_on_disk(directory: &Path, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
     find_all(&ecconfigd_git::libgit2::open(directory)?, commit)
 }
@@ -440,11 +468,46 @@ pub fn all_on_disk(directory: &Path, commit: Id) -> Result<BTreeMap<String, Oid>
 fn find_all(repository: &Repository, commit: Id) -> Result<BTreeMap<String, Oid>, Error> {
     let mut found = BTreeMap::new();
     ChangeWalker::new(repository).between(Oid::ZERO_SHA1, commit.into(), &mut |file| {
-        let name = file.path.strip_suffix(secret_path::SUFFIX).filter(|_| file.is_secret());
-        found.extend(name.map(|name| (name.to_owned(), file.entry.id())));
+        if file.is_secret()
+            && let Some(name) = file.path.strip_suffix(secret_path::SUFFIX)
+        {
+            found.insert(name.to_owned(), file.entry.id());
+        }
         Ok(())
     })?;
     Ok(found)
+}
+
+/// The secrets of a revision, with the keys for them.
+#[derive(Clone, Copy)]
+pub struct RevisionSecrets<'a> {
+    /// The subcluster that has the revision.
+    pub subcluster: &'a Subcluster,
+    /// The commit of the revision.
+    pub commit: Id,
+    /// The keys of that subcluster.
+    pub keys: &'a SubclusterKeys,
+}
+
+impl RevisionSecrets<'_> {
+    fn blobs(self) -> Result<BTreeMap<String, Oid>, Error> {
+        if self.subcluster.revision_of(self.commit).is_none() {
+            return Err(not_a_revision(self.subcluster, self.commit));
+        }
+        all_in(self.subcluster, self.commit)
+    }
+
+    /// `None` if no server can decrypt the blob. It is an error if another server might.
+    fn plaintext(self, name: &str, blob: Oid) -> Result<Option<Vec<u8>>, Error> {
+        let Self { subcluster, keys, .. } = self;
+        match with_repository(subcluster, |repository| Ok(keys.decrypt(repository, blob)?))? {
+            Ok((_, plaintext)) => Ok(Some(plaintext)),
+            Err(error @ SecretError::WrongRecipient) if !keys.missing.is_empty() => {
+                Err(keys.failure(subcluster, name, error))
+            }
+            Err(_) => Ok(None),
+        }
+    }
 }
 
 /// The paths, without the suffix, of the secrets that have the same plaintext in two revisions. A secret whose key was
@@ -453,34 +516,27 @@ fn find_all(repository: &Repository, commit: Id) -> Result<BTreeMap<String, Oid>
 /// # Errors
 /// [`NotFound`](RepositoryError::NotFound) if a commit is not a revision,
 /// [`Error::MissingKey`] if this server lacks a key.
-pub fn same(sides: [(&Subcluster, Id, &SubclusterKeys); 2]) -> Result<BTreeSet<String>, Error> {
-    let [one, other] = sides.map(|(subcluster, commit, _)| match subcluster.revision_of(commit) {
-        Some(_) => all_in(subcluster, commit),
-        None => Err(not_a_revision(subcluster, commit)),
-    });
-    let one = one?;
-    let other = other?;
-    let plaintext = |side: usize, name: &str, blob: Oid| {
-        let (subcluster, _, keys) = sides[side];
-        match with_repository(subcluster, |repository| Ok(keys.decrypt(repository, blob)?))? {
-            Err(error @ SecretError::WrongRecipient) if !keys.missing.is_empty() => {
-                Err(keys.failure(subcluster, name, error))
-            }
-            decrypted => Ok(decrypted.ok().map(|(_, plaintext)| plaintext)),
-        }
-    };
+pub fn same(sides: [RevisionSecrets<'_>; 2]) -> Result<BTreeSet<String>, Error> {
+    let [left, right] = sides;
+    let [left_blobs, right_blobs] = sides.map(RevisionSecrets::blobs);
+    let left_blobs = left_blobs?;
+    let right_blobs = right_blobs?;
     // A copy with history has the source's blobs before it has the key for them.
-    let has_same_keys =
-        sides[0].0.name() == sides[1].0.name() || sides.iter().all(|(_, _, keys)| keys.is_empty());
+    let has_same_keys = left.subcluster.name() == right.subcluster.name()
+        || left.keys.is_empty() && right.keys.is_empty();
+
     let mut same = BTreeSet::new();
-    for (name, blob) in one {
-        let Some(&other) = other.get(&name) else { continue };
+    for (name, left_blob) in left_blobs {
+        let Some(&right_blob) = right_blobs.get(&name) else { continue };
+        if has_same_keys && left_blob == right_blob {
+            same.insert(name);
+            continue;
+        }
+        let Some(plaintext) = left.plaintext(&name, left_blob)? else { continue };
         // The timing reveals nothing, because the caller may read both.
-        let is_same = has_same_keys && blob == other || {
-            let first = plaintext(0, &name, blob)?;
-            first.is_some() && first == plaintext(1, &name, other)?
-        };
-        same.extend(is_same.then_some(name));
+        if right.plaintext(&name, right_blob)? == Some(plaintext) {
+            same.insert(name);
+        }
     }
     Ok(same)
 }
@@ -525,9 +581,6 @@ impl PlaintextComparer {
 
 /// The paths that differ between two commits, without the secrets that have only been encrypted again. A secret that
 /// cannot be decrypted counts as changed. `keys` is called only if a secret differs. Blocks.
-///
-/// # Errors
-/// If a commit cannot be read.
 pub fn changed_plaintexts(
     subcluster: &Subcluster,
     from: Id,
@@ -557,14 +610,16 @@ pub fn changed_plaintexts(
 /// # Errors
 /// Same as [`read`]. Also fails if the secrets are too large together.
 pub fn reencrypt(
-    (subcluster, commit, keys): (&Subcluster, Id, &SubclusterKeys),
+    source: RevisionSecrets<'_>,
     paths: &[String],
     recipient: &str,
 ) -> Result<Vec<String>, Error> {
+    let RevisionSecrets { subcluster, commit, keys } = source;
     let recipient: Recipient =
         recipient.parse().map_err(|error| RepositoryError::Io(std::io::Error::other(error)))?;
     let mut ciphertexts = Vec::new();
     let mut bytes = 0;
+    // `read` returns only the first secrets if they are large.
     while ciphertexts.len() < paths.len() {
         for secret in read(subcluster, commit, || false, &paths[ciphertexts.len()..], keys)? {
             let path = &paths[ciphertexts.len()];
@@ -636,7 +691,7 @@ impl<'r> ChangeWalker<'r> {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Error> {
         let tree = |id: Oid| self.repository.find_commit(id).map(|commit| commit.tree_id());
-        let old = (!old.is_zero()).then(|| tree(old)).transpose()?;
+        let old = if old.is_zero() { None } else { Some(tree(old)?) };
         let new = tree(new)?;
         self.trees(&self.repository.find_tree(new)?, old, new, "", visit)
     }

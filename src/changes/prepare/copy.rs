@@ -24,9 +24,6 @@ pub fn copy(store: &Store, source: &Subcluster, spool_dir: &Path) -> Result<Prep
 }
 
 /// Prepares to recreate a deleted subcluster with all its refs. A large pack is spooled to `spool_dir`.
-///
-/// # Errors
-/// If `removed` cannot be read.
 pub fn restore(
     store: &Store,
     removed: &Subcluster,

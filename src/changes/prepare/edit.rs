@@ -36,11 +36,12 @@ pub fn commit(
     subcluster: &Subcluster,
     parent: u64,
     files: NewFiles<'_>,
-    (author, message): (&Author, &str),
+    author: &Author,
+    message: &str,
     spool_dir: &Path,
 ) -> Result<Option<(RefCommand, Quarantine)>, Error> {
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
-    let old = (parent > 0).then(|| browse::commit_of(subcluster, parent)).transpose()?;
+    let old = if parent == 0 { None } else { Some(browse::commit_of(subcluster, parent)?) };
     let parent = old.map(|id| repository.find_commit(id)).transpose()?;
     let before = match &parent {
         Some(parent) => parent.tree()?,
@@ -55,6 +56,7 @@ pub fn commit(
     if tree == before.id() {
         return Ok(None);
     }
+
     let who = signature(author)?;
     let tree = repository.find_tree(tree)?;
     let commit = repository.commit(None, &who, &who, message, &tree, &Vec::from_iter(&parent))?;

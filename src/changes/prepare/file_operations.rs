@@ -112,6 +112,15 @@ impl<'a> TreeEdits<'a> {
     }
 }
 
+/// The changes to one name in a directory. It has both kinds if a file replaces a directory, or the
+/// reverse.
+#[derive(Default)]
+struct EntryChanges<'a> {
+    /// `None` if no operation names the file.
+    file: Option<Version>,
+    below: Vec<(&'a str, Version)>,
+}
+
 /// Writes the directory `prefix`, which is empty or ends with a slash. The paths in `changed` are relative to it.
 fn write(
     repository: &Repository,
@@ -119,15 +128,16 @@ fn write(
     prefix: &str,
     changed: Vec<(&str, Version)>,
 ) -> Result<Oid, Error> {
-    let mut names: BTreeMap<&str, (Option<Version>, Vec<_>)> = BTreeMap::new();
+    let mut names: BTreeMap<&str, EntryChanges<'_>> = BTreeMap::new();
     for (path, version) in changed {
         match path.split_once('/') {
-            Some((name, rest)) => names.entry(name).or_default().1.push((rest, version)),
-            None => names.entry(path).or_default().0 = Some(version),
+            Some((name, rest)) => names.entry(name).or_default().below.push((rest, version)),
+            None => names.entry(path).or_default().file = Some(version),
         }
     }
+
     let mut builder = repository.treebuilder(base)?;
-    for (name, (file, below)) in names {
+    for (name, EntryChanges { file, below }) in names {
         let old = builder.get(name)?.map(|entry| (entry.id(), entry.filemode()));
         let (old_file, mut directory) = match old {
             Some((id, mode)) if mode == i32::from(FileMode::Tree) => {

@@ -41,9 +41,6 @@ pub fn is_from_templates(commit: &Commit<'_>) -> bool {
 }
 
 /// Prepares a new subcluster whose revision 1 holds the packaged templates.
-///
-/// # Errors
-/// If the objects cannot be written.
 pub fn from_templates(
     store: &Store,
     name: &SubclusterName,
@@ -63,9 +60,6 @@ fn templates(name: &SubclusterName) -> &'static [(&'static str, &'static [u8])] 
 
 /// Prepares a new subcluster whose revision 1 is empty. A migrated site gets an empty `global`, because nodes would
 /// otherwise read the sample file in it instead of their own.
-///
-/// # Errors
-/// If the objects cannot be written.
 pub fn without_files(
     store: &Store,
     name: &SubclusterName,
@@ -75,9 +69,6 @@ pub fn without_files(
 }
 
 /// Prepares a new subcluster that has no revision, so that its first push can bring any history.
-///
-/// # Errors
-/// If the quarantine cannot be created.
 pub fn without_history(store: &Store) -> Result<PreparedChange, Error> {
     let repository = Repository::from_odb(git2::Odb::new()?)?;
     let mut pack = Buf::new();
@@ -109,12 +100,12 @@ fn write_tree(
 ) -> Result<Oid, Error> {
     let mut tree = repository.treebuilder(None)?;
     for (file, content) in files {
-        tree.insert(file, repository.blob(content)?, 0o100644)?;
+        tree.insert(file, repository.blob(content)?, git2::FileMode::Blob.into())?;
     }
     let mut root = tree.write()?;
     if name.as_str() != GLOBAL && !files.is_empty() {
         let mut tree = repository.treebuilder(None)?;
-        tree.insert("default", root, 0o040000)?;
+        tree.insert("default", root, git2::FileMode::Tree.into())?;
         root = tree.write()?;
     }
     Ok(root)

@@ -25,19 +25,24 @@ pub fn merge(
 ) -> Result<(RefCommand, Option<Quarantine>), Error> {
     let &ProposalHalf { ref subcluster, head, base, ref proposal } = half;
     let boot = |new: Oid| RefCommand { name: BOOT.into(), old: head.into(), new: new.into() };
+    // Even a commit that is used as it is must pass the checks of its base.
     let live = MergedFiles::at(subcluster, head)?;
     let files = live.merge(record, requires_signatures)?.map_err(Error::BadRef)?;
+
     let repository = &live.repository;
     let proposed = repository.find_commit(proposal.commit.into())?;
     let has_one_commit = proposed.parent_ids().eq(Some(base).filter(|base| !base.is_zero()));
     if has_one_commit && base == head {
         return Ok((boot(proposed.id()), None));
     }
+
     // The base may be an earlier scheduled change that was squashed.
     let is_single = has_one_commit && repository.graph_descendant_of(head, base)?;
     let parent = Some(head).filter(|head| !head.is_zero());
     let mut parents = Vec::from_iter(parent.map(|id| repository.find_commit(id)).transpose()?);
-    parents.extend(is_single.then(|| proposed.clone()));
+    if is_single {
+        parents.push(proposed.clone());
+    }
     let origin = if is_single {
         format!("Merges proposal {}.", proposal.name)
     } else {

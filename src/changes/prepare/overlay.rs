@@ -51,7 +51,9 @@ fn with_secrets(
         return Ok(tree.id());
     }
     let path = |name: &str| format!("{name}{}", secret_path::SUFFIX);
-    same.iter().for_each(|name| _ = update.remove(path(name)));
+    for name in same {
+        update.remove(path(name));
+    }
     for (name, ciphertext) in reencrypted {
         let mode = new_objects::blob_mode(tree.get_path(path(name).as_ref())?.filemode());
         update.upsert(path(name), repository.blob(ciphertext.as_bytes())?, mode);

@@ -62,7 +62,8 @@ pub trait PickedSecrets {
 /// # Errors
 /// An error from `secrets`, or if an object cannot be read.
 pub fn cherry_pick<S: PickedSecrets>(
-    [source, target]: [&Subcluster; 2],
+    source: &Subcluster,
+    target: &Subcluster,
     change: SelectedSpan,
     secrets: &S,
 ) -> Result<MergedRevision, S::Error> {
@@ -72,6 +73,7 @@ pub fn cherry_pick<S: PickedSecrets>(
     let repository = Repository::open_bare(target.path()).map_err(Error::from)?;
     let repository = new_objects::in_memory(repository)?;
     add_objects(&repository.odb().map_err(Error::from)?, &source.objects())?;
+
     let locate = |side| match side {
         PickSide::Source(commit) => (source, Id::from(commit)),
         PickSide::Target(commit) => (target, Id::from(commit)),
@@ -80,6 +82,9 @@ pub fn cherry_pick<S: PickedSecrets>(
     let same = |sides: [PickSide; 2]| secrets.same(sides.map(locate));
     let mut pick = CherryPick::new(&repository, commits, head.commit.into(), |_| true, same)
         .map_err(Error::from)??;
+
+    // A trial merge comes first, because encrypting is audited and may create a key. Neither should
+    // happen for a change that conflicts or is already applied.
     let mut merged = pick.merge(&repository).map_err(Error::from)?;
     let mut pending_secrets = pick.foreign_secrets();
     if !merged.conflicts.is_empty() || merged.files == pick.onto {
@@ -90,6 +95,7 @@ pub fn cherry_pick<S: PickedSecrets>(
         }
         merged = pick.merge(&repository).map_err(Error::from)?;
     }
+
     let conflicts = conflicting_paths(&merged);
     let mut changes = Vec::new();
     if conflicts.is_empty() {
@@ -189,7 +195,7 @@ mod tests {
         let history = ChangeHistory { store: &store, record: &|_, _| None };
         let pick = |number, secrets| {
             let change = history.revision("staging", number).unwrap().changes.parts[0].spans[0];
-            cherry_pick([&staging, &west], change, &secrets).unwrap()
+            cherry_pick(&staging, &west, change, &secrets).unwrap()
         };
 
         assert_eq!(pick(1, FixedSecrets(true)).conflicts, ["a"]);
@@ -202,7 +208,7 @@ mod tests {
 
         let author = &Author { who: "admin".into(), from: "localhost".into(), when: 0 };
         let changes = NewFiles::Merged(&picked.changes);
-        let prepared = commit(&west, picked.parent, changes, (author, "Pick"), dir.path());
+        let prepared = commit(&west, picked.parent, changes, author, "Pick", dir.path());
         let (command, quarantine) = prepared.unwrap().unwrap();
         let repository = quarantine.repository(&west).unwrap();
         let tree = repository.find_commit(command.new.into()).unwrap().tree_id();

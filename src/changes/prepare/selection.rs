@@ -103,6 +103,7 @@ impl ChangeHistory<'_> {
                 }
             }
         }
+
         later.sort_by_key(|change| change.number);
         let reverted = reverted(&later);
         stopped.retain(|change| !change.commits().any(|commit| reverted.contains(&commit)));
@@ -153,6 +154,7 @@ impl ChangeHistory<'_> {
                 }
             }
         }
+
         // The caller may not be allowed to know their names.
         if spans.keys().filter(|name| **name != GLOBAL).count() > 1 {
             let is_joint = |change: &&FoundChange| {
@@ -165,6 +167,7 @@ impl ChangeHistory<'_> {
                  hint: revert them one at a time, beginning with `eccfg revert-revision --global {newest}`"
             )));
         }
+
         let mut parts = Vec::new();
         for (name, spans) in spans {
             parts.push(self.part(name, spans.into_values().rev(), settings)?);
@@ -209,6 +212,7 @@ impl ChangeHistory<'_> {
                     continue;
                 }
             }
+            // Adjacent changes form one span.
             match spans.last_mut() {
                 Some(newer) if newer.parent == span.commit => {
                     newer.first = span.first;
@@ -217,6 +221,7 @@ impl ChangeHistory<'_> {
                 _ => spans.push(span),
             }
         }
+
         let head = subcluster.head()?;
         let newest = NumberedCommit { commit: head.commit, revision: head.revision };
         Ok(SelectedPart {

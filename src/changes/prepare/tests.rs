@@ -237,7 +237,7 @@ fn push_undoes_a_change_only_if_it_has_exactly_the_undone_files() {
     let spool = tempfile::tempdir().unwrap();
     let files = NewFiles::Undone(&second);
     let (boot, quarantine) =
-        commit(&west, 3, files, (&author, "Undo"), spool.path()).unwrap().unwrap();
+        commit(&west, 3, files, &author, "Undo", spool.path()).unwrap().unwrap();
 
     let pushed = Some((boot.new, &quarantine));
     assert!(is_exact_undo(&west, &second, pushed).unwrap());

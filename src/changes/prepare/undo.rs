@@ -9,18 +9,12 @@ use ecconfigd_repository::{Error, Quarantine, Subcluster, new_objects};
 use git2::{Oid, Repository};
 
 /// The paths in which later revisions keep the selected ones from being undone. Blocks.
-///
-/// # Errors
-/// If an object cannot be read.
 pub fn undo_conflicts(subcluster: &Subcluster, part: &SelectedPart) -> Result<Vec<String>, Error> {
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
     Ok(conflicting_paths(&merge(&repository, part)?))
 }
 
 /// Whether later revisions have left nothing of the selected ones. `None` if they have changed the same lines. Blocks.
-///
-/// # Errors
-/// If an object cannot be read.
 pub fn is_undone(subcluster: &Subcluster, part: &SelectedPart) -> Result<Option<bool>, Error> {
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
     let merged = merge(&repository, part)?;

@@ -21,9 +21,6 @@ pub struct ProposalAncestry {
 
 impl ProposalAncestry {
     /// Examines the commit that `account` is pushing to a proposal. Blocks.
-    ///
-    /// # Errors
-    /// If the repository cannot be read.
     pub fn of(
         state: &State,
         subcluster: &Subcluster,

@@ -77,9 +77,6 @@ impl<'a> ForecastInput<'a> {
     }
 
     /// Tries all changes. One whose repository cannot be read is left out. Blocks.
-    ///
-    /// # Errors
-    /// If the settings cannot be read.
     pub fn forecast(&self, store: &ConfigStore) -> Result<Arc<ConflictForecast>, Error> {
         if self.changes.is_empty() {
             return Ok(Arc::default());
@@ -90,10 +87,13 @@ impl<'a> ForecastInput<'a> {
             heads: self.heads.clone(),
             requires_signatures: active_settings(store)?.settings.cluster.requires_signatures,
         };
+
+        // Held during the merges, so that concurrent requests wait for one result.
         let mut cache = store.forecast.0.lock();
         if let Some((_, forecast)) = cache.as_ref().filter(|(cached, _)| *cached == key) {
             return Ok(forecast.clone());
         }
+
         let mut trial =
             Trial { store, key: &key, quarantines: &self.quarantines, files: BTreeMap::new() };
         let mut conflicts = BTreeMap::new();
@@ -108,6 +108,7 @@ impl<'a> ForecastInput<'a> {
             }
         }
         let forecast = Arc::new(ConflictForecast(conflicts));
+        // A cached failure would hide a conflict until the key changes.
         if is_complete {
             *cache = Some((key, forecast.clone()));
         }

@@ -147,11 +147,17 @@ impl MergedFiles {
         let mut files = self.files.clone();
         for entry in entries {
             match self.merge_entry(record, entry, &self.files)? {
-                MergedFile::Present(version) => _ = files.insert(entry.path.clone(), version),
-                MergedFile::Absent => _ = files.remove(&entry.path),
+                MergedFile::Present(version) => {
+                    files.insert(entry.path.clone(), version);
+                }
+                MergedFile::Absent => {
+                    files.remove(&entry.path);
+                }
                 MergedFile::Conflict => return Ok(Err(self.conflict_in(record, entry)?)),
             }
         }
+
+        // Only after all entries, because a later one may remove the file that is in the way.
         let mut added = entries.iter().filter(|entry| entry.new.is_some());
         Ok(match added.find(|entry| blocking_file(&files, &entry.path).is_some()) {
             Some(entry) => Err(Conflict::File(entry.path.clone())),
@@ -186,6 +192,7 @@ impl MergedFiles {
         Ok(merged.map_or(MergedFile::Conflict, MergedFile::Present))
     }
 
+    /// Blames an earlier scheduled change for a conflict, unless the live file has the conflict too.
     fn conflict_in(&self, record: &WaitingChange, entry: &PatchEntry) -> Result<Conflict, Error> {
         let path = entry.path.clone();
         let predecessor = record.predecessor(self.subcluster.name().as_str());

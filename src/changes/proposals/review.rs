@@ -56,11 +56,9 @@ pub struct Review {
 
 impl Review {
     /// Compares a change with the live configuration. Blocks.
-    ///
-    /// # Errors
-    /// If a repository cannot be read.
     pub fn of(store: &Store, record: &WaitingChange) -> Result<Self, Error> {
         let parts = &record.change.parts;
+        // Taken together, so that they have both halves of a joint push or neither.
         let snapshots = store.snapshots_of(parts.iter().map(|part| part.subcluster.as_str()));
         let mut halves = Vec::new();
         let mut entries = Vec::new();
@@ -83,12 +81,14 @@ impl Review {
             })?;
             halves.push(half);
         }
+
         let own = halves.first().ok_or_else(|| no_proposal(&record.name))?;
         let (author, message) = own.subcluster.read(|repository| {
             let commit = repository.find_commit(own.proposal.commit.into())?;
             let message = String::from_utf8_lossy(commit.message_bytes());
             Ok((author_name(&commit), message.trim().chars().take(MAX_MESSAGE).collect()))
         })?;
+
         let patches = halves.iter().zip(&entries).map(|(half, own)| (half.name(), &own[..]));
         let options = option_list(&record.change.options);
         let facts = ProposalFacts {
@@ -106,9 +106,6 @@ impl Review {
     }
 
     /// What committing the change now would do. Blocks.
-    ///
-    /// # Errors
-    /// If a repository cannot be read.
     pub fn merge_outcome(&self, requires_signatures: bool) -> Result<MergeOutcome, Error> {
         let mut outcome = MergeOutcome::Unchanged;
         for half in &self.halves {
@@ -125,9 +122,6 @@ impl Review {
     /// The diff of all halves, with a warning for everything that it does not show as it is. `is_masked` hides
     /// passwords and private keys. The plaintexts of changed secrets are compared with the keys that `keys_of` returns
     /// for their subcluster. Blocks.
-    ///
-    /// # Errors
-    /// If a repository cannot be read.
     pub fn patch(
         &self,
         is_masked: bool,
@@ -191,6 +185,7 @@ impl ProposalHalf {
         }
         let Some(now) = self.subcluster.revision_number(self.base) else { return Ok(false) };
         let first = self.subcluster.revision_of(part.parent);
+        // If the earlier patches cannot all be compared, one of them may have differed.
         let Some(first) = first.filter(|first| now <= first + MAX_BASES) else { return Ok(true) };
         for earlier in (first..now).filter_map(|number| self.subcluster.revision_commit(number)) {
             let shown = entries_between(repository, earlier, part.commit.into())?;
@@ -235,10 +230,14 @@ fn approvals_of(record: &WaitingChange) -> Vec<ApprovalRecord> {
 pub fn option_list(options: &ChangeOptions) -> Vec<String> {
     let ChangeOptions { now, plan, includes, retries, reverts } = options;
     let mut list = Vec::new();
-    list.extend(now.then(|| NOW.to_owned()));
+    if *now {
+        list.push(NOW.to_owned());
+    }
     if let Some(plan) = plan {
         list.extend(plan.bake.map(|seconds| format!("{BAKE}={seconds}")));
-        list.extend((!plan.waves.is_empty()).then(|| format!("{WAVES}={}", plan.waves.join(","))));
+        if !plan.waves.is_empty() {
+            list.push(format!("{WAVES}={}", plan.waves.join(",")));
+        }
     }
     list.extend(includes.map(|change| format!("{INCLUDE}={change}")));
     list.extend(retries.as_ref().map(|stop| format!("{RETRY}={}", stop.change)));
@@ -249,8 +248,12 @@ pub fn option_list(options: &ChangeOptions) -> Vec<String> {
 
 fn signatures_of(repository: &Repository, commits: &[Oid]) -> Vec<CommitSignature> {
     let verified = commits.iter().take(MAX_SIGNATURES);
-    let verified = verified.map(|commit| CommitSignature::of(repository, *commit));
-    verified.chain((commits.len() > MAX_SIGNATURES).then_some(CommitSignature::Missing)).collect()
+    let mut signatures: Vec<_> =
+        verified.map(|commit| CommitSignature::of(repository, *commit)).collect();
+    if commits.len() > MAX_SIGNATURES {
+        signatures.push(CommitSignature::Missing);
+    }
+    signatures
 }
 
 /// The error for a proposal that does not exist.
@@ -310,9 +313,9 @@ fn revision_below(
     }
     match repository.merge_base(head, commit) {
         Err(error) if error.code() == ErrorCode::NotFound => Ok(Oid::ZERO_SHA1),
-        base => Ok(Some(base?)
-            .filter(|base| subcluster.revision_number(*base).is_some())
-            .unwrap_or(Oid::ZERO_SHA1)),
+        Err(error) => Err(error.into()),
+        Ok(base) if subcluster.revision_number(base).is_some() => Ok(base),
+        Ok(_) => Ok(Oid::ZERO_SHA1),
     }
 }
 

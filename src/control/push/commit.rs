@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use ecconfigd_api::{
-    ChangeSelector, CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem, is_held_back,
+    ChangeSelector, CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem, SelectedPart,
+    is_held_back,
 };
 
 use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
@@ -52,7 +53,8 @@ pub enum DraftContent<'a> {
 impl DraftCommit<'_> {
     /// The message as it is stored.
     fn checked_message(&self) -> Result<String, Error> {
-        let is_unwanted = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
+        let is_unwanted =
+            |character: char| character.is_control() && !matches!(character, '\n' | '\t');
         match self.message.replace("\r\n", "\n").replace(is_unwanted, " ").trim() {
             "" => Err(Error::BadRequest("a commit message is required".into())),
             message if message.len() > MAX_COMMIT_MESSAGE => Err(Error::BadRequest(format!(
@@ -129,6 +131,7 @@ impl Administrator {
             propose: request.propose,
             dry_run: request.dry_run,
         };
+
         let kinds = [
             !request.changes.is_empty(),
             request.undo.is_some(),
@@ -139,6 +142,7 @@ impl Administrator {
             let text = "only one of changes, undo, cherry_pick and copy may be given";
             return Err(Error::BadRequest(text.into()));
         }
+
         if let Some(selector) = &request.undo {
             return push
                 .commit_draft(&DraftCommit { content: DraftContent::Undo(selector), ..draft });
@@ -146,6 +150,7 @@ impl Administrator {
         let Some(source) = request.cherry_pick.as_ref().or(request.copy.as_ref()) else {
             return push.commit_draft(&draft);
         };
+
         // Checked before the merge, which reads secrets and may create a key.
         draft.checked_message()?;
         if push.newest() != draft.parent {
@@ -162,14 +167,16 @@ impl Administrator {
             let content = DraftContent::Files(NewFiles::Overlaid(&copied));
             return push.commit_draft(&DraftCommit { content, ..draft });
         }
+
         let purpose = if draft.dry_run { PickPurpose::Preview } else { PickPurpose::Commit };
         let target = subcluster.name().as_str();
-        let merged = cherry_pick(self, (&source.subcluster, source.revision), target, purpose)?;
+        let merged = cherry_pick(self, &source.subcluster, source.revision, target, purpose)?;
         if let Some(path) = merged.conflicts.first() {
             let text =
                 format!("cannot cherry-pick: {} is different in {target}", path.escape_debug());
             return Err(repository::Error::BadRef(text).into());
         }
+        // A commit has arrived since the check above, so the files were merged with another parent.
         if merged.parent != draft.parent {
             return Err(push.outdated(&draft));
         }
@@ -206,20 +213,11 @@ impl Push<'_> {
             DraftContent::Undo(selector) => {
                 let selection = select(app, caller, name, selector)?;
                 options.reverts = selection.ids;
-                let mut halves = Vec::new();
-                for part in &selection.changes.parts {
-                    app.authorize(caller.actor(), Action::Push(&part.subcluster))?;
-                    let files = NewFiles::Undone(part);
-                    halves.extend(self.prepare_half(
-                        &part.subcluster,
-                        part.newest.revision,
-                        files,
-                        &message,
-                    )?);
-                }
-                Ok(halves)
+                Ok(self.prepare_undo(&selection.changes.parts, &message)?)
             }
         };
+
+        // Before the commit, which may change the stable release.
         let first = prepared.as_ref().ok().and_then(|halves| halves.first());
         let notice =
             RolloutNotice::new(app, first.map_or(name, |half| half.subcluster.name().as_str()));
@@ -227,22 +225,39 @@ impl Push<'_> {
             Ok(halves) if !halves.is_empty() => {
                 PendingCommit { push: self, draft, options, halves }.run()?
             }
+            // On an old parent, an error or "unchanged" says nothing about the current files.
             _ if self.newest() != draft.parent => return Err(self.outdated(draft)),
-            Ok(_) => {
-                let (revision, commit) =
-                    subcluster.snapshot().head.map(|head| (head.revision, head.commit)).unzip();
-                let response = CommitResponse {
-                    outcome: CommitOutcome::Unchanged,
-                    subcluster: name.to_owned(),
-                    revision,
-                    commit,
-                    ..CommitResponse::default()
-                };
-                (response, Vec::new())
-            }
+            Ok(_) => (self.unchanged(), Vec::new()),
             Err(error) => return Err(error),
         };
         Ok(AcceptedCommit { response, notice, moves })
+    }
+
+    fn prepare_undo(
+        &self,
+        parts: &[SelectedPart],
+        message: &str,
+    ) -> Result<Vec<PendingHalf>, Error> {
+        let mut halves = Vec::new();
+        for part in parts {
+            // The request was authorized for one subcluster, but a joint change also has another.
+            self.app.authorize(self.caller.actor(), Action::Push(&part.subcluster))?;
+            let parent = part.newest.revision;
+            let files = NewFiles::Undone(part);
+            halves.extend(self.prepare_half(&part.subcluster, parent, files, message)?);
+        }
+        Ok(halves)
+    }
+
+    fn unchanged(&self) -> CommitResponse {
+        let head = self.subcluster.snapshot().head;
+        CommitResponse {
+            outcome: CommitOutcome::Unchanged,
+            subcluster: self.subcluster.name().to_string(),
+            revision: head.map(|head| head.revision),
+            commit: head.map(|head| head.commit),
+            ..CommitResponse::default()
+        }
     }
 
     /// `None` if the files of the subcluster `name` would not change.
@@ -254,8 +269,9 @@ impl Push<'_> {
         message: &str,
     ) -> Result<Option<PendingHalf>, Error> {
         let subcluster = self.app.store.get(name)?;
-        let author = (&self.caller.author(), message);
-        let prepared = prepare::commit(&subcluster, parent, files, author, &self.app.spool_dir)?;
+        let author = self.caller.author();
+        let prepared =
+            prepare::commit(&subcluster, parent, files, &author, message, &self.app.spool_dir)?;
         let Some((boot, quarantine)) = prepared else { return Ok(None) };
         let change_id = prepare::change_id(&subcluster, Some(&quarantine), boot.new)?;
         Ok(Some(PendingHalf { subcluster, parent, boot, quarantine, change_id }))
@@ -281,12 +297,16 @@ impl Push<'_> {
 impl PendingCommit<'_> {
     fn run(&self) -> Result<(CommitResponse, Vec<BootMove>), Error> {
         let Self { push, draft, .. } = *self;
+        // First, because a successful attempt makes the parent of its own retry outdated.
         if let Some(earlier) = self.earlier_result()? {
             return Ok((earlier, Vec::new()));
         }
         if push.newest() != draft.parent {
             return Err(push.outdated(draft));
         }
+
+        // Only a push to `boot` reveals whether approval is needed. A proposal has other rules, so it
+        // is validated again.
         let mut commands = self.boot_commands();
         let mut validations = self.validate(&commands)?;
         let needs_approval = needs_approval(&validations);
@@ -298,8 +318,9 @@ impl PendingCommit<'_> {
             }
             validations = self.validate(&commands)?;
         }
+
         let findings = validations.iter().map(|validation| &validation.findings);
-        let mut response = CommitResponse {
+        let response = CommitResponse {
             outcome: if is_proposal { self.proposal_outcome() } else { CommitOutcome::Committed },
             subcluster: self.halves[0].subcluster.name().to_string(),
             needs_approval,
@@ -310,14 +331,26 @@ impl PendingCommit<'_> {
         if draft.dry_run {
             return Ok((self.preview(&commands, &validations, response)?, Vec::new()));
         }
-        let change = self.change(&commands);
-        for (part, validation) in change.parts.iter().zip(&validations) {
+        self.submit(&commands, &validations, response)
+    }
+
+    /// Submits the change, and completes the response.
+    fn submit(
+        &self,
+        commands: &[RefCommand],
+        validations: &[PushValidation],
+        mut response: CommitResponse,
+    ) -> Result<(CommitResponse, Vec<BootMove>), Error> {
+        let Self { push, draft, .. } = *self;
+        let change = self.change(commands);
+        // `commit_validated` logs only what it has committed.
+        for (part, validation) in change.parts.iter().zip(validations) {
             if let Some(problem) = validation.rejection() {
                 let outcome = Err(problem.clone());
                 change.push_to(part).log(&part.commands[0], &validation.verdicts[0], &outcome);
             }
         }
-        let accepted = match change.commit_validated(&validations) {
+        let accepted = match change.commit_validated(validations) {
             // Another request was faster. It may have been the first attempt at this change.
             Err(error @ Error::Repository(repository::Error::Stale { .. })) => {
                 return match self.earlier_result()? {
@@ -328,6 +361,8 @@ impl PendingCommit<'_> {
             }
             accepted => accepted?,
         };
+
+        let is_proposal = response.outcome != CommitOutcome::Committed;
         response.messages += &accepted.warnings();
         let applied = accepted.applied;
         let revision = |half: usize| {
@@ -341,7 +376,7 @@ impl PendingCommit<'_> {
             proposal: is_proposal.then(|| self.proposal_name()),
             ..response
         };
-        let moves = self.halves.iter().zip(&commands).zip(&applied);
+        let moves = self.halves.iter().zip(commands).zip(&applied);
         let moves = moves.filter_map(|((half, command), applied)| {
             BootMove::new(&half.subcluster, command, applied)
         });
@@ -358,7 +393,7 @@ impl PendingCommit<'_> {
     }
 
     fn proposal_outcome(&self) -> CommitOutcome {
-        self.options.at.map_or(CommitOutcome::Proposed, |_| CommitOutcome::Scheduled)
+        if self.options.at.is_some() { CommitOutcome::Scheduled } else { CommitOutcome::Proposed }
     }
 
     /// The same for each attempt at this change, so that concurrent attempts cannot create two proposals.
@@ -408,9 +443,11 @@ impl PendingCommit<'_> {
                 }));
             }
         }
+
         let name = self.proposal_name();
         match subcluster.snapshot().get(&format!("{PROPOSALS}{name}")) {
             Some(branch) if is_same(branch.target)? => {
+                // If this request may commit directly, an equal proposal is not its result.
                 let needs_approval = needs_approval(&self.validate(&self.boot_commands())?);
                 Ok((needs_approval || self.wants_proposal()).then(|| CommitResponse {
                     outcome: self.proposal_outcome(),

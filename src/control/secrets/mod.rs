@@ -12,7 +12,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_changes::prepare::OverlaidSecrets;
 use ecconfigd_changes::proposals::Review;
 use ecconfigd_changes::secrets;
-use ecconfigd_changes::secrets::{LiveSecret, SubclusterKeys};
+use ecconfigd_changes::secrets::{LiveSecret, RevisionSecrets, SubclusterKeys};
 use ecconfigd_changes::{PossibleCopies, active_settings, check_existing_links};
 use ecconfigd_git::diff::Diff;
 use ecconfigd_git::protocol::{Id, RefCommand};
@@ -100,11 +100,14 @@ pub async fn list_keys(
             ..=1 => BTreeMap::new(),
             _ => needed_keys(&worker, &subcluster)?,
         };
-        let status = |(index, (recipient, SecretKeyRecord { by, when, .. }))| {
-            let needed_by = needed.remove::<String>(&recipient).filter(|_| index > 0_usize);
-            SecretKeyStatus { recipient, by, when, needed_by }
-        };
-        Ok(keys.into_iter().enumerate().map(status).collect())
+        let mut statuses = Vec::new();
+        for (recipient, SecretKeyRecord { by, when, .. }) in keys {
+            // The current key cannot be destroyed, whether or not a secret needs it.
+            let is_current = statuses.is_empty();
+            let needed_by = if is_current { None } else { needed.remove(&recipient) };
+            statuses.push(SecretKeyStatus { recipient, by, when, needed_by });
+        }
+        Ok(statuses)
     };
     // This may decrypt every secret, which must not delay the reads of nodes.
     app.pools.views.run_for(caller, list).await?
@@ -214,6 +217,7 @@ fn try_destroy(
         }
         Some(_) => {}
     }
+
     // Read before the search, so that the log rejects the command if a commit may have been missed.
     let unchanged = app.log.state().live_refs(name);
     if let Some(location) = needed_keys(app, subcluster)?.get(recipient) {
@@ -308,6 +312,7 @@ pub async fn read(
         }
         Ok(found.into_iter().map(|secret| secret.plaintext).collect())
     };
+    // An administrator's read waits for the log, and must not occupy a worker that nodes need.
     let pool = if caller.node.is_some() { &app.pools.reads } else { &app.pools.pushes };
     pool.run_for(caller, decrypt).await?
 }
@@ -341,6 +346,7 @@ pub(crate) fn check_push(
         let keys = keyring.private_keys(subcluster.name().as_str());
         secrets::check_push(subcluster, quarantine, commands, &keys).map_err(Error::from)
     };
+    // Read before the check, so that a key that arrives during it also causes a second one.
     let known = keys_of(app, subcluster);
     let checked = check();
     if let Err(Error::Secret(_)) = checked {
@@ -369,11 +375,14 @@ pub(crate) fn check_copies(
         .map(|parent| Caller::acting_for(app, parent, caller.client).ok_or_else(ended))
         .transpose()?;
     let name = subcluster.name().as_str();
+
+    // This applies to those who may read secrets too, because somebody else may have added the link.
     check_existing_links(subcluster, quarantine, commands)?;
     let protected = unreadable_on_nodes(app, author.as_ref().unwrap_or(caller), name)?;
     if protected.is_empty() {
         return Ok(());
     }
+
     let copies = PossibleCopies::find(subcluster, quarantine, commands)?;
     if copies.has_secrets() {
         // The original may have been pushed through another member a moment ago.
@@ -412,9 +421,6 @@ fn may_read(app: &App, caller: &Caller, name: &str) -> Result<bool, Error> {
 
 /// The patch of a proposal for this reviewer. It says whether the plaintext of a secret changes only to those who may
 /// read it, because others could test guesses by proposing them. Blocks.
-///
-/// # Errors
-/// If a repository cannot be read.
 pub fn compared_patch(
     app: &App,
     caller: &Caller,
@@ -467,15 +473,21 @@ pub(crate) fn same(
 ) -> Result<BTreeSet<String>, Error> {
     let names = sides.map(|(subcluster, _)| subcluster.name().as_str());
     names.iter().try_for_each(|name| authorize(administrator, Action::ReadSecrets(name)))?;
-    let keys = names.map(|name| Keyring::of(&administrator.app.log).private_keys(name));
-    Ok(secrets::same([0, 1].map(|side| (sides[side].0, sides[side].1, &keys[side])))?)
+    let [left_keys, right_keys] =
+        names.map(|name| Keyring::of(&administrator.app.log).private_keys(name));
+    let [(left, left_commit), (right, right_commit)] = sides;
+    Ok(secrets::same([
+        RevisionSecrets { subcluster: left, commit: left_commit, keys: &left_keys },
+        RevisionSecrets { subcluster: right, commit: right_commit, keys: &right_keys },
+    ])?)
 }
 
 /// Encrypts secrets of a source revision for the target, which gets its first key if it has none. Whoever can do this
 /// can read them there, so it is authorized and audited like [`read`]. Blocks.
 pub(crate) fn reencrypt(
     administrator: &Administrator,
-    [source, target]: [&Subcluster; 2],
+    source: &Subcluster,
+    target: &Subcluster,
     commit: Id,
     paths: &[String],
 ) -> Result<Vec<String>, Error> {
@@ -491,7 +503,10 @@ pub(crate) fn reencrypt(
     }
     let recipient = current_or_first_key(administrator, target)?;
     let keys = keyring.private_keys(name);
-    let ciphertexts = secrets::reencrypt((source, commit, &keys), paths, &recipient)?;
+    let originals = RevisionSecrets { subcluster: source, commit, keys: &keys };
+    let ciphertexts = secrets::reencrypt(originals, paths, &recipient)?;
+
+    // The caller gets the copies only once the audit log has all of them.
     let revision = secrets::describe(source, commit);
     let target = target.name();
     for paths in paths.chunks(MAX_AUDITED_PATHS) {
@@ -553,8 +568,10 @@ pub(crate) fn to_copy(
 /// Prepares the secrets for copying the files of a source revision over those of a target revision. Blocks.
 pub(crate) fn for_overlay(
     administrator: &Administrator,
-    (source, commit): (&Subcluster, Id),
-    (target, onto): (&Subcluster, Option<Id>),
+    source: &Subcluster,
+    commit: Id,
+    target: &Subcluster,
+    onto: Option<Id>,
 ) -> Result<OverlaidSecrets, Error> {
     let paths = to_copy(administrator, source, commit, target.name().as_str())?;
     let mut equal = BTreeSet::new();
@@ -565,6 +582,6 @@ pub(crate) fn for_overlay(
         }
     }
     let (same, others): (Vec<_>, Vec<_>) = paths.into_iter().partition(|path| equal.contains(path));
-    let ciphertexts = reencrypt(administrator, [source, target], commit, &others)?;
+    let ciphertexts = reencrypt(administrator, source, target, commit, &others)?;
     Ok(OverlaidSecrets { same, reencrypted: others.into_iter().zip(ciphertexts).collect() })
 }

@@ -137,6 +137,8 @@ impl SecretReads {
             })?;
             record
         };
+
+        // The lock is released, so that nodes that need no record do not wait for the disk.
         let note = AuditNote {
             when: unix_now(),
             who: caller.label(),

@@ -156,10 +156,12 @@ fn with_history(
     let source = app.store.get(source)?;
     require_absent(administrator, name)?;
     let prepared = prepare::copy(&app.store, &source, &app.spool_dir)?;
-    let copied = prepared.change.boot().map(|boot| boot.new);
-    let to_copy = |commit| secrets::to_copy(administrator, &source, commit, name.as_str());
-    let paths = copied.map(to_copy).transpose()?.unwrap_or_default();
-    require_unprotected_secrets(administrator, (source.name(), name), &paths)?;
+    // The secrets are checked first, so that a rejection leaves no subcluster behind.
+    let paths = match prepared.change.boot() {
+        Some(boot) => secrets::to_copy(administrator, &source, boot.new, name.as_str())?,
+        None => Vec::new(),
+    };
+    require_unprotected_secrets(administrator, source.name(), name, &paths)?;
     propose(administrator, name, prepared)?;
     let who = &caller.label();
     let client = caller.client;
@@ -173,9 +175,10 @@ fn with_history(
     if paths.is_empty() {
         return Ok(());
     }
+
     // Only an existing subcluster can have a key, so the secrets follow in a revision of their own.
     let created = app.store.get(name.as_str()).map_err(Error::from);
-    let key = created.and_then(|it| secrets::current_or_first_key(administrator, &it));
+    let key = created.and_then(|created| secrets::current_or_first_key(administrator, &created));
     key.and_then(|_| overlay(administrator, from.as_str(), name.as_str())).map_err(|error| {
         tracing::warn!(
             "cannot encrypt the secrets of {from} for the new subcluster {name}: {error}"
@@ -193,7 +196,8 @@ fn with_history(
 /// which no node could install.
 fn require_unprotected_secrets(
     Administrator { app, .. }: &Administrator,
-    (from, name): (&SubclusterName, &SubclusterName),
+    from: &SubclusterName,
+    name: &SubclusterName,
     paths: &[String],
 ) -> Result<(), Error> {
     let settings = &active_settings(&app.store)?.settings;
@@ -246,7 +250,7 @@ fn overlay_once(
     );
     let files = NewFiles::Overlaid(&copied);
     let prepared =
-        prepare::commit(destination, parent, files, (&caller.author(), &message), &app.spool_dir)?;
+        prepare::commit(destination, parent, files, &caller.author(), &message, &app.spool_dir)?;
     let Some((boot, quarantine)) = prepared else { return Ok(()) };
     let prepared = PreparedChange::new(vec![boot], quarantine);
     Push { app, subcluster: destination, caller }.commit(&prepared, caller.submission())?;
@@ -273,7 +277,7 @@ pub(crate) fn overlaid_files<'a>(
     source.check_not_in_conflict()?;
     destination.check_not_in_conflict()?;
     let onto = destination.snapshot().head.map(|head| head.commit);
-    let secrets = secrets::for_overlay(administrator, (source, commit), (destination, onto))?;
+    let secrets = secrets::for_overlay(administrator, source, commit, destination, onto)?;
     Ok(OverlaidFiles { source, commit, secrets })
 }
 
@@ -302,9 +306,9 @@ fn remove(
     let subcluster = app.store.get_if_open(name.as_str()).transpose()?;
     let active = active_settings(&app.store)?;
     authorize_deletion(&active, name.as_str(), &caller.account.name)?;
-    subcluster
-        .as_deref()
-        .map_or(Ok(()), |subcluster| scheduled::require_none_pending(app, subcluster))?;
+    if let Some(subcluster) = &subcluster {
+        scheduled::require_none_pending(app, subcluster)?;
+    }
     app.log.submit_blocking(
         caller.submission(),
         Command::DeleteSubcluster { subcluster: name.to_string(), is_retained: true },

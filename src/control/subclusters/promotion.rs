@@ -32,7 +32,8 @@ pub enum PickPurpose {
 /// or the changed secrets.
 pub fn cherry_pick(
     administrator: &Administrator,
-    (source, revision): (&str, u64),
+    source: &str,
+    revision: u64,
     target: &str,
     purpose: PickPurpose,
 ) -> Result<MergedRevision, Error> {
@@ -50,15 +51,15 @@ pub fn cherry_pick(
     let change = change.expect("the selection has the revision that was named");
     let source = app.store.get(source)?;
     let target = app.store.get(target)?;
-    let subclusters = [&*source, &*target];
-    let secrets = CallerSecrets { administrator, subclusters, purpose };
-    prepare::cherry_pick(subclusters, change, &secrets)
+    let secrets = CallerSecrets { administrator, source: &source, target: &target, purpose };
+    prepare::cherry_pick(&source, &target, change, &secrets)
 }
 
 /// The secrets of a source and a target, as far as the caller may read them.
 struct CallerSecrets<'a> {
     administrator: &'a Administrator,
-    subclusters: [&'a Subcluster; 2],
+    source: &'a Subcluster,
+    target: &'a Subcluster,
     purpose: PickPurpose,
 }
 
@@ -70,7 +71,9 @@ impl PickedSecrets for CallerSecrets<'_> {
     }
 
     fn reencrypt(&self, commit: Id, names: &[String]) -> Result<Option<Vec<String>>, Error> {
-        let reencrypt = || secrets::reencrypt(self.administrator, self.subclusters, commit, names);
-        (self.purpose == PickPurpose::Commit).then(reencrypt).transpose()
+        if self.purpose == PickPurpose::Preview {
+            return Ok(None);
+        }
+        secrets::reencrypt(self.administrator, self.source, self.target, commit, names).map(Some)
     }
 }

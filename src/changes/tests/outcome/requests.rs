@@ -144,7 +144,8 @@ pub fn request() -> impl Strategy<Value = Request> {
         }),
         // What `git pull` creates. The general case above rarely has a merge that no other rule rejects.
         4 => (name(), 0..64_usize).prop_map(|(to, base)| {
-            let (base, merge) = (Some(base), Some(Merge::HeadSecond));
+            let base = Some(base);
+            let merge = Some(Merge::HeadSecond);
             Request::Push { to, branch: "boot", base, edits: Vec::new(), merge, now: false }
         }),
         2 => name().prop_map(Request::Read),

@@ -178,8 +178,7 @@ impl TestSite {
                 let selection = history.after(of, 1 + revision as u64 % newest).ok()?;
                 let files = NewFiles::Undone(selection.changes.parts.first()?);
                 let (boot, pack) =
-                    prepare::commit(&subcluster, newest, files, (attacker, "Undo"), spool)
-                        .ok()??;
+                    prepare::commit(&subcluster, newest, files, attacker, "Undo", spool).ok()??;
                 self.push(of, ATTACKER, ChangeSource::Push, &[boot], Some(&pack))?;
             }
             Request::Overlay { from, to } => {
@@ -191,7 +190,7 @@ impl TestSite {
                 let files = prepare::NewFiles::Overlaid(&copied);
                 let parent = target.snapshot().head.map_or(0, |head| head.revision);
                 let (boot, pack) =
-                    prepare::commit(&target, parent, files, (attacker, "Copy\n"), spool).ok()??;
+                    prepare::commit(&target, parent, files, attacker, "Copy\n", spool).ok()??;
                 self.push(to, ATTACKER, ChangeSource::Server, &[boot], Some(&pack))?;
             }
             Request::Copy { from, to } => {

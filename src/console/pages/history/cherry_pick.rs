@@ -37,7 +37,7 @@ fn merge(
     purpose: PickPurpose,
 ) -> Result<MergedRevision, Error> {
     let administrator = Administrator::check(&visit.app, &visit.visitor.caller)?;
-    cherry_pick(&administrator, (at.name, at.revision), visit.parameters.get("to"), purpose)
+    cherry_pick(&administrator, at.name, at.revision, visit.parameters.get("to"), purpose)
 }
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
