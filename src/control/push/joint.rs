@@ -49,23 +49,28 @@ impl JointPush<'_> {
         let Some(length) = parse_joint_head(&mut input)? else {
             return Ok(PushResponse::default());
         };
+
         let mut first = (&mut input).take(length);
         let own = ReceivedHalf::receive(&self.own, &mut first, is_wanted)?;
+        // The remaining bytes would be parsed as the start of the second push.
         if first.limit() > 0 {
             return Err(malformed("the first push is shorter than its declared length"));
         }
         let global = ReceivedHalf::receive(&self.global, input, is_wanted)?;
+        // The halves become one change, which takes its branch and its options from the first.
         if own.request.commands[0].name != global.request.commands[0].name {
             return Err(malformed("both pushes must be for the same branch"));
         }
         if own.options != global.options {
             return Err(malformed("both pushes must have the same options"));
         }
+
         let change = NewChange::pushed(&self.own, vec![own.part(), global.part()], &own.options);
         let mut validations = change.validate(is_wanted)?;
         validations.iter().for_each(count_refusals);
         let mut warnings = own.options.unknown.concat();
         let outcomes = if validations.iter().any(PushValidation::has_rejection) {
+            // `finish` uses this only for a half that has no rejection of its own.
             vec![Err(Problem::atomic_failure()); change.parts.len()]
         } else {
             let submit = |options| {
@@ -80,6 +85,7 @@ impl JointPush<'_> {
             }
         };
         validations[0].findings.text.push_str(&warnings);
+
         let mut response = PushResponse::default();
         for ((half, validation), outcome) in [&own, &global].iter().zip(&validations).zip(outcomes)
         {

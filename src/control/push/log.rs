@@ -91,7 +91,8 @@ impl Push<'_> {
                 revision,
                 reason,
                 found,
-                "{who} forced invalid revision {revision} of {name} from {client} ({found}): {reason}",
+                "{who} forced invalid revision {revision} of {name} from {client} ({found}): \
+                 {reason}",
             ),
             None if !found.is_empty() => tracing::info!(
                 account = account.name,
@@ -113,9 +114,20 @@ impl Push<'_> {
         let cause = error.chain();
         if error.is_unexpected() {
             let message_id = error.event();
-            tracing::error!(message_id, account = account.name, %client, subcluster = %name, "push by {who} to {name} failed: {cause}");
+            tracing::error!(
+                message_id,
+                account = account.name,
+                %client,
+                subcluster = %name,
+                "push by {who} to {name} failed: {cause}",
+            );
         } else {
-            tracing::debug!(account = account.name, %client, subcluster = %name, "rejected push by {who} to {name}: {cause}");
+            tracing::debug!(
+                account = account.name,
+                %client,
+                subcluster = %name,
+                "rejected push by {who} to {name}: {cause}",
+            );
         }
     }
 
@@ -130,8 +142,9 @@ impl Push<'_> {
             account = self.caller.account.name,
             subcluster = %name,
             revisions,
-            "{who} pushed a merge to {name} that reorders its history, so the last {revisions} revision numbers \
-             now refer to different commits; use commit IDs for those revisions, and `git pull --rebase` in the future",
+            "{who} pushed a merge to {name} that reorders its history, so the last {revisions} \
+             revision numbers now refer to different commits; use commit IDs for those revisions, \
+             and `git pull --rebase` in the future",
         );
     }
 }

@@ -49,6 +49,15 @@ pub struct Push<'a> {
     pub caller: &'a Caller,
 }
 
+fn allowed_commands(commands: &[RefCommand], verdicts: &[Verdict]) -> Vec<RefCommand> {
+    commands
+        .iter()
+        .zip(verdicts)
+        .filter(|(_, verdict)| matches!(verdict, Verdict::Allowed { .. }))
+        .map(|(command, _)| command.clone())
+        .collect()
+}
+
 fn count_refusals(validation: &PushValidation) {
     for verdict in &validation.verdicts {
         match verdict {
@@ -93,12 +102,17 @@ impl Push<'_> {
             Ok(options) => options,
             Err(message) => return Ok(self.reject(&request, Error::BadRequest(message))),
         };
-        let quarantine = match request.has_pack().then(|| self.receive(pack, is_wanted)).transpose()
-        {
-            Ok(quarantine) => quarantine,
-            Err(repository::Error::Cancelled) => return Err(Error::ClientDisconnected),
-            Err(error) => return Ok(self.unpack_failed(&request, error.into())),
+
+        let quarantine = if request.has_pack() {
+            match self.receive(pack, is_wanted) {
+                Ok(quarantine) => Some(quarantine),
+                Err(repository::Error::Cancelled) => return Err(Error::ClientDisconnected),
+                Err(error) => return Ok(self.unpack_failed(&request, error.into())),
+            }
+        } else {
+            None
         };
+
         let part = PartUpdates {
             subcluster: self.subcluster,
             quarantine: quarantine.as_ref(),
@@ -118,18 +132,20 @@ impl Push<'_> {
             Ok(options) => options,
             Err(error) => return Ok(self.reject(&request, error)),
         };
+
+        // `on_waiting` frees this push's worker. A push that still has a large pack to replicate, or
+        // several entries to submit, must keep it, or nothing would limit that work.
         if request.commands.len() == 1 && quarantine.iter().all(InlinePack::can_inline) {
             on_waiting();
         }
-        let validated = request.commands.iter().zip(&validation.verdicts);
-        let allowed = validated.filter(|(_, verdict)| matches!(verdict, Verdict::Allowed { .. }));
-        let allowed: Vec<RefCommand> = allowed.map(|(command, _)| command.clone()).collect();
+        let allowed = allowed_commands(&request.commands, &validation.verdicts);
         let part = PartUpdates { commands: &allowed, ..part };
         let changed = if request.atomic && validation.has_rejection() {
             vec![Err(Problem::atomic_failure()); allowed.len()]
         } else {
             self.submit_in_batches(part, &options, request.atomic, &mut validation)
         };
+        // Removing the quarantine is slow, so the caller does that after responding.
         if changed.iter().any(Result::is_ok) {
             *used_quarantine = quarantine;
         }
@@ -148,6 +164,7 @@ impl Push<'_> {
         };
         let options = ReceiveOptions { limits, should_continue: is_wanted };
         let quarantine = Quarantine::receive(self.subcluster, pack, &options)?;
+        // A small pack becomes durable in its log entry. A larger one is synced during the validation.
         if !InlinePack::can_inline(&quarantine) {
             quarantine.start_sync();
         }
@@ -209,11 +226,13 @@ impl Push<'_> {
                     validation.findings.text.push_str(&accepted.warnings());
                     return vec![Ok(accepted.applied[0]); count];
                 }
+                // One ref can cause these, and must not fail the others.
                 Err(Error::Repository(Stale { .. } | BadRef(_) | Locked(_)) | Error::Secret(_))
                     if !is_atomic && count > 1 => {}
                 Err(error) => return vec![Err(self.report_failure(&error)); count],
             }
         }
+
         let (first, second) = part.commands.split_at(count / 2);
         let mut submit = |commands| {
             self.submit_in_batches(PartUpdates { commands, ..part }, options, false, validation)
@@ -255,9 +274,6 @@ impl Push<'_> {
     }
 
     /// Commits a change that the server has prepared. It is validated and logged like a push. Blocks.
-    ///
-    /// # Errors
-    /// If the change is rejected or cannot be committed.
     pub fn commit(&self, prepared: &PreparedChange, submission: Submission) -> Result<(), Error> {
         let PreparedChange { change, quarantine } = prepared;
         let Self { app, subcluster, caller } = *self;

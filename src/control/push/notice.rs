@@ -62,25 +62,43 @@ pub struct RolloutNotice {
     was_settled: bool,
 }
 
-/// What the planner did with a commit in one subcluster.
+/// What the planner did with a commit in one subcluster, which is called `name`.
 #[derive(PartialEq, Eq)]
 enum Delivery {
     Immediate,
     Undo,
-    /// Holds the subcluster and the state of its maintenance window, if that can delay a wave.
-    Waves(Option<(String, String)>),
-    /// Holds the subcluster, and how often newer changes have restarted its first wave.
-    Restarted(String, u32),
-    Frozen(String),
-    /// Holds the subcluster, when its maintenance window opens, and whether `promote` would act on this change.
-    AwaitsWindow(String, String, bool),
-    /// Holds the subcluster and the reason.
-    Paused(String, String),
+    /// Holds the maintenance window, if that can delay a wave.
+    Waves(Option<WindowNote>),
+    /// Newer changes keep restarting the first wave.
+    Restarted {
+        name: String,
+        times: u32,
+    },
+    Frozen {
+        name: String,
+    },
+    AwaitsWindow {
+        window: WindowNote,
+        /// Whether `promote` would act on this change, and not on an earlier one.
+        can_promote: bool,
+    },
+    Paused {
+        name: String,
+        reason: String,
+    },
     /// An earlier change has stopped.
     HeldBack(RolloutStop),
     /// This change has already stopped.
     Stopped(RolloutStop),
     Unplanned,
+}
+
+/// The maintenance window of the subcluster `name`.
+#[derive(PartialEq, Eq)]
+struct WindowNote {
+    name: String,
+    /// When it opens or closes.
+    summary: String,
 }
 
 impl RolloutNotice {
@@ -126,6 +144,7 @@ impl RolloutNotice {
         if is_planned && is_immediate && self.was_settled {
             return None;
         }
+
         let worker = app.clone();
         let reader = caller.clone();
         let describe = move || self.describe(&worker, &reader, moves);
@@ -135,25 +154,13 @@ impl RolloutNotice {
 
     /// Blocks.
     fn describe(&self, app: &App, caller: &Caller, mut moves: Vec<BootMove>) -> Option<String> {
+        // The settings take effect without a rollout.
         moves.retain(|moved| changes_only_settings(app, moved) != Some(true));
         if moves.is_empty() {
             return None;
         }
         let status = local_status(app, &self.subcluster);
-        let statuses = if status.subclusters.is_empty() {
-            std::slice::from_ref(&status)
-        } else {
-            &status.subclusters
-        };
-        let mut deliveries = Vec::new();
-        for mut delivery in statuses.iter().filter_map(|status| delivery(app, status, &moves)) {
-            if let Delivery::HeldBack(stop) | Delivery::Stopped(stop) = &mut delivery {
-                restrict_stop(stop, &|name| caller.sees(name));
-            }
-            if !deliveries.contains(&delivery) {
-                deliveries.push(delivery);
-            }
-        }
+        let deliveries = distinct_deliveries(app, caller, &status, &moves);
         // The commit has restored some of the stopped files, and so has nothing to roll out.
         if deliveries == [Delivery::Immediate] && status.stop.is_some() {
             let name = &self.subcluster;
@@ -162,11 +169,13 @@ impl RolloutNotice {
                  hint: to see them, run `eccfg rollout --subcluster {name}`\n"
             ));
         }
+
         let includes = match &deliveries[..] {
             [] | [Delivery::Undo | Delivery::HeldBack(_) | Delivery::Unplanned] => Vec::new(),
             _ => self.includes(app, &status, &moves),
         };
         let mut text = render(&self.subcluster, &deliveries, &includes);
+
         let delayed = delayed_subclusters(app, caller, &moves);
         if let Some(names) = delayed.as_ref().filter(|_| deliveries == [Delivery::Immediate]) {
             let line = format!(
@@ -187,6 +196,7 @@ impl RolloutNotice {
                 ),
             );
         }
+
         let is_joint = moves.len() > 1;
         if is_joint
             && matches!(deliveries[..], [Delivery::HeldBack(_)])
@@ -203,6 +213,8 @@ impl RolloutNotice {
         let Some((stable, after)) = self.stable.zip(status.queued.or(status.release)) else {
             return Vec::new();
         };
+
+        // The newest release without the pushed commits.
         let mut before = after;
         for moved in moves {
             let Some(parent) = parent_of(app, moved) else { return Vec::new() };
@@ -211,6 +223,7 @@ impl RolloutNotice {
         if self.subcluster == GLOBAL {
             before.own = before.global;
         }
+
         let range = RolloutStatus {
             subcluster: self.subcluster.clone(),
             stable: Some(stable),
@@ -219,15 +232,40 @@ impl RolloutNotice {
         };
         let revisions = included::revisions(app, &range).into_iter();
         revisions
-            .filter(|it| is_undone(app, it, stable, after) != Some(true))
-            .map(|it| {
+            .filter(|earlier| is_undone(app, earlier, stable, after) != Some(true))
+            .map(|earlier| {
                 format!(
                     "revision {} of {} by {}: {}",
-                    it.revision, it.subcluster, it.author, it.subject
+                    earlier.revision, earlier.subcluster, earlier.author, earlier.subject
                 )
             })
             .collect()
     }
+}
+
+/// The deliveries in all subclusters that `status` covers. Blocks.
+fn distinct_deliveries(
+    app: &App,
+    caller: &Caller,
+    status: &RolloutStatus,
+    moves: &[BootMove],
+) -> Vec<Delivery> {
+    let statuses = if status.subclusters.is_empty() {
+        std::slice::from_ref(status)
+    } else {
+        &status.subclusters
+    };
+    let mut deliveries = Vec::new();
+    for mut delivery in statuses.iter().filter_map(|status| delivery(app, status, moves)) {
+        // The stop may come from a subcluster that the caller may not see.
+        if let Delivery::HeldBack(stop) | Delivery::Stopped(stop) = &mut delivery {
+            restrict_stop(stop, &|name| caller.sees(name));
+        }
+        if !deliveries.contains(&delivery) {
+            deliveries.push(delivery);
+        }
+    }
+    deliveries
 }
 
 /// Lists the subclusters whose nodes do not all get the change at once, if there are any. Blocks.
@@ -267,6 +305,7 @@ fn is_undone(
     if changes.iter().any(|change| change.id() == included.change && change.is_among(&reverted)) {
         return Some(true);
     }
+
     let remaining = browse::changed_files(&subcluster, from.revision, to.revision).ok()?;
     let remaining: HashSet<String> = remaining.into_iter().collect();
     let changed =
@@ -297,7 +336,8 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
             record.outcome == RolloutOutcome::Undo && has_moves(record.release)
         });
     let is_finished =
-        status.waiting.as_ref().is_some_and(|it| it.reason == WaitReason::Subclusters);
+        status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Subclusters);
+
     let settings = &app.settings().settings;
     let mut timed = status.clone();
     let zones = time_zones(settings);
@@ -310,29 +350,43 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
             .released()
             .is_some_and(|released| released.global != rollout.newest.global);
     let is_frozen = is_frozen(settings, name, changes_global);
-    Some(match (rollout.stop(), status.state) {
-        _ if !rollout.state.last_planned().is_none_or(has_moves) => Delivery::Unplanned,
-        _ if is_undo => Delivery::Undo,
-        _ if rollout.state.released().is_none_or(has_moves) => Delivery::Immediate,
-        (Some(stop), _)
-            if has_moves(stop.release)
-                && [&*stop.subcluster, GLOBAL].contains(&&*moves[0].subcluster) =>
-        {
-            Delivery::Stopped(stop.clone())
+
+    if !rollout.state.last_planned().is_none_or(has_moves) {
+        return Some(Delivery::Unplanned);
+    }
+    if is_undo {
+        return Some(Delivery::Undo);
+    }
+    if rollout.state.released().is_none_or(has_moves) {
+        return Some(Delivery::Immediate);
+    }
+    if let Some(stop) = rollout.stop() {
+        let pushed_to = &moves[0].subcluster;
+        if has_moves(stop.release) && (*pushed_to == stop.subcluster || pushed_to == GLOBAL) {
+            return Some(Delivery::Stopped(stop.clone()));
         }
-        (Some(stop), _) => Delivery::HeldBack(stop.clone()),
-        (None, RolloutPhase::Paused) => Delivery::Paused(name.clone(), status.reason.clone()?),
-        (None, RolloutPhase::Running) if is_candidate && is_finished => Delivery::Immediate,
-        (None, RolloutPhase::Running) if is_closed && (is_candidate || !is_frozen) => {
-            Delivery::AwaitsWindow(name.clone(), window?.summary(), is_candidate)
+        return Some(Delivery::HeldBack(stop.clone()));
+    }
+
+    // A freeze keeps a rollout from starting, but lets the running one finish.
+    let can_proceed = is_candidate || !is_frozen;
+    let note = || window.map(|window| WindowNote { name: name.clone(), summary: window.summary() });
+    Some(match status.state {
+        RolloutPhase::Paused => {
+            Delivery::Paused { name: name.clone(), reason: status.reason.clone()? }
         }
-        (None, RolloutPhase::Running) if is_candidate && status.restarts >= MAX_RESTARTS => {
-            Delivery::Restarted(name.clone(), status.restarts)
+        RolloutPhase::Running if can_proceed => {
+            if is_candidate && is_finished {
+                Delivery::Immediate
+            } else if is_closed {
+                Delivery::AwaitsWindow { window: note()?, can_promote: is_candidate }
+            } else if is_candidate && status.restarts >= MAX_RESTARTS {
+                Delivery::Restarted { name: name.clone(), times: status.restarts }
+            } else {
+                Delivery::Waves(note())
+            }
         }
-        (None, RolloutPhase::Running) if is_candidate || !is_frozen => {
-            Delivery::Waves(window.map(|window| (name.clone(), window.summary())))
-        }
-        (None, _) => Delivery::Frozen(name.clone()),
+        _ => Delivery::Frozen { name: name.clone() },
     })
 }
 
@@ -347,7 +401,7 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
             Delivery::Immediate if includes.is_empty() || deliveries.len() > 1 => continue,
             Delivery::Immediate => "All nodes will apply the change on their next pull.".to_owned(),
             Delivery::Undo => "The change restores stable files, so it skips the waves.".to_owned(),
-            Delivery::AwaitsWindow(name, summary, can_promote) => {
+            Delivery::AwaitsWindow { window: WindowNote { name, summary }, can_promote } => {
                 hints.push(if *can_promote {
                     format!("to release it to all nodes now, {}", command("promote ", name))
                 } else {
@@ -356,11 +410,11 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
                 format!("The change waits for the maintenance window of {name}, which {summary}.")
             }
             Delivery::Waves(window) => {
-                let note = |(name, summary): &(_, _)| format!("note: the maintenance window of {name} {summary}");
+                let note = |WindowNote { name, summary }: &WindowNote| format!("note: the maintenance window of {name} {summary}");
                 details.extend(window.iter().map(note));
                 format!("The change will roll out in waves. To follow it, {}.", command("", subcluster))
             }
-            Delivery::Restarted(name, times) => {
+            Delivery::Restarted { name, times } => {
                 details.push(format!(
                     "warning: newer changes have restarted the first wave of {name} {times} times, so none has got past it"
                 ));
@@ -368,10 +422,10 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
                 hints.push(format!("to release it to all nodes now, {}", command("promote ", name)));
                 format!("The change will roll out in waves. To follow it, {}.", command("", subcluster))
             }
-            Delivery::Frozen(name) => format!(
+            Delivery::Frozen { name } => format!(
                 "Rollouts of {name} are frozen. Other nodes will get the change when the freeze is lifted."
             ),
-            Delivery::Paused(name, reason) => {
+            Delivery::Paused { name, reason } => {
                 hints.push(format!("to continue the rollout, {}", command("resume ", name)));
                 format!("The rollout of {name} is {reason}. Other nodes will get the change when it resumes.")
             }

@@ -13,8 +13,10 @@ use ecconfigd_repository::SubclusterName;
 use ecconfigd_settings::MAX_BAKE;
 use ecconfigd_state::ChangeOptions;
 
-use super::undo::UndoClaim;
+use super::undo::{MIN_ID_LENGTH, UndoClaim};
 
+/// How much of an unknown option is quoted in a message, in characters.
+const MAX_QUOTED: usize = 40;
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
 const MAX_REASON: usize = 200;
 const MAX_WAVES: usize = 16;
@@ -61,16 +63,16 @@ impl PushOptions {
                 (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
                 (INCLUDE, text) => read.include = Some(change_id(INCLUDE, text)?),
                 (RETRY, text) => {
-                    let timed =
-                        text.split_once('@').and_then(|(id, time)| Some((id, time.parse().ok()?)));
-                    read.retry = Some(change_id(RETRY, timed.map_or(text, |(id, _)| id))?);
-                    read.stop_time = timed.map(|(_, time)| time);
+                    let (id, stop_time) = split_stop_time(text);
+                    read.retry = Some(change_id(RETRY, id)?);
+                    read.stop_time = stop_time;
                 }
                 (UNDO, text) => read.undo = Some(undo_claim(text)?),
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
             }
         }
+
         // It would also override errors that appear later, and that nobody has seen.
         if read.at.is_some() && read.force_invalid.is_some() {
             return Err(format!("{AT} cannot be combined with {FORCE_INVALID}"));
@@ -97,7 +99,7 @@ impl PushOptions {
         for option in options {
             let read = Self::read(std::slice::from_ref(option))?;
             if !read.unknown.is_empty() || read.undo.is_some() {
-                let option: String = option.chars().take(40).collect();
+                let option: String = option.chars().take(MAX_QUOTED).collect();
                 return Err(format!("unknown push option {option:?}"));
             }
         }
@@ -114,7 +116,7 @@ impl PushOptions {
                 Ok(())
             }
             _ => {
-                let commit = commands.iter().map(|it| it.new).find(|new| !new.is_zero());
+                let commit = commands.iter().map(|command| command.new).find(|new| !new.is_zero());
                 let hint = commit.map(|commit| {
                     let options = option_list(&self.requested()).into_iter();
                     let options: String = options.map(|option| format!(" -o {option}")).collect();
@@ -143,6 +145,16 @@ impl PushOptions {
     }
 }
 
+/// Splits `ID@TIME`. Any other text is returned whole, as the ID.
+fn split_stop_time(text: &str) -> (&str, Option<u64>) {
+    if let Some((id, time)) = text.split_once('@')
+        && let Ok(time) = time.parse()
+    {
+        return (id, Some(time));
+    }
+    (text, None)
+}
+
 /// The server does not know the client's time zone, so the offset is required.
 fn time(text: &str) -> Result<i64, String> {
     parse_exact(text).map(|time| time.as_second()).ok_or_else(|| {
@@ -155,7 +167,7 @@ fn time(text: &str) -> Result<i64, String> {
 
 fn change_id(option: &str, text: &str) -> Result<String, String> {
     let is_hexadecimal = text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_hexadecimal && (7..=40).contains(&text.len()) {
+    if is_hexadecimal && (MIN_ID_LENGTH..=40).contains(&text.len()) {
         return Ok(text.to_ascii_lowercase());
     }
     Err(format!(
@@ -206,7 +218,7 @@ fn bake(text: &str) -> Result<u32, String> {
 }
 
 fn unknown(name: &str) -> String {
-    let name: String = name.chars().take(40).collect();
+    let name: String = name.chars().take(MAX_QUOTED).collect();
     format!(
         "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, {NOW}, \
          {WAVES}=LIST, {BAKE}=DURATION, {INCLUDE}=ID, {RETRY}=ID, {AT}=TIME)\n\

@@ -68,6 +68,7 @@ impl Push<'_> {
         let message = for_terminal(
             (findings_text(validation) + &hints + &undeployed + &committed).as_bytes(),
         );
+
         let moves = request.commands.iter().zip(&outcomes).filter_map(|(command, outcome)| {
             BootMove::new(self.subcluster, command, outcome.as_ref().ok()?)
         });
@@ -108,7 +109,8 @@ fn undeployed(
         return String::new();
     }
     let note = |(RefCommand { name, new, .. }, outcome): (&RefCommand, &CommandOutcome)| {
-        let branch = name.strip_prefix("refs/heads/").filter(|it| USUAL_BRANCHES.contains(it))?;
+        let branch =
+            name.strip_prefix("refs/heads/").filter(|branch| USUAL_BRANCHES.contains(branch))?;
         (outcome.is_ok() && !new.is_zero() && subcluster.revision_of(*new).is_none()).then(|| {
             format!(
                 "note: {branch} was stored, but only the branch boot is deployed\n\
@@ -130,6 +132,7 @@ fn committed(
     let boot = finished.find(|(command, _)| command.name == BOOT);
     let Some((_, Ok(Applied { head: Some(head), .. }))) = boot else { return String::new() };
     let committed = format!("{}\n", PushNotice { revision: head.revision });
+
     let authors = other_authors.map(|revisions| &revisions.authors);
     let Some(authors) = authors.filter(|authors| !authors.is_empty()) else { return committed };
     let label = if authors.len() == 1 { "Author" } else { "Authors" };

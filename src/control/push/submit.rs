@@ -155,8 +155,12 @@ impl<'a> NewChange<'a> {
 
     /// Updates the references of all parts in one log entry. `validations` must allow every command. Blocks.
     pub(super) fn submit(&self, validations: &[PushValidation]) -> Result<AcceptedChange, Error> {
+        // Kept to tell the waiting changes that this one blocks from those that were blocked already.
         let before = self.app.log.state();
         let LogEntry { operations, submission } = self.entry(validations)?;
+
+        // After the checks, so that a change that fails them costs nothing, and before the log, so that
+        // concurrent pushes cannot all spend the same budget.
         let charge = self.charge_running()?;
         let quarantines = self.parts.iter().map(|part| part.quarantine);
         let packed: Vec<_> = operations.iter().zip(quarantines).collect();
@@ -170,6 +174,7 @@ impl<'a> NewChange<'a> {
         {
             self.app.running_budget.lock().refund(charge);
         }
+
         let mut applied = result?;
         // A resubmitted entry succeeds even if its results cannot be looked up.
         applied.resize_with(self.parts.len(), Default::default);
@@ -189,6 +194,8 @@ impl<'a> NewChange<'a> {
     /// change can skip that and nothing is decrypted for a rejected one.
     fn entry(&self, validations: &[PushValidation]) -> Result<LogEntry, Error> {
         let mut submission = self.submission.clone();
+        // For each part, the updates of `proposals/` and `cancelled/`. They share the entry with the
+        // transitions, so that a record and its branch cannot disagree.
         let mut branches = vec![Vec::new(); self.parts.len()];
         match self.origin {
             ChangeOrigin::Waiting { record, .. } => {
@@ -206,8 +213,10 @@ impl<'a> NewChange<'a> {
             }
         }
         self.add_options(&mut submission)?;
+
         let mut operations = Vec::new();
         for ((part, validation), branches) in self.parts.iter().zip(validations).zip(branches) {
+            // The validation covers the whole push, of which this may be a batch without `boot`.
             let moves_boot = part.boot().is_some();
             let other_authors = other_authors(&validation.verdicts).filter(|_| moves_boot);
             let transaction = RefTransaction {
@@ -216,7 +225,9 @@ impl<'a> NewChange<'a> {
                 origin: other_authors.map(|revisions| self.origin_of(revisions.commits.clone())),
                 forced: validation.forced.clone().filter(|_| moves_boot),
                 overrides: None,
-                secret_keys: self.check_secrets(part, validation)?,
+                secret_keys: self
+                    .check_secrets(part, validation)
+                    .inspect_err(count_invalid_secret)?,
             };
             operations.push(SubclusterChange {
                 subcluster: part.name().to_owned(),
@@ -265,11 +276,15 @@ impl<'a> NewChange<'a> {
         let subclusters: Vec<&str> = deployed.map(PartUpdates::name).collect();
         let Some(first) = subclusters.first() else { return Ok(()) };
         // Nobody can be asked when a scheduled change is due. The planner then keeps the waves of the other changes.
-        let is_unattended = matches!(self.origin, ChangeOrigin::Waiting { record, .. } if record.conditions.at.is_some());
+        let is_unattended = match self.origin {
+            ChangeOrigin::Waiting { record, .. } => record.conditions.at.is_some(),
+            ChangeOrigin::Push | ChangeOrigin::Server => false,
+        };
         let options = rollouts::change_options(self.app, self.caller, &subclusters, self.options)?;
         if options.now && !is_unattended {
             rollouts::check_now(self.app, first, &options)?;
         }
+
         for subcluster in subclusters {
             submission.intent.extend(describe_options(&options, subcluster));
         }
@@ -281,10 +296,14 @@ impl<'a> NewChange<'a> {
     /// clean up.
     fn charge_running(&self) -> Result<Option<RunningCharge>, Error> {
         let [part] = &self.parts[..] else { return Ok(None) };
-        let command = part.commands.iter().find(|command| command.name == RUNNING);
-        let Some(command) = command.filter(|_| !self.caller.is_administrator()) else {
+        let Some(command) = part.commands.iter().find(|command| command.name == RUNNING) else {
             return Ok(None);
         };
+        if self.caller.is_administrator() {
+            return Ok(None);
+        }
+
+        // Measuring reads the repository, so it must not hold the lock that all nodes share.
         let change = changes::measure_running(part.subcluster, part.quarantine, command)?;
         let sender = self.caller.node.as_ref().map(|node| node.name.as_str());
         let keyed: HashSet<String> =
@@ -310,19 +329,16 @@ impl<'a> NewChange<'a> {
             ChangeOrigin::Waiting { record, .. } => Some(&record.change.credential),
             ChangeOrigin::Push | ChangeOrigin::Server => None,
         };
-        let check = || {
-            let mut needed = BTreeSet::new();
-            if has_keys || validation.verdicts.iter().any(may_change_secrets) {
-                needed = secrets::check_push(self.app, subcluster, quarantine, commands)?;
-            }
-            secrets::check_copies(&self.push_to(part), proposer, quarantine, commands)?;
-            Ok(needed)
-        };
-        let checked = check();
-        if let Err(Error::Secret(_)) = checked {
-            METRICS.refusals.count("invalid");
+
+        let mut needed = BTreeSet::new();
+        // With a key, any file can collide with the plaintext of a secret. Without one, only a file that
+        // is named like a secret can be rejected.
+        if has_keys || validation.verdicts.iter().any(may_change_secrets) {
+            needed = secrets::check_push(self.app, subcluster, quarantine, commands)?;
         }
-        checked
+        // Even without a key, because a link that is added now could lead to a later secret.
+        secrets::check_copies(&self.push_to(part), proposer, quarantine, commands)?;
+        Ok(needed)
     }
 }
 
@@ -378,6 +394,12 @@ fn describe_options(options: &ChangeOptions, subcluster: &str) -> Vec<AuditEvent
 
 fn warning_lines(messages: &[String]) -> String {
     messages.iter().map(|message| format!("warning: {message}\n")).collect()
+}
+
+fn count_invalid_secret(error: &Error) {
+    if matches!(error, Error::Secret(_)) {
+        METRICS.refusals.count("invalid");
+    }
 }
 
 /// Whether a file that is named like a secret may have changed.

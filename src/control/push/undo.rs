@@ -18,6 +18,9 @@ use super::{NewChange, PushOptions};
 use crate::rollouts::local_status;
 use crate::{App, Caller, Error};
 
+/// The fewest digits that name a change: as many as messages print.
+pub(super) const MIN_ID_LENGTH: usize = 7;
+
 /// What a client says that its push undoes: the push option `undo=SUBCLUSTER:SELECTOR`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UndoClaim {
@@ -45,6 +48,7 @@ pub fn select(
         ChangeSelector::After(revision) => history.after(name, *revision)?,
         ChangeSelector::Stop(id) => history.stopped(&find_stop(app, caller, name, id)?)?,
     };
+
     let is_joint = selection.changes.parts.len() > 1;
     for part in &mut selection.changes.parts {
         app.authorize(caller.actor(), Action::ReadFiles(&part.subcluster))?;
@@ -84,7 +88,8 @@ fn reencrypted_secrets(app: &App, part: &SelectedPart) -> Result<Vec<String>, Er
 
 /// A stopped joint change is undone where its own half is, which need not be where it has failed.
 fn find_stop(app: &App, caller: &Caller, name: &str, id: &str) -> Result<RolloutStop, Error> {
-    let is_named = |stop: &RolloutStop| id.len() >= 7 && stop.change.to_string().starts_with(id);
+    let is_named =
+        |stop: &RolloutStop| id.len() >= MIN_ID_LENGTH && stop.change.to_string().starts_with(id);
     let names = app.store.names();
     let others = names.iter().map(SubclusterName::as_str).filter(|other| caller.sees(other));
     let stop_in = |name| local_status(app, name).stop.filter(is_named);
@@ -104,10 +109,12 @@ pub(super) fn verify_undo(
     validations: &[PushValidation],
 ) -> Result<PushOptions, Error> {
     let NewChange { app, caller, options, .. } = *change;
-    let is_rejected = validations.iter().any(PushValidation::has_rejection);
-    let Some(claim) = options.undo.as_ref().filter(|_| !is_rejected) else {
+    let Some(claim) = &options.undo else { return Ok(options.clone()) };
+    // The objects of a rejected push may be unsafe to read.
+    if validations.iter().any(PushValidation::has_rejection) {
         return Ok(options.clone());
-    };
+    }
+
     let selection = select(app, caller, &claim.subcluster, &claim.selector)?;
     // Other content could bring back what was undone, and would end its stop without a retry.
     if let Some(half) =
@@ -132,6 +139,7 @@ fn pushed_half<'a>(
         return Ok(None);
     };
     match (half.commands, half.quarantine) {
+        // The undo may be right for an older revision, so the client is told to retry.
         ([command], _) if command.name == BOOT && command.old != part.newest.commit => {
             Err(Problem::fetch_first().into())
         }

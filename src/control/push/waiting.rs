@@ -42,6 +42,7 @@ pub(super) fn add_transitions(
             }
             submission.transitions.push(record.transition(TransitionStep::Expire));
         }
+
         let Some(name) = command.name.strip_prefix(PROPOSALS) else { continue };
         let existing = state.changes.named(first.name(), name);
         let existing = existing.filter(|record| record.is_open() && !command.old.is_zero());
@@ -59,6 +60,7 @@ pub(super) fn add_transitions(
             let reason = format!("deleted by {}", change.caller.label());
             let step = TransitionStep::Cancel { reason, is_deployed: false };
             let updates = record.branch_updates(&state, first.name(), &step);
+            // The push itself already deletes the proposal's branch.
             branches[0].extend(updates.into_iter().filter(|update| update.name != command.name));
             submission.transitions.push(record.transition(step));
         }
@@ -88,6 +90,7 @@ fn describe_push(
         is_first_seen: caller.token.as_ref().is_some_and(|token| !token.limits().is_login),
         ..ProposalPush::default()
     };
+
     let branch = format!("{PROPOSALS}{name}");
     for part in &change.parts {
         let PartUpdates { subcluster, quarantine, commands } = *part;
@@ -101,6 +104,7 @@ fn describe_push(
             push.is_first_seen =
                 !is_signed_payload_stored(&app.store, subcluster, quarantine, command.new)?;
         }
+
         if let Some(at) = options.at {
             push.builds_on.extend(ancestry.predecessor);
             check_schedule(change, state, &push, at)?;
@@ -128,6 +132,8 @@ fn check_schedule(
         Error::from(BadRef(format!("cannot schedule a change for {}: {reason}", utc(at))))
     };
     check_time(at, change.app.now()).map_err(|error| reject(error.to_string()))?;
+
+    // A change ends with its token, so it would only be cancelled when it is due.
     let deadline = change.caller.token.as_ref().and_then(|token| token.deadline());
     if let Some(expires) = deadline.filter(|deadline| *deadline <= at) {
         return Err(reject(format!(
@@ -135,6 +141,8 @@ fn check_schedule(
             utc(expires)
         )));
     }
+
+    // A change cannot be deployed before the one that it builds on.
     for earlier in &push.builds_on {
         let record = state.changes.named(&earlier.subcluster, &earlier.name);
         if let Some(due) = record.and_then(|record| record.conditions.at).filter(|due| *due > at) {
@@ -188,11 +196,13 @@ pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> V
     affected.retain(|record| {
         record.is_open() && caller.may(app, Action::ReadFiles(record.subcluster()))
     });
+    // A joint change is found through both of its parts.
     affected.sort_by_key(|record| record.version);
     affected.dedup_by_key(|record| record.version);
     if affected.is_empty() {
         return Vec::new();
     }
+
     let mut input = ForecastInput::of(&after, app.now());
     for part in &change.parts {
         // Even after a commit, because the state may be published after the response.
@@ -205,9 +215,11 @@ pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> V
     let (Ok(earlier), Ok(current)) = (earlier, input.forecast(&app.store)) else {
         return Vec::new();
     };
+
     let message = |record: &&WaitingChange| {
         let conflict = current.conflict(record).filter(|_| earlier.conflict(record).is_none())?;
         let known = before.changes.named(record.subcluster(), &record.name);
+        // This push has created the record, so it is the blocked change and not the cause.
         if known.is_none_or(|known| known.version != record.version) {
             return Some(format!("{BLOCKED_WARNING}\n  {conflict}"));
         }
