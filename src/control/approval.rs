@@ -11,14 +11,14 @@ use ecconfigd_api::{
 use ecconfigd_base::time::utc;
 use ecconfigd_changes as changes;
 use ecconfigd_changes::proposals::{
-    ForecastInput, ProposalHalf, Review, no_proposal, option_list, propose_again,
+    ForecastInput, Review, no_proposal, option_list, propose_again,
 };
 use ecconfigd_changes::{Findings, active_settings, prepare};
 use ecconfigd_git::diff::{Diff, PatchNoteCode};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::{self, ChangeProposal};
-use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, People, Reviewed};
+use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, People, Reviewed};
 use ecconfigd_policy::schedule::{CancelReason, MAX_CANCELLED};
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
@@ -47,17 +47,22 @@ const MAX_SHOWN: usize = 256;
 #[derive(Default)]
 pub(crate) struct RecentReviews(Mutex<HashMap<String, VecDeque<ShownHalf>>>);
 
-/// A subcluster and the tip of a proposal in it, with the digest of the whole proposal.
-type ShownHalf = ((String, Id), PatchDigest);
+struct ShownHalf {
+    subcluster: String,
+    tip: Id,
+    /// The digest of the whole proposal.
+    digest: PatchDigest,
+}
 
 impl RecentReviews {
     fn record(&self, account: &str, review: &Review) {
         let mut all = self.0.lock();
         let shown = all.entry(account.to_owned()).or_default();
         for half in &review.halves {
-            let key = (half.name().to_owned(), half.proposal.commit);
-            shown.retain(|(other, _)| *other != key);
-            shown.push_front((key, review.facts.digest.clone()));
+            let subcluster = half.name().to_owned();
+            let tip = half.proposal.commit;
+            shown.retain(|other| other.subcluster != subcluster || other.tip != tip);
+            shown.push_front(ShownHalf { subcluster, tip, digest: review.facts.digest.clone() });
         }
         shown.truncate(MAX_SHOWN);
     }
@@ -65,17 +70,14 @@ impl RecentReviews {
     fn digest(&self, account: &str, review: &Review, commit: Id) -> Option<PatchDigest> {
         let all = self.0.lock();
         let is_half = |name: &str| review.halves.iter().any(|half| half.name() == name);
-        let found =
-            all.get(account)?.iter().find(|((name, tip), _)| *tip == commit && is_half(name));
-        found.map(|(_, digest)| digest.clone())
+        let shown = all.get(account)?;
+        let found = shown.iter().find(|half| half.tip == commit && is_half(&half.subcluster))?;
+        Some(found.digest.clone())
     }
 }
 
 /// The proposals of a subcluster, without their patches. Scheduled changes are listed if they need approval.
 /// Blocks.
-///
-/// # Errors
-/// If the subcluster does not exist, or a repository or the settings cannot be read.
 pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
     let mut all = list_where(app, subcluster, WaitingChange::is_open)?;
     all.retain(|status| status.required > 0);
@@ -92,6 +94,7 @@ pub(crate) fn list_where(
     let state = app.log.state();
     let mut records = state.changes.listed_in(subcluster);
     records.retain(|record| is_selected(record));
+    // `None` sorts first, so the open changes keep their order and are never cut off.
     records.sort_by_key(|record| record.cancellation().map(|end| -end.time));
     records.truncate(records.partition_point(|record| record.is_open()) + MAX_CANCELLED);
     let status = |record| status_of(app, &state, &Review::of(&app.store, record)?);
@@ -127,21 +130,16 @@ fn find_open(app: &App, subcluster: &str, name: &str) -> Result<WaitingChange, E
 }
 
 /// One proposal without its patch. Unlike [`show`], this does not count as a review. Blocks.
-///
-/// # Errors
-/// If the proposal does not exist, or a repository or the settings cannot be read.
-pub fn status(app: &App, (subcluster, name): (&str, &str)) -> Result<ProposalStatus, Error> {
+pub fn status(app: &App, subcluster: &str, name: &str) -> Result<ProposalStatus, Error> {
     status_of(app, &app.log.state(), &review(app, subcluster, name)?)
 }
 
 /// A proposal with its unmasked patch and its effective changes. Blocks.
-///
-/// # Errors
-/// If the proposal does not exist, or a repository or the settings cannot be read.
 pub fn show(
     app: &App,
     caller: &Caller,
-    (subcluster, name): (&str, &str),
+    subcluster: &str,
+    name: &str,
 ) -> Result<ProposalStatus, Error> {
     let review = &review(app, subcluster, name)?;
     let diff = secrets::compared_patch(app, caller, review, false)?;
@@ -166,13 +164,11 @@ pub struct ProposalDetails {
 }
 
 /// Like [`show`], in more detail. Blocks.
-///
-/// # Errors
-/// Same as [`show`].
 pub fn details(
     app: &App,
     caller: &Caller,
-    (subcluster, name): (&str, &str),
+    subcluster: &str,
+    name: &str,
 ) -> Result<ProposalDetails, Error> {
     let review = review(app, subcluster, name)?;
     let facts = &review.facts;
@@ -228,6 +224,7 @@ fn status_with_patch(
             message: message.into(),
         });
     }
+
     // What a token has read must not stand in for a review by its account.
     if caller.is_administrator() && caller.token.is_none() {
         app.reviews.record(&caller.account.name, review);
@@ -247,11 +244,12 @@ fn status_with_patch(
 /// committed.
 pub async fn approve(
     administrator: Administrator,
-    (subcluster, name): (String, String),
+    subcluster: String,
+    name: String,
     request: ApprovalRequest,
 ) -> Result<ProposalStatus, Error> {
     let Administrator { app, caller, .. } = administrator.clone();
-    let work = move |it: &Administrator| approve_now(it, (&subcluster, &name), &request);
+    let work = move |approver: &Administrator| approve_now(approver, &subcluster, &name, &request);
     Ok(administrator.run(work).await?.with_notice(&app, &caller).await)
 }
 
@@ -277,7 +275,8 @@ impl AcceptedApproval {
 /// Same as [`approve`].
 pub fn approve_now(
     administrator: &Administrator,
-    (subcluster, name): (&str, &str),
+    subcluster: &str,
+    name: &str,
     request: &ApprovalRequest,
 ) -> Result<AcceptedApproval, Error> {
     let options = PushOptions::read_strictly(&request.options).map_err(Error::BadRequest)?;
@@ -292,6 +291,8 @@ pub fn approve_now(
     if !first.needs_recount {
         return Ok(first);
     }
+
+    // Each of two concurrent approvals may have missed the other, and then nobody would commit.
     match attempt() {
         // Another administrator has committed or rejected the proposal since.
         Err(Error::Repository(repository::Error::NotFound(_))) => Ok(first),
@@ -328,6 +329,7 @@ fn try_approve(
     options: &PushOptions,
 ) -> Result<AcceptedApproval, Error> {
     let Administrator { app, caller, .. } = administrator;
+    // The request names one subcluster, but the approval covers both halves.
     for half in &review.halves {
         app.authorize(caller.actor(), Action::Push(half.name()))?;
     }
@@ -341,6 +343,7 @@ fn try_approve(
             "only the author can set the time and the options of a scheduled change".into(),
         ));
     }
+
     // A commit does not identify the time or the options.
     let has_conditions = is_scheduled || review.record.change.options != Default::default();
     let by_commit = Reviewed::Commit { may_differ: review.base_moved || has_conditions };
@@ -348,16 +351,20 @@ fn try_approve(
     with_people(&state, &active_settings(&app.store)?.settings, |people| {
         review.facts.authorize_approval(account, request.commit, reviewed, people)
     })?;
+
     // The conflict of a scheduled change may be gone by its time, when it is too late to approve.
     let may_recover = is_scheduled && submitter_grant(app, &state, &review.record).is_some();
     if let Some(problem) = problem_of(app, &state, &review.record)?.filter(|_| !may_recover) {
         return Err(repository::Error::BadRef(problem).into());
     }
+
+    // The approval lapses if the patch or the password changes, or the account is demoted.
     let stamp = app.accounts.unchanged(&caller.account)?.stamp();
     let record = ApprovalRecord::new(account, &stamp, &review.facts.digest);
     let is_new = !review.facts.approvals.contains(&record);
     review.facts.approvals.push(record.clone());
     let mut status = status_of(app, &state, &review)?;
+
     let notice = RolloutNotice::new(app, review.record.subcluster());
     let mut moves = Vec::new();
     let is_final = !is_scheduled && status.approved_by.len() >= status.required;
@@ -373,6 +380,7 @@ fn try_approve(
         let step = TransitionStep::Approve { account: record.account, binding: record.binding };
         submit_step(app, &review.record, step, submission)?;
     }
+
     if !is_final && !request.options.is_empty() {
         let message =
             "your options have no effect, because only the last approval commits the change".into();
@@ -407,6 +415,7 @@ pub(crate) fn with_supporters(
 
 /// The credential that has submitted the change, if it still may change all of its subclusters.
 pub(crate) fn submitter_grant(app: &App, state: &State, record: &WaitingChange) -> Option<Grant> {
+    // A record without an account is incomplete, and can only be rejected.
     record.account.as_ref()?;
     let credential = record.change.credential.clone();
     let rights = state.rights_as_parent(&credential, app.log.time().latest)?;
@@ -462,6 +471,7 @@ pub(crate) fn commit(
     let requires_signatures = settings.cluster.requires_signatures;
     let extra_approvals = extra_approvals(&app.log.state(), settings, review);
     let record = &review.record;
+
     let mut approved = Vec::new();
     let mut merges = Vec::new();
     for half in &review.halves {
@@ -470,6 +480,7 @@ pub(crate) fn commit(
         let committer = caller.author();
         merges.push(prepare::merge(record, half, requires_signatures, &committer, &app.spool_dir)?);
     }
+
     let mut parts = Vec::new();
     for (half, (boot, quarantine)) in review.halves.iter().zip(&merges) {
         let commands = std::slice::from_ref(boot);
@@ -482,6 +493,7 @@ pub(crate) fn commit(
     let origin = ChangeOrigin::Waiting { record, approved: &approved };
     let change = NewChange { app, caller, parts, options, origin, submission };
     let accepted = change.commit()?;
+
     let revision = |part: usize| Some(accepted.applied.get(part)?.head?.revision);
     status.revision = revision(0);
     status.global_revision = revision(1);
@@ -501,7 +513,8 @@ pub(crate) fn commit(
 /// step cannot be committed.
 pub fn reject(
     administrator: &Administrator,
-    (subcluster, name): (&str, &str),
+    subcluster: &str,
+    name: &str,
     reason: &str,
 ) -> Result<(), Error> {
     let Administrator { app, caller, .. } = administrator;
@@ -512,6 +525,7 @@ pub fn reject(
         for part in &record.change.parts {
             app.authorize(caller.actor(), Action::Push(&part.subcluster))?;
         }
+
         let who = caller.label();
         let mut submission = caller.submission();
         let stored = if record.conditions.at.is_some() {
@@ -555,11 +569,14 @@ fn extra_approvals(state: &State, settings: &Settings, review: &Review) -> usize
 
 /// The number of approvals that the strictest rule for any of the changed files requires.
 fn required_by_rules(settings: &Settings, review: &Review) -> usize {
-    let of_half = |(half, entries): (&ProposalHalf, &Vec<PatchEntry>)| {
-        let paths = entries.iter().map(|entry| String::from_utf8_lossy(&entry.path));
-        paths.map(|path| approval::required(settings, half.name(), &path)).max()
-    };
-    review.halves.iter().zip(&review.entries).filter_map(of_half).max().unwrap_or(0)
+    let mut required = 0;
+    for (half, entries) in review.halves.iter().zip(&review.entries) {
+        for entry in entries {
+            let path = String::from_utf8_lossy(&entry.path);
+            required = required.max(approval::required(settings, half.name(), &path));
+        }
+    }
+    required
 }
 
 /// The status of a proposal, without its patch. Blocks.

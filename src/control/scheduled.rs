@@ -38,9 +38,6 @@ const MAX_REASON: usize = 500;
 static HEAD_START: Tunable = Tunable::new("SCHEDULE_HEAD_START", Duration::ZERO);
 
 /// The pending changes of a subcluster, the next one first, followed by the most recently cancelled ones. Blocks.
-///
-/// # Errors
-/// If the subcluster does not exist, or a repository or the settings cannot be read.
 pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
     let mut all = approval::list_where(app, subcluster, |record| record.conditions.at.is_some())?;
     let pending = all.partition_point(|status| status.cancellation().is_none());
@@ -72,6 +69,7 @@ pub(crate) async fn run(app: Arc<App>) {
     let mut records = app.log.watch_waiting_changes();
     let mut logged = BTreeSet::new();
     loop {
+        // Before the state is read, so that a record that changes afterward ends the sleep.
         records.mark_unchanged();
         let next = agenda(&app.log.state()).first().map(|item| item.time - now(&app));
         // A new or partitioned leader may not have the latest cancellations, accounts and rules.
@@ -129,23 +127,29 @@ fn agenda(state: &State) -> Vec<AgendaItem<'_>> {
 fn process_due(app: &Arc<App>) -> BTreeSet<String> {
     let state = app.log.state();
     let due = agenda(&state).into_iter().take_while(|item| item.time <= now(app));
-    let failure = |AgendaItem { record, .. }| {
-        let cause = approval::retry_if_stale(|| process(app, record)).err()?.chain();
-        let name = &record.name;
-        let subcluster = record.subcluster();
-        Some(format!(
-            "cannot process scheduled change {name} for {subcluster}, will retry: {cause}"
-        ))
-    };
-    due.filter_map(failure).collect()
+    let mut failures = BTreeSet::new();
+    for AgendaItem { record, .. } in due {
+        if let Err(error) = approval::retry_if_stale(|| process(app, record)) {
+            let name = &record.name;
+            let subcluster = record.subcluster();
+            let cause = error.chain();
+            failures.insert(format!(
+                "cannot process scheduled change {name} for {subcluster}, will retry: {cause}"
+            ));
+        }
+    }
+    failures
 }
 
 fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
+    // A leader whose clock is wrong would deploy the change early, or cancel it as overdue.
     if !app.log.time().is_confirmed {
         return Err(Error::Unavailable(
             "no majority of the servers agrees on the time (see `ecconfigd members`)".into(),
         ));
     }
+
+    // The change may have been replaced or cancelled since the agenda was read.
     let state = app.log.state();
     let record = state.changes.named(due.subcluster(), &due.name);
     let is_same = |record: &&WaitingChange| {
@@ -155,6 +159,7 @@ fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
     let Some(at) = record.conditions.at.filter(|_| record.is_open()) else {
         return submit_step(app, record, TransitionStep::Expire, Submission::by_server());
     };
+
     let author = authorized_author(app, &state, record)?;
     let review = Review::of(&app.store, record)?;
     let mut status = approval::status_of(app, &state, &review)?;
@@ -176,6 +181,7 @@ fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
         approvals: status.approved_by.len(),
         required: status.required,
     };
+
     let reason = match (facts.decide(now(app)), author) {
         (ScheduleDecision::Cancel(reason), _) => reason,
         (ScheduleDecision::Deploy, Some(author)) => {
@@ -220,6 +226,7 @@ fn deploy(
     submission.intent = events(record, |subcluster| {
         format!("deployed change {} to {subcluster}, as scheduled for {}", record.name, utc(at))
     });
+
     let mut options = record.change.options.clone();
     let stopped = rollouts::stopped_among(app, &reached_subclusters(state, record));
     let mut delays = Vec::new();
@@ -243,6 +250,7 @@ fn deploy(
     if !delays.is_empty() {
         notifications::report_delay(app, record, &delays.join(", and "))?;
     }
+
     let options = PushOptions { inherited: options, ..PushOptions::default() };
     approval::commit(author, review, &options, submission, status).map(drop)
 }
@@ -293,6 +301,7 @@ fn record_cancellation(
         reason.truncate(reason[..limit].rfind(' ').unwrap_or(limit));
         reason.push('…');
     }
+
     let intent = describe_cancellation(record, &reason);
     let step = TransitionStep::Cancel { reason: reason.clone(), is_deployed };
     submit_step(app, record, step, Submission { intent, ..Submission::by_server() })?;
@@ -301,7 +310,8 @@ fn record_cancellation(
         record.change.parts.iter().map(|part| part.subcluster.as_str()).collect();
     tracing::warn!(
         subcluster = record.subcluster(),
-        "scheduled change {name} for {} was not deployed: {reason}; to see it, run `eccfg changes {name}`",
+        "scheduled change {name} for {} was not deployed: {reason}; to see it, run \
+         `eccfg changes {name}`",
         subclusters.join(" and ")
     );
     Ok(())

@@ -44,7 +44,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let subcluster = visit.parameters.get("s");
     let name = visit.parameters.get("name");
     app.authorize(caller.actor(), Action::ReadFiles(subcluster))?;
-    let details = approval::details(app, caller, (subcluster, name))?;
+    let details = approval::details(app, caller, subcluster, name)?;
     let ProposalDetails { status, findings, effective, .. } = &details;
 
     let mut page = Page::new(mask(&status.message).lines().next().unwrap_or(&status.name));
@@ -279,7 +279,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     }
     match parameters.get("do") {
         "reject" => {
-            approval::reject(&administrator, (subcluster, name), parameters.get("reason"))?;
+            approval::reject(&administrator, subcluster, name, parameters.get("reason"))?;
             Ok(see_other(&url_of(subcluster, name)))
         }
         "approve" => {
@@ -293,7 +293,7 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
                 digest: Some(digest.to_owned()),
                 options: choice::push_options(visit),
             };
-            let accepted = approval::approve_now(&administrator, (subcluster, name), &request)?;
+            let accepted = approval::approve_now(&administrator, subcluster, name, &request)?;
             let status =
                 Handle::current().block_on(accepted.with_notice(app, &visit.visitor.caller));
             Ok(see_other(&match status.revision {

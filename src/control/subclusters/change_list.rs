@@ -9,6 +9,7 @@ use ecconfigd_changes::is_settings_only;
 use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
 use ecconfigd_fleet::rollout::{CommittedChange, reverted};
 use ecconfigd_git::diff::{Audience, DiffBuilder};
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
@@ -50,11 +51,8 @@ pub async fn list(
     let rollouts = unfinished_rollouts(app, caller, &query).await;
     let worker = app.clone();
     let reader = caller.clone();
-    Ok(app
-        .pools
-        .reads
-        .run_for(caller, move || collect(&worker, &reader, &query, &rollouts))
-        .await?)
+    let work = move || collect(&worker, &reader, &query, &rollouts);
+    Ok(app.pools.reads.run_for(caller, work).await?)
 }
 
 /// The rollouts that the caller may read and whose newest release is not stable.
@@ -116,6 +114,14 @@ pub fn collect(
     list
 }
 
+/// The commits of the subcluster `name` that some rollout has not made stable.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UnstableRange<'a> {
+    name: &'a str,
+    stable: Id,
+    newest: Id,
+}
+
 struct Collector<'a> {
     app: &'a App,
     caller: &'a Caller,
@@ -134,7 +140,7 @@ impl Collector<'_> {
             .push(format!("cannot list the changes of {subcluster}: {}", error.public()));
     }
 
-    fn add_committed(&mut self, rollouts: &[RolloutStatus]) {
+    fn unstable_ranges<'r>(&self, rollouts: &'r [RolloutStatus]) -> BTreeSet<UnstableRange<'r>> {
         let only_global = self.query.subcluster.as_deref() == Some(GLOBAL);
         // The rollouts share `global`, and each needs it from another revision on.
         let mut ranges = BTreeSet::new();
@@ -146,14 +152,24 @@ impl Collector<'_> {
                 let head =
                     self.app.store.get(name).ok().and_then(|subcluster| subcluster.snapshot().head);
                 if let Some(head) = head.filter(|head| head.revision > stable.revision) {
-                    ranges.insert((name, stable.commit, head.commit));
+                    ranges.insert(UnstableRange {
+                        name,
+                        stable: stable.commit,
+                        newest: head.commit,
+                    });
                 }
             }
         }
+        ranges
+    }
+
+    fn add_committed(&mut self, rollouts: &[RolloutStatus]) {
+        let ranges = self.unstable_ranges(rollouts);
         let state = self.app.log.state();
+        // A map, because ranges overlap, and a joint change is in two of them.
         let mut changes = BTreeMap::new();
         let mut incomplete = BTreeSet::new();
-        for (name, stable, newest) in ranges {
+        for UnstableRange { name, stable, newest } in ranges {
             let mut between = state.changes.between(name, stable, newest);
             let reverted = reverted(&between);
             between.retain(|change| !change.is_among(&reverted));
@@ -176,6 +192,7 @@ impl Collector<'_> {
                 }
             }
         }
+
         for ((_, name, _), change) in changes {
             match describe_committed(self.app, &change, rollouts) {
                 Ok(listed) => self.list.changes.extend(listed),
@@ -200,6 +217,7 @@ impl Collector<'_> {
         }
         let mut changes: Vec<ListedChange> =
             found.into_iter().filter_map(describe_uncommitted).collect();
+        // Open changes come first, the next one on top. Of the others, the latest is on top.
         changes.sort_by_key(|change| {
             let has_ended = change.wait.state.has_ended();
             (has_ended, change.wait.time.map(|time| if has_ended { -time } else { time }))
@@ -257,7 +275,7 @@ fn describe_uncommitted(status: ProposalStatus) -> Option<ListedChange> {
 
 fn add_patch(app: &App, caller: &Caller, change: &mut ListedChange) -> Result<(), Error> {
     if let Some(status) = &mut change.proposal {
-        *status = approval::show(app, caller, (&status.subcluster, &status.name))?;
+        *status = approval::show(app, caller, &status.subcluster, &status.name)?;
         return Ok(());
     }
     let mut builder = DiffBuilder::new(Audience::Reader);

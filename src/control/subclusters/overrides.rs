@@ -10,9 +10,6 @@ use crate::App;
 use crate::error::Error;
 
 /// Puts the subcluster into CONFLICT.
-///
-/// # Errors
-/// If the subcluster does not exist, or the change cannot be committed.
 pub async fn enter_conflict(administrator: Administrator, name: String) -> Result<(), Error> {
     administrator.run(move |administrator| begin_conflict(administrator, &name)).await
 }
@@ -129,15 +126,16 @@ fn propose_leader(
             %client,
             subcluster = %name,
             node,
-            "{who} pinned the leader of subcluster {name} to {node} (client {client}); to undo this, run \
-             `eccfg subcluster resume {name} {node}`",
+            "{who} pinned the leader of subcluster {name} to {node} (client {client}); to undo \
+             this, run `eccfg subcluster resume {name} {node}`",
         ),
         Operation::Resume { node } => tracing::info!(
             account = caller.account.name,
             %client,
             subcluster = %name,
             node,
-            "{who} unpinned the leader of subcluster {name} (client {client}); the current leader is {node}",
+            "{who} unpinned the leader of subcluster {name} (client {client}); the current leader \
+             is {node}",
         ),
         _ => {}
     }

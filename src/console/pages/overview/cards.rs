@@ -380,7 +380,7 @@ fn proposal_summary(status: &ProposalStatus) -> Phrase {
 }
 
 fn proposed(visit: &Visit, kind: IncidentKind, subcluster: &str, name: &str) -> Card {
-    let status = approval::status(&visit.app, (subcluster, name));
+    let status = approval::status(&visit.app, subcluster, name);
     let badge = match kind {
         _ if status.as_ref().is_ok_and(|status| status.problem.is_some()) => "Blocked",
         IncidentKind::ScheduledChange => "Scheduled",

@@ -26,7 +26,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster, name, .. } = call;
     let worker = app.clone();
     let reader = caller.clone();
-    let read = move || approval::show(&worker, &reader, (&subcluster, &name));
+    let read = move || approval::show(&worker, &reader, &subcluster, &name);
     let status = app.pools.reads.run_for(caller, read).await??;
     // The URL of a joint proposal may name `global`, which every node can read.
     caller.authorize(app, Action::ReadFiles(&status.subcluster)).await?;
@@ -38,7 +38,7 @@ pub(crate) async fn approve(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster, name, request, .. } = call;
     let administrator = Administrator::check(app, caller)?;
     let request = json::read(app, caller, request).await?;
-    let status = approval::approve(administrator, (subcluster, name), request).await?;
+    let status = approval::approve(administrator, subcluster, name, request).await?;
     Ok(json::ok(&status))
 }
 
@@ -48,7 +48,7 @@ pub(crate) async fn reject(call: Call<'_>) -> HandlerResult {
     let query = request.uri().query();
     let reason = parameter(query, "reason")?.unwrap_or_default();
     Administrator::check(app, caller)?
-        .run(move |sender| approval::reject(sender, (&subcluster, &name), &reason))
+        .run(move |sender| approval::reject(sender, &subcluster, &name, &reason))
         .await?;
     Ok(json::ok(&Done {}))
 }
