@@ -56,8 +56,10 @@ impl Visitor {
             headers.typed_get::<Cookie>().and_then(|all| all.get(COOKIE).map(str::to_owned));
         let Some(cookie) = cookie.filter(|_| !headers.contains_key(AUTHORIZATION)) else {
             let basic = headers.typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;
-            let offered = (basic.username(), basic.password());
-            let caller = login::log_in(app, offered, client, || request_bytes(request)).await?;
+            let caller = login::log_in(app, basic.username(), basic.password(), client, || {
+                request_bytes(request)
+            })
+            .await?;
             return Ok(Self {
                 token: state.tag("basic", &caller.account.name),
                 caller,
@@ -100,7 +102,7 @@ impl Visitor {
             return Ok(false);
         }
         let Caller { account, client, .. } = &self.caller;
-        match login::log_in(app, (&account.name, password), *client, || 0).await {
+        match login::log_in(app, &account.name, password, *client, || 0).await {
             Err(Error::Unauthorized) => Ok(false),
             result => result.map(|_| true),
         }
@@ -142,8 +144,8 @@ async fn begin_session(
     client: IpAddr,
     form: &Parameters,
 ) -> Result<String, Error> {
-    let offered = (form.get("account"), form.get("password"));
-    let caller = login::log_in(app, offered, client, || 0).await?;
+    let caller =
+        login::log_in(app, form.get("account"), form.get("password"), client, || 0).await?;
     caller.authorize(app, Action::UseConsole).await?;
     let stamp = app.accounts.unchanged(&caller.account)?.stamp();
     Ok(state.begin(form.get("account"), &stamp, Instant::now()))

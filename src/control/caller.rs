@@ -122,7 +122,7 @@ impl Caller {
             (Some(node), _) => node.check(app),
             (_, Some(token)) => {
                 let current = app.log.state().rights_of(&token.credential(), app.log.time().latest);
-                (current == Some(self.rights())).then_some(()).ok_or(Error::InvalidToken)
+                if current == Some(self.rights()) { Ok(()) } else { Err(Error::InvalidToken) }
             }
             _ => {
                 app.accounts.unchanged(&self.account)?;

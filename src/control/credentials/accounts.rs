@@ -58,11 +58,8 @@ impl NewPassword {
 
     fn set_by_sender(self, planner: &CredentialPlanner<'_>, account: &str) -> Password {
         let accounts = &planner.state.accounts;
-        let Some((name, setter)) =
-            planner.account().and_then(|name| Some((name, accounts.get(name)?)))
-        else {
-            return Password::set_by_root(self.0);
-        };
+        let Some(name) = planner.account() else { return Password::set_by_root(self.0) };
+        let Some(setter) = accounts.get(name) else { return Password::set_by_root(self.0) };
         let lineage = setter.ancestors().map(String::as_str).chain([name]);
         Password {
             hash: self.0,
@@ -110,7 +107,10 @@ pub fn create(
             "a new account needs either a password or no_password".into(),
         ));
     }
-    let role = role.as_deref().map_or(Ok(Role::default_for(&name)), parse_role)?;
+    let role = match role {
+        Some(role) => parse_role(&role)?,
+        None => Role::default_for(&name),
+    };
     let rights = Rights { role, subclusters: planner.scope(subclusters)? };
     let password = password.map(|password| password.set_by_sender(planner, &name));
     let account = StoredAccount::new(rights, password).map_err(public)?;
@@ -193,6 +193,7 @@ fn authorize(
         account => edit.plan(name, account).map_err(public)?,
     };
     authorize_account_change(planner.actor, &change, planner.settings)?;
+
     let is_limited =
         change.planned().is_some_and(|account| account.rights.subclusters != SubclusterScope::All);
     if name == SERVICE && is_limited {

@@ -47,12 +47,15 @@ pub fn create(
     let (account_name, account) = owner(planner, &request)?;
     let rights = requested_rights(planner, &request, account_name, &account.rights)?;
     let permissions = BTreeSet::from_iter(request.permissions.iter().copied());
-    if let Some(permission) = permissions.first().filter(|_| rights.role != Role::Administrator) {
+    if let Some(permission) = permissions.first()
+        && rights.role != Role::Administrator
+    {
         let role = rights.role;
         return Err(Error::BadRequest(format!(
             "a token with the {role} role cannot have the permission {permission}"
         )));
     }
+
     let secret = format!("{API_TOKEN_PREFIX}{}", generate_secret()?);
     let token = ApiToken {
         hash: hash_secret(&secret),
@@ -89,6 +92,7 @@ fn owner<'a>(
                 .into(),
         ));
     };
+
     let is_own = planner.account() == Some(name);
     if !is_own {
         planner.authorize(Action::ManageAccounts)?;
@@ -129,6 +133,7 @@ fn requested_rights(
             rights.role, of_account.role
         )));
     }
+
     if !request.subclusters.is_empty() {
         rights.subclusters = planner.scope(request.subclusters.clone())?;
     }
@@ -146,12 +151,13 @@ fn check_name(name: &str) -> Result<(), Error> {
     let is_valid = name.len() <= MAX_TOKEN_NAME
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.bytes().all(is_allowed);
-    is_valid.then_some(()).ok_or_else(|| {
-        Error::BadRequest(format!(
-            "invalid token name: use up to {MAX_TOKEN_NAME} letters, digits, ., -, _ and @, starting with a \
+    if is_valid {
+        return Ok(());
+    }
+    Err(Error::BadRequest(format!(
+        "invalid token name: use up to {MAX_TOKEN_NAME} letters, digits, ., -, _ and @, starting with a \
              letter or digit"
-        ))
-    })
+    )))
 }
 
 /// `rights` are those that the token has now.
@@ -192,6 +198,7 @@ pub fn list(planner: &CredentialPlanner<'_>) -> Vec<TokenStatus> {
         Some(own) => own == *id,
         None => sees_all || planner.account() == Some(&token.account),
     });
+
     let in_use = LazyCell::new(|| planner.state.tokens_in_use());
     let revocable = visible.filter_map(|(id, token)| {
         match planner.state.rights_of(&Credential::ApiToken(id.clone()), planner.now) {
@@ -200,6 +207,7 @@ pub fn list(planner: &CredentialPlanner<'_>) -> Vec<TokenStatus> {
         }
     });
     let mut list = Vec::from_iter(revocable);
+    // Of the tokens with one name, this keeps the valid one, or else the newest.
     list.sort_by_cached_key(|token| {
         (token.account.clone(), token.name.clone(), Reverse((token.valid, token.created)))
     });
@@ -263,6 +271,7 @@ pub fn revoke(
     if planner.account() != Some(&status.account) {
         planner.authorize(Action::RevokeAnyToken)?;
     }
+
     let ids = planner.state.api_tokens.namesakes(&[status.id.clone()].into());
     let command = Command::ChangeApiTokens(if is_itself {
         ApiTokenChange::LogOut { id: status.id.clone() }
@@ -270,6 +279,7 @@ pub fn revoke(
         ApiTokenChange::Revoke { ids: ids.clone(), revokes_nodes }
     });
     let forecast = Forecast::of(planner, &command, EndingCredential::Token { ids })?;
+    // Owning the token is not enough: the account may have lost a subcluster since it registered a node.
     if revokes_nodes && planner.authorize(Action::RevokeAnyToken).is_err() {
         for key in &forecast.impact.nodes {
             planner.authorize(Action::EvictNode(key.subcluster.as_deref().unwrap_or("default")))?;

@@ -52,6 +52,7 @@ impl Forecast {
         if let Outcome::Rejected(rejection) = outcome {
             return Err(Error::RejectedCommand(rejection));
         }
+
         let ends = |credential: &Credential| {
             before.rights_of(credential, now).is_some()
                 && after.rights_of(credential, now).is_none()
@@ -68,25 +69,10 @@ impl Forecast {
         let join_tokens = before.unused_join_tokens(now);
         let join_tokens =
             join_tokens.filter(|(hash, _)| ends(&Credential::JoinToken((*hash).clone())));
-        impact.join_tokens = BTreeSet::from_iter(join_tokens.map(|(_, token)| token.node.clone()))
-            .into_iter()
-            .collect();
-        for subcluster in before.subcluster_names().filter(|name| planner.actor.sees(name)) {
-            let records = before.changes.with_part_in(subcluster).into_iter();
-            for record in records.filter(|record| record.is_open()) {
-                let parent = &record.change.credential;
-                let is_alive = |state: &State| state.rights_as_parent(parent, now).is_some();
-                if is_alive(before) && !is_alive(&after) {
-                    impact.changes.push(format!("{subcluster}/{}", record.name));
-                }
-                if let EndingCredential::Account { name } = &subject
-                    && record.subcluster() == subcluster
-                    && record.conditions.approvals.get(name).is_some_and(Option::is_some)
-                {
-                    impact.approvals.push(format!("{subcluster}/{}", record.name));
-                }
-            }
-        }
+        let nodes: BTreeSet<_> = join_tokens.map(|(_, token)| token.node.clone()).collect();
+        impact.join_tokens = nodes.into_iter().collect();
+
+        add_waiting_changes(&mut impact, planner, &after, &subject);
         if let EndingCredential::Account { name } = &subject {
             let others = before.accounts.iter().filter(|(other, _)| *other != name);
             let derived =
@@ -94,6 +80,7 @@ impl Forecast {
             impact.accounts = derived.map(|(name, _)| name.clone()).collect();
         }
         impact.secrets = readable_secrets(planner, &subject);
+
         let revoked = subject.keys(before).filter(|(_, key)| key.revoked.is_some());
         let revoked_keys = revoked.map(|(id, _)| id.clone()).collect();
         let mut forecast = Self { impact, subject, revoked_keys };
@@ -132,6 +119,32 @@ impl EndingCredential {
     }
 }
 
+/// Adds the waiting changes that lose their submitter or an approval in the state `after`.
+fn add_waiting_changes(
+    impact: &mut RevocationImpact,
+    planner: &CredentialPlanner<'_>,
+    after: &State,
+    subject: &EndingCredential,
+) {
+    let CredentialPlanner { state: before, now, .. } = *planner;
+    for subcluster in before.subcluster_names().filter(|name| planner.actor.sees(name)) {
+        let records = before.changes.with_part_in(subcluster).into_iter();
+        for record in records.filter(|record| record.is_open()) {
+            let parent = &record.change.credential;
+            let is_alive = |state: &State| state.rights_as_parent(parent, now).is_some();
+            if is_alive(before) && !is_alive(after) {
+                impact.changes.push(format!("{subcluster}/{}", record.name));
+            }
+            if let EndingCredential::Account { name } = subject
+                && record.subcluster() == subcluster
+                && record.conditions.approvals.get(name).is_some_and(Option::is_some)
+            {
+                impact.approvals.push(format!("{subcluster}/{}", record.name));
+            }
+        }
+    }
+}
+
 /// The subclusters whose secrets the subject can read, or any of the nodes that it has registered or can register.
 fn readable_subclusters(
     planner: &CredentialPlanner<'_>,
@@ -142,6 +155,7 @@ fn readable_subclusters(
     if matches!(subject, EndingCredential::Account { name } if state.accounts.get(name).is_none()) {
         return state.subcluster_names().cloned().collect();
     }
+
     // Invalid settings deny everything now, but did not before.
     let unrestricted = ActiveSettings::default();
     let settings = if planner.settings.is_locked() { &unrestricted } else { planner.settings };

@@ -56,13 +56,20 @@ pub fn create(
     planner.authorize(Action::RegisterNode(subcluster))?;
     planner.require_subcluster(subcluster)?;
     let lifetime = lifetime(request.expires_in.unwrap_or(DEFAULT_LIFETIME), MAX_JOIN_TOKEN_DAYS)?;
-    let program = planner.state.api_token_of(&planner.credential).filter(|parent| !parent.is_login);
+    let mut expires = planner.now + lifetime;
+    // What a program's token creates ends with it. What a login creates outlives it.
+    if let Some(parent) = planner.state.api_token_of(&planner.credential)
+        && !parent.is_login
+    {
+        expires = expires.min(parent.expires);
+    }
+
     let token = JoinToken {
         node,
         subcluster: subcluster.to_owned(),
         parent: planner.credential.clone(),
         by: planner.label.clone(),
-        expires: (planner.now + lifetime).min(program.map_or(i64::MAX, |parent| parent.expires)),
+        expires,
         used_by: None,
     };
     let secret = generate_secret()?;
@@ -157,6 +164,7 @@ pub async fn register(
     let Some((token, rules)) = find() else {
         return Err(login::reject_login(app, "a node token", client, digest).into());
     };
+
     let node = &wanted.node;
     let bound = &token.subcluster;
     let requested = registration.own_subcluster();
@@ -168,6 +176,7 @@ pub async fn register(
         );
         return Err(Error::Forbidden(message.into()));
     }
+
     let authority =
         Authority::new(format!("node {node}"), client.to_string(), Credential::JoinToken(hash));
     let what = format!("registered itself with a token from {}", token.by);
@@ -190,6 +199,7 @@ fn find_usable(
     let state = app.log.state();
     state.rights_of(&Credential::JoinToken(hash.to_owned()), app.log.time().latest)?;
     let token = state.join_tokens.get(hash)?.clone();
+    // The same key may retry, in case the response to its registration was lost.
     if token.used_by.as_ref().is_some_and(|user| user != key) {
         return None;
     }

@@ -106,6 +106,7 @@ impl LoginAttempts {
         if slots.len() >= slot_limit(standing, of_name) {
             return Err(Error::TooManyLogins);
         }
+
         if standing == Standing::Trusted
             && let Some(account) = recall()
         {
@@ -118,6 +119,7 @@ impl LoginAttempts {
         if let Some(slot) = slots.iter().find(|slot| slot.tag == tag) {
             return Ok(LoginAdmission::Joined(PendingLogin(slot.result.clone())));
         }
+
         if pending.total >= MAX_LOGINS {
             throttle.skipped(client);
             return Err(Error::Busy);
@@ -163,9 +165,6 @@ impl Drop for LoginAttempt {
 
 impl PendingLogin {
     /// Waits for the result.
-    ///
-    /// # Errors
-    /// If the login is rejected.
     pub(crate) async fn result(mut self) -> Result<Account, Error> {
         match self.0.wait_for(Option::is_some).await.as_deref() {
             Ok(Some(result)) => result.clone().map_err(Error::from),

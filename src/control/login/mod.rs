@@ -102,8 +102,13 @@ pub struct Logins {
 
 impl Logins {
     pub(crate) fn load(layout: &Layout) -> Self {
-        let (throttle, attempts, failures, token_uses) = Default::default();
-        Self { throttle, attempts, last: LastLogins::load(layout.logins()), failures, token_uses }
+        Self {
+            throttle: LoginThrottle::default(),
+            attempts: Arc::default(),
+            last: LastLogins::load(layout.logins()),
+            failures: Mutex::default(),
+            token_uses: token::RecordedUses::default(),
+        }
     }
 
     /// Saves the last login times. Blocks.
@@ -136,7 +141,8 @@ const MAX_NAME: usize = 64;
 /// [`Error::TooManyLogins`] or [`Error::Busy`] if the password cannot be checked now.
 pub async fn log_in(
     app: &Arc<App>,
-    (name, password): (&str, &str),
+    name: &str,
+    password: &str,
     client: IpAddr,
     bytes: impl FnOnce() -> usize,
 ) -> Result<Caller, Error> {
@@ -148,7 +154,7 @@ pub async fn log_in(
         let tag = app.accounts.tag(name, password);
         return Err(password::reject_login(app, "?", client, tag).into());
     }
-    let account = password::check(app, (name, password), client, bytes).await?;
+    let account = password::check(app, name, password, client, bytes).await?;
     admit(app, account, client)
 }
 
@@ -159,7 +165,8 @@ pub async fn log_in(
 pub async fn log_in_on(
     app: &Arc<App>,
     connection: &ConnectedClient,
-    (name, password): (&str, &str),
+    name: &str,
+    password: &str,
     client: IpAddr,
     bytes: impl FnOnce() -> usize,
 ) -> Result<Caller, Error> {
@@ -169,7 +176,7 @@ pub async fn log_in_on(
     {
         return admit(app, account, client);
     }
-    let caller = log_in(app, (name, password), client, bytes).await?;
+    let caller = log_in(app, name, password, client, bytes).await?;
     connection.set_login(tag);
     Ok(caller)
 }
@@ -179,14 +186,10 @@ pub async fn log_in_on(
 /// # Errors
 /// [`Error::Forbidden`] for the shared node account if the settings require node keys.
 pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
-    let caller = caller_of(app, account, client)?;
+    check_shared_password(&app.settings(), &account)?;
+    let caller = Caller::new(app, account, client);
     app.logins.last.note(&caller.account.name, client);
     Ok(caller)
-}
-
-fn caller_of(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
-    check_shared_password(&app.settings(), &account)?;
-    Ok(Caller::new(app, account, client))
 }
 
 /// Fails for the account that nodes share, if the settings require node keys.

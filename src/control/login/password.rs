@@ -16,7 +16,8 @@ use crate::{App, Error};
 /// Checks a password, subject to throttling. `bytes` returns the memory that the request holds while it waits.
 pub(super) async fn check(
     app: &Arc<App>,
-    (name, password): (&str, &str),
+    name: &str,
+    password: &str,
     client: IpAddr,
     bytes: impl FnOnce() -> usize,
 ) -> Result<Account, Error> {
@@ -67,10 +68,12 @@ impl OfferedCredentials {
         let throttle = &app.logins.throttle;
         let mut permit = throttle.acquire(self.client).await?;
         if let Some(delay) = throttle.delay(self.client) {
+            // Holding the permit would make the delays of this address add up.
             drop(permit);
             sleep(delay).await;
             permit = throttle.acquire(self.client).await?;
         }
+        // A failure is counted under the permit, so that the next guess already sees it.
         let account = self.verify(app).await?;
         drop(permit);
         throttle.succeeded(self.client, &account.name);
@@ -120,7 +123,8 @@ fn log_failure(account: &str, client: IpAddr, failures: u32) {
             account,
             %client,
             failures,
-            "throttling logins from {client} after {failures} failed logins, most recently for {account}",
+            "throttling logins from {client} after {failures} failed logins, most recently for \
+             {account}",
         );
     }
 }

@@ -150,11 +150,8 @@ impl LoginThrottle {
     /// guesses and locking out other users at the same address.
     pub(crate) fn was_rejected(&self, client: IpAddr, tag: &[u8; 32]) -> bool {
         let addresses = self.addresses.lock();
-        let rejected = addresses.get(&network(client)).map(|record| &record.rejected);
-        rejected
-            .into_iter()
-            .flatten()
-            .any(|(known, at)| known == tag && at.elapsed() < REJECTION_TTL)
+        let Some(record) = addresses.get(&network(client)) else { return false };
+        record.rejected.iter().any(|(known, at)| known == tag && at.elapsed() < REJECTION_TTL)
     }
 
     /// Counts a failed login and returns the address's failure count.
@@ -196,6 +193,7 @@ impl Record {
 
     fn delay(&mut self) -> Option<Duration> {
         let doublings = self.counted().checked_sub(1)?;
+        // The inner limit only keeps the shift from overflowing.
         Some((FIRST_DELAY * (1 << doublings.min(16))).min(MAX_DELAY))
     }
 
@@ -233,6 +231,7 @@ fn evict(addresses: &mut HashMap<IpAddr, Record>) {
     if addresses.len() < MAX_ADDRESSES {
         return;
     }
+    // Evicting an address with delayed tokens would reset its count of them.
     let idle = addresses.iter().filter(|(_, record)| record.delayed == 0);
     let quietest = idle.min_by_key(|(_, record)| (record.failures, record.last));
     if let Some(address) = quietest.map(|(address, _)| *address) {

@@ -110,6 +110,7 @@ pub async fn log_in(
             super::reject_login(app, "an API token", client, tag);
         }
     }
+
     let caller = caller.ok_or(Error::InvalidToken)?;
     super::check_shared_password(&app.settings(), &caller.account)?;
     app.logins.last.note(&caller.account.name, client);
@@ -147,6 +148,7 @@ fn record_use(app: &Arc<App>, id: &str) {
     if app.log.state().api_tokens.get(id).and_then(|token| token.last_used).is_some_and(is_recent) {
         return;
     }
+
     let mut recorded = app.logins.token_uses.0.lock();
     if recorded.get(id).copied().is_some_and(is_recent) {
         return;

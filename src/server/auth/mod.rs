@@ -37,8 +37,8 @@ pub(crate) async fn authenticate(
     if is_api_token(basic.password()) {
         return with_token(app, basic.password(), client, request).await;
     }
-    let offered = (basic.username(), basic.password());
-    login::log_in_on(app, connection, offered, client, || request_bytes(request)).await
+    let bytes = || request_bytes(request);
+    login::log_in_on(app, connection, basic.username(), basic.password(), client, bytes).await
 }
 
 async fn with_token(
