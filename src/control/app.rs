@@ -164,10 +164,14 @@ impl ClusterFacts for App {
         let all = Handle::current().block_on(self.nodes.recent());
         let with_key = all.reports.iter().filter(|received| received.has_key());
         let reports = with_key.map(|received| &received.report);
-        let profiles = known_nodes(reports.clone(), subcluster).into_iter();
-        let profiles = profiles.map(|profile| (profile.name.clone(), Some(profile)));
-        let without_mail_server = reports.filter(|report| !report.agent.has_mail_server);
-        profiles.chain(without_mail_server.map(|report| (report.node.clone(), None))).collect()
+        let mut profiles = HashMap::new();
+        for profile in known_nodes(reports.clone(), subcluster) {
+            profiles.insert(profile.name.clone(), Some(profile));
+        }
+        for report in reports.filter(|report| !report.agent.has_mail_server) {
+            profiles.insert(report.node.clone(), None);
+        }
+        profiles
     }
 
     fn secret_keys(&self, subcluster: &str) -> SubclusterKeys {
@@ -263,6 +267,7 @@ impl App {
     /// Reopens repositories that may have been repaired. This runs in the background, so that a hung disk does not
     /// delay responses about other repositories.
     pub fn reopen(self: &Arc<Self>, names: Vec<String>) {
+        // One at a time, or a hung disk would take another thread with each request.
         let Ok(guard) = self.reopening.clone().try_lock_owned() else { return };
         let store = self.store.clone();
         task::spawn_blocking(move || {
@@ -301,7 +306,9 @@ impl App {
         let mut removals = self.log.removed_nodes();
         loop {
             match removals.recv().await {
-                Ok(node) => _ = self.nodes.local.remove_node(&node).await,
+                Ok(node) => {
+                    self.nodes.local.remove_node(&node).await;
+                }
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
             }
@@ -340,6 +347,7 @@ impl App {
     /// Reloads the settings whenever `global` changes.
     async fn follow_settings(self: Arc<Self>) {
         loop {
+            // Subscribed before the read, so that a commit in between is not missed.
             let mut changes = ChangeListener::new(&self, &[GLOBAL.to_owned()]);
             let app = self.clone();
             // If the settings cannot be read, the previous ones stay in effect.

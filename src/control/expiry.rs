@@ -19,6 +19,7 @@ pub(crate) async fn run(app: Arc<App>) {
     loop {
         sleep(INTERVAL.get()).await;
         let time = app.log.time();
+        // A leader whose clock is ahead would remove what is still valid.
         if !app.log.is_leader() || !time.is_confirmed {
             continue;
         }

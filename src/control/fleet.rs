@@ -68,7 +68,7 @@ pub fn rows<'a>(
             machines: Vec::new(),
         });
     }
-    rows.chunk_by(|one, next| one.node() == next.node()).filter_map(merge_machines).collect()
+    rows.chunk_by(|row, next| row.node() == next.node()).filter_map(merge_machines).collect()
 }
 
 /// Merges the rows of the machines that have reported under one name.
@@ -81,8 +81,8 @@ fn merge_machines<'a>(rows: &[FleetRow<'a>]) -> Option<FleetRow<'a>> {
         seen: row.received.seen,
     });
     let (verdict, indexes) = resolve_name(&Vec::from_iter(claims))?;
-    let conflicting = indexes.iter().filter(|_| indexes.len() > 1).map(|&index| &rows[index]);
-    let machines = conflicting.map(|row| NodeMachine {
+    let conflicting = if indexes.len() > 1 { &indexes[..] } else { &[] };
+    let machines = conflicting.iter().map(|&index| &rows[index]).map(|row| NodeMachine {
         from: row.received.from,
         state: row.state(),
         seen: row.received.seen.seconds(),

@@ -34,9 +34,8 @@ pub(crate) fn summary(app: &App, name: &str, commit: Id) -> Option<String> {
 /// The value of [`RolloutStatus::includes`]. Omits revisions that this member cannot read. Blocks.
 pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
     let state = app.log.state();
-    let Some((stable, newest)) = status.stable.zip(status.queued.or(status.release)) else {
-        return Vec::new();
-    };
+    let Some(stable) = status.stable else { return Vec::new() };
+    let Some(newest) = status.queued.or(status.release) else { return Vec::new() };
     let own =
         (status.subcluster != GLOBAL).then_some((&*status.subcluster, stable.own, newest.own));
     let mut included = Vec::new();
@@ -52,6 +51,7 @@ pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
                 change = record.parts[0].commit;
                 change_base = record.part(name).map(|part| part.parent);
             } else if change_base.is_none_or(|base| base == info.commit) {
+                // A revision that no record covers is a change of its own.
                 change = info.commit;
                 change_base = None;
             }

@@ -37,6 +37,7 @@ impl MemberListWatch {
     /// Returns when the list's tag differs from `known`. Never returns if `known` is `None`.
     pub async fn outdated(&self, known: Option<u64>) {
         loop {
+            // Subscribed before the comparison, so that a change in between is not missed.
             let changed = self.changed.notified();
             if known.is_some_and(|known| self.update(known).is_some()) {
                 return;
@@ -81,13 +82,8 @@ pub async fn admit(
     })?;
     if let Some(introduction) = app.log.members().introduction(&name, key) {
         let what = format!("joined the admitted server {name} to the cluster with key {key}");
-        caller
-            .submit_with(
-                app,
-                Some(AuditEvent::new(AuditAction::Member, what)),
-                Command::RecordAudit,
-            )
-            .await?;
+        let event = AuditEvent::new(AuditAction::Member, what);
+        caller.submit_with(app, Some(event), Command::RecordAudit).await?;
         return Ok(introduction);
     }
     caller.authorize(app, Action::AdmitMember { name: &name, key: &key.to_string() }).await?;

@@ -120,8 +120,10 @@ pub async fn remove_node(
     if revocation.is_none() {
         caller.submit_with(app, Some(event), Command::RecordAudit).await?;
     }
+
     let known = app.nodes.local.remove_node(node).await || revocation.is_some();
     let missed = app.log.remove_node_reports(node).await;
+
     let worker = app.clone();
     let name = node.to_owned();
     let submission = caller.submission();
@@ -154,6 +156,7 @@ pub(crate) async fn authorize_eviction(
         subclusters.insert(key.own_subcluster().to_owned());
         id.clone()
     });
+    // Without a key, only the node's reports say where it is.
     if key.is_none() {
         let all = app.nodes.collect().await;
         let reports = all.reports.iter().filter(|received| received.report.node == node);

@@ -38,10 +38,12 @@ pub(super) fn fit(mut reports: Vec<ReceivedReport>, max_bytes: usize) -> Vec<Rec
     if sizes.iter().sum::<usize>() <= max_bytes {
         return reports;
     }
-    let (with_key, mut others): (Vec<usize>, Vec<usize>) =
-        (0..reports.len()).partition(|&index| reports[index].has_key());
+
+    let with_key = (0..reports.len()).filter(|&index| reports[index].has_key());
+    let available = max_bytes.saturating_sub(with_key.map(|index| sizes[index]).sum());
+    let mut others = Vec::from_iter((0..reports.len()).filter(|&index| !reports[index].has_key()));
     others.sort_by_key(|&index| reports[index].since);
-    let available = max_bytes.saturating_sub(with_key.iter().map(|&index| sizes[index]).sum());
+    // Texts have a budget of their own, so that a few long ones cannot push other nodes off the list.
     let mut for_texts = available / 4;
     let mut for_rows = available - for_texts;
     let mut is_listed = vec![true; reports.len()];
@@ -59,11 +61,12 @@ pub(super) fn fit(mut reports: Vec<ReceivedReport>, max_bytes: usize) -> Vec<Rec
             None => reports[index] = brief,
         }
     }
+
     if LIST_WARNING.lock().is_due() {
         let omitted = is_listed.iter().filter(|is_listed| !**is_listed).count();
         tracing::warn!(
-            "the list of nodes exceeds {} MiB, so it omits {omitted} nodes without a key, and the texts of \
-             others; to give a node a key, run `eccfg register` on it",
+            "the list of nodes exceeds {} MiB, so it omits {omitted} nodes without a key, and the \
+             texts of others; to give a node a key, run `eccfg register` on it",
             max_bytes >> 20,
         );
     }

@@ -81,6 +81,7 @@ impl NodeReports {
         {
             return all;
         }
+
         let started = Instant::now();
         let responses = self.log.node_reports(&json!(ReportRequest::Reports)).await;
         let nodes = self.local.clone();
@@ -89,6 +90,7 @@ impl NodeReports {
             task::spawn_blocking(move || merge(nodes.all(), responses, &keys.replaced())).await;
         let all = Arc::new(all.expect("merging lists does not panic"));
         *last = Some((started..Instant::now(), Arc::downgrade(&all)));
+
         let retained = all.clone();
         // Not supervised: this task only keeps the result alive for a moment.
         tokio::spawn(async move {
@@ -119,7 +121,7 @@ fn merge(
 
 /// Keeps the newest report of each node, sorted by [`ReceivedReport::key`].
 fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
-    reports.sort_by(|a, b| a.key().cmp(&b.key()).then(b.seen.cmp(&a.seen)));
+    reports.sort_by(|left, right| left.key().cmp(&right.key()).then(right.seen.cmp(&left.seen)));
     reports.dedup_by(|older, newest| {
         let is_same = older.key() == newest.key();
         if is_same {
@@ -127,11 +129,16 @@ fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
         }
         is_same
     });
+
     let mut is_current = Vec::with_capacity(reports.len());
-    for same_name in reports.chunk_by(|a, b| a.report.node == b.report.node) {
+    for same_name in reports.chunk_by(|left, right| left.report.node == right.report.node) {
         // As in the local registry, an active node replaces offline nodes with the same name.
         let last = last_seen(same_name.iter().filter(|received| !received.is_namesake));
-        for addresses in same_name.chunk_by(|a, b| a.report.instance == b.report.instance) {
+        for addresses in
+            same_name.chunk_by(|left, right| left.report.instance == right.report.instance)
+        {
+            // A node on a server's host appears under two addresses, of which the newer one counts. Two
+            // remote addresses may be two machines, so neither replaces the other.
             let last_anywhere = last_seen(addresses.iter());
             let last_local = last_seen(addresses.iter().filter(|received| is_local(received)));
             is_current.extend(addresses.iter().map(|received| {

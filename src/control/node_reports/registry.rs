@@ -62,6 +62,13 @@ struct Reports {
     unsent: Option<UnsentReports>,
 }
 
+/// The smallest is evicted first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum EvictionOrder {
+    Offline { seen: Timestamp },
+    Online { since: Reverse<Timestamp> },
+}
+
 impl NodeRegistry {
     /// Loads the reports from `file`, if it exists. Blocks.
     pub(crate) fn load(file: PathBuf) -> Self {
@@ -72,10 +79,13 @@ impl NodeRegistry {
             received.seen = received.seen.min(now);
             reports.insert(received, MAX_NODES, MAX_NODES);
         }
-        let reports = reports.into();
-        let changed = Notify::new();
-        let is_unsaved = false.into();
-        Self { reports, changed, urgent: Notify::new(), is_unsaved, file: file.into() }
+        Self {
+            reports: Mutex::new(reports),
+            changed: Notify::new(),
+            urgent: Notify::new(),
+            is_unsaved: AtomicBool::new(false),
+            file: Mutex::new(file),
+        }
     }
 
     /// Stores a report, replacing the node's previous one.
@@ -133,7 +143,9 @@ impl NodeRegistry {
             .filter(|received| received.report.node.eq_ignore_ascii_case(node))
             .map(ReceivedReport::sender)
             .collect();
-        senders.iter().for_each(|sender| _ = reports.remove(sender));
+        for sender in &senders {
+            reports.remove(sender);
+        }
         // The leader may have the node's report from a member that is down.
         if let Some(unsent) = &mut reports.unsent {
             unsent.add_removal(node);
@@ -206,6 +218,7 @@ impl NodeRegistry {
     /// Writes the file if there are unsaved changes. Blocks.
     pub fn save(&self) {
         let file = self.file.lock();
+        // Cleared before the reports are copied, so that one that arrives meanwhile is saved next time.
         if self.is_unsaved.swap(false, Ordering::Relaxed) {
             write_file(&file, &self.all());
         }
@@ -218,11 +231,16 @@ impl NodeRegistry {
     }
 }
 
+fn with_name<'a>(
+    reports: &'a BTreeMap<Sender, ReceivedReport>,
+    node: &'a str,
+) -> impl Iterator<Item = (&'a Sender, &'a ReceivedReport)> + Clone {
+    reports.range(Sender::first_of(node)..).take_while(move |(sender, _)| sender.node == node)
+}
+
 /// The latest report with this name, as the planner sees it.
 fn observe(reports: &BTreeMap<Sender, ReceivedReport>, node: &str) -> Option<NodeObservation> {
-    let same_name = reports.range(Sender::first_of(node)..);
-    let same_name = same_name.take_while(|(sender, _)| sender.node == node);
-    let same_name = same_name.filter(|(_, received)| !received.is_namesake);
+    let same_name = with_name(reports, node).filter(|(_, received)| !received.is_namesake);
     let (_, latest) = same_name.max_by_key(|(_, received)| received.seen)?;
     let observation = NodeObservation::new(&latest.report, latest.seen, latest.has_key());
     Some(NodeObservation { fetched: latest.fetched, ..observation })
@@ -231,17 +249,24 @@ fn observe(reports: &BTreeMap<Sender, ReceivedReport>, node: &str) -> Option<Nod
 impl Reports {
     /// Stores a new report. Returns whether the planner should get it at once.
     fn insert_tracked(&mut self, received: ReceivedReport) -> bool {
-        let node = self.unsent.is_some().then(|| received.report.node.clone());
+        if self.unsent.is_none() {
+            self.insert(received, MAX_NODES, MAX_NODES_PER_ADDRESS);
+            return false;
+        }
+        let node = received.report.node.clone();
         let seen = received.seen;
-        let before = node.as_ref().and_then(|it| observe(&self.by_sender, it));
+        let before = observe(&self.by_sender, &node);
         self.insert(received, MAX_NODES, MAX_NODES_PER_ADDRESS);
-        let Some((node, unsent)) = node.zip(self.unsent.as_mut()) else { return false };
+
+        // A node that returns from being offline is urgent, even with the same status.
         let online = before.filter(|before| seen.after(before.seen) <= OFFLINE_AFTER);
         let is_urgent = match (online, observe(&self.by_sender, &node)) {
             (Some(before), Some(after)) => !before.has_same_status(&after),
             (before, after) => before != after,
         };
-        unsent.add(&node, is_urgent);
+        if let Some(unsent) = &mut self.unsent {
+            unsent.add(&node, is_urgent);
+        }
         is_urgent
     }
 
@@ -256,6 +281,7 @@ impl Reports {
         if !self.make_room(&received, max, max_per_address) {
             return;
         }
+
         if !received.has_key() {
             *self.nodes_of.entry(received.from).or_default() += 1;
         }
@@ -289,13 +315,14 @@ impl Reports {
         } else {
             return true;
         };
+
         if self.warning.is_due() {
             let client = received.from.map_or("an unknown address".into(), |from| from.to_string());
             tracing::warn!(
                 node,
                 client,
-                "dropping node reports, because that of {node} from {client} exceeds the limit of {limit} \
-                 reports {scope}; to see them, run `eccfg nodes`",
+                "dropping node reports, because that of {node} from {client} exceeds the limit of \
+                 {limit} reports {scope}; to see them, run `eccfg nodes`",
             );
         }
         self.by_sender.len() < max
@@ -304,8 +331,7 @@ impl Reports {
     /// The entry that this report replaces if its name has too many.
     fn surplus_machine(&self, received: &ReceivedReport) -> Option<Sender> {
         let node = &received.report.node;
-        let same_name = self.by_sender.range(Sender::first_of(node)..);
-        let same_name = same_name.take_while(|(sender, _)| sender.node == *node);
+        let same_name = with_name(&self.by_sender, node);
         let machines = same_name.filter(|(_, other)| other.has_key() == received.has_key());
         if machines.clone().count() < MAX_MACHINES_PER_NAME {
             return None;
@@ -329,12 +355,13 @@ impl Reports {
     /// it was reinstalled.
     fn remove_predecessors(&mut self, sender: &Sender) {
         let offline = clock::now().minus(OFFLINE_AFTER);
-        let same_name = self.by_sender.range(Sender::first_of(&sender.node)..);
-        let same_name = same_name.take_while(|(other, _)| other.node == sender.node);
+        let same_name = with_name(&self.by_sender, &sender.node);
         let stale =
             same_name.filter(|(other, received)| *other != sender && received.seen < offline);
         let stale: Vec<Sender> = stale.map(|(other, _)| other.clone()).collect();
-        stale.iter().for_each(|other| _ = self.remove(other));
+        for other in &stale {
+            self.remove(other);
+        }
     }
 
     fn remove(&mut self, sender: &Sender) -> Option<ReceivedReport> {
@@ -364,15 +391,17 @@ impl Reports {
         let mut candidates: Vec<_> = candidates
             .map(|received| {
                 if received.seen < offline {
-                    (None, received.seen, received.sender())
+                    (EvictionOrder::Offline { seen: received.seen }, received.sender())
                 } else {
-                    (Some(Reverse(received.since)), Timestamp::default(), received.sender())
+                    (EvictionOrder::Online { since: Reverse(received.since) }, received.sender())
                 }
             })
             .collect();
         candidates.sort_unstable();
         let count = candidates.len() / 16 + 1;
-        candidates.iter().take(count).for_each(|(.., sender)| _ = self.remove(sender));
+        for (_, sender) in candidates.iter().take(count) {
+            self.remove(sender);
+        }
     }
 
     /// Adjusts all times after a clock step. A host may boot with its clock a year behind, and correcting that must not
@@ -391,7 +420,9 @@ impl Reports {
         let limit = clock::now().minus(NODE_REPORT_TTL);
         let expired = self.by_sender.values().filter(|received| received.seen <= limit);
         let expired: Vec<Sender> = expired.map(ReceivedReport::sender).collect();
-        expired.iter().for_each(|sender| _ = self.remove(sender));
+        for sender in &expired {
+            self.remove(sender);
+        }
     }
 }
 
@@ -402,7 +433,8 @@ fn read_file(path: &Path) -> Vec<ReceivedReport> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => {
             tracing::warn!(
-                "cannot read the saved node reports from {}: {error}; each node will reappear at its next poll",
+                "cannot read the saved node reports from {}: {error}; each node will reappear at \
+                 its next poll",
                 path.display(),
             );
             Vec::new()
@@ -415,8 +447,8 @@ fn write_file(path: &Path, reports: &[ReceivedReport]) {
     let text = serde_json::to_string(reports).expect("reports can be written as JSON");
     if let Err(error) = files::replace(path, &text, 0o640, None) {
         tracing::warn!(
-            "cannot save the node reports to {}: {error}; after a restart, nodes will be missing until \
-             their next poll",
+            "cannot save the node reports to {}: {error}; after a restart, nodes will be missing \
+             until their next poll",
             path.display(),
         );
     }
@@ -595,7 +627,9 @@ mod tests {
             ..received("mta1", ago(0), 1).report
         };
         nodes.receive(report(1, None), address, Some("key".into()));
-        [1, 2].iter().for_each(|&it| nodes.receive_from_namesake(report(it, Some("x")), address));
+        [1, 2].iter().for_each(|&instance| {
+            nodes.receive_from_namesake(report(instance, Some("x")), address)
+        });
         assert_eq!(names(&nodes), ["mta1", "mta1"]);
         let observed = observe(&nodes.lock().by_sender, "mta1").unwrap();
         assert!(observed.has_key && observed.error.is_none());

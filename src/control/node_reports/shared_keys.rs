@@ -23,8 +23,10 @@ pub(crate) struct SharedKeys(Mutex<HashMap<Arc<str>, KeyUse>>);
 
 #[derive(Default)]
 struct KeyUse {
-    /// The last two machines that used the key.
-    last: [Option<Box<str>>; 2],
+    /// The machine that used the key last.
+    last: Option<Box<str>>,
+    /// The machine before that one.
+    previous: Option<Box<str>>,
     warned_at: Option<Instant>,
 }
 
@@ -37,8 +39,8 @@ impl SharedKeys {
                 message_id = events::SHARED_KEY,
                 node,
                 %client,
-                "two machines are using the key of node {node}, one of them at {client}; run `eccfg \
-                 register --node-name NAME` on the clone",
+                "two machines are using the key of node {node}, one of them at {client}; run \
+                 `eccfg register --node-name NAME` on the clone",
             );
         }
     }
@@ -50,13 +52,11 @@ impl SharedKeys {
             keys.clear();
         }
         let known = keys.entry(key.clone()).or_default();
-        let [last, before] = &known.last;
-        if last.as_deref() == Some(machine) {
+        if known.last.as_deref() == Some(machine) {
             return false;
         }
-        let has_reappeared = before.as_deref() == Some(machine);
-        known.last.swap(0, 1);
-        known.last[0] = Some(machine.into());
+        let has_reappeared = known.previous.as_deref() == Some(machine);
+        known.previous = known.last.replace(machine.into());
         let has_warned =
             known.warned_at.is_some_and(|warned_at| warned_at.elapsed() < WARNING_INTERVAL);
         if has_reappeared && !has_warned {

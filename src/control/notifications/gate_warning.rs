@@ -18,19 +18,28 @@ pub(super) struct GateWarning<'a> {
 impl<'a> GateWarning<'a> {
     /// The warning about the running rollout, or else about one that has just ended.
     pub(super) fn of(state: &'a RolloutState, now: u64) -> Option<Self> {
-        let is_ignored = |it: &&WaveVerdict| it.verdict == GateVerdict::Failed && !it.is_enforced;
-        let running =
-            state.verdicts().zip(state.started()).and_then(|((release, all), started)| {
-                let paused = all.last().filter(|_| state.is_paused_by_gates());
-                let paused = paused.filter(|it| it.verdict == GateVerdict::Inconclusive);
-                Some(Self { release, started, verdict: paused.or(all.iter().find(is_ignored))? })
-            });
-        running.or_else(|| {
-            let mut recent = state.history().iter().filter(|it| now <= it.ended + MAX_AGE);
-            recent.find_map(|record| {
-                let verdict = record.gates.as_ref().filter(is_ignored)?;
-                Some(Self { release: record.release, started: record.started, verdict })
-            })
+        Self::of_running(state).or_else(|| Self::of_recent(state, now))
+    }
+
+    fn of_running(state: &'a RolloutState) -> Option<Self> {
+        let (release, verdicts) = state.verdicts()?;
+        let started = state.started()?;
+        let verdict = match verdicts.last() {
+            Some(last)
+                if state.is_paused_by_gates() && last.verdict == GateVerdict::Inconclusive =>
+            {
+                last
+            }
+            _ => verdicts.iter().find(|verdict| is_ignored_failure(verdict))?,
+        };
+        Some(Self { release, started, verdict })
+    }
+
+    fn of_recent(state: &'a RolloutState, now: u64) -> Option<Self> {
+        let mut recent = state.history().iter().filter(|record| now <= record.ended + MAX_AGE);
+        recent.find_map(|record| {
+            let verdict = record.gates.as_ref().filter(|verdict| is_ignored_failure(verdict))?;
+            Some(Self { release: record.release, started: record.started, verdict })
         })
     }
 
@@ -52,17 +61,22 @@ impl<'a> GateWarning<'a> {
         let wave = verdict.wave;
         if verdict.is_enforced {
             format!(
-                "Rollout of {release} in {subcluster} is paused in wave {wave}, because {}. To review it, run \
-                 `eccfg rollout --subcluster {subcluster}`.",
+                "Rollout of {release} in {subcluster} is paused in wave {wave}, because {}. To \
+                 review it, run `eccfg rollout --subcluster {subcluster}`.",
                 verdict.reason()
             )
         } else {
             format!(
-                "Rollout of {release} in {subcluster} failed its gates in wave {wave} (report only): {}",
+                "Rollout of {release} in {subcluster} failed its gates in wave {wave} (report \
+                 only): {}",
                 verdict.reason()
             )
         }
     }
+}
+
+fn is_ignored_failure(wave: &WaveVerdict) -> bool {
+    wave.verdict == GateVerdict::Failed && !wave.is_enforced
 }
 
 #[cfg(test)]
@@ -109,8 +123,9 @@ mod tests {
         let warning = GateWarning::of(&state, 21).unwrap();
         assert_eq!(
             warning.text("west"),
-            "Rollout of revision 14 with global revision 3 in west failed its gates in wave 1 (report only): \
-             deferred: 25.0 % on 2 updated nodes, 1.0 % on 2 others (100 and 100 messages)"
+            "Rollout of revision 14 with global revision 3 in west failed its gates in wave 1 \
+             (report only): deferred: 25.0 % on 2 updated nodes, 1.0 % on 2 others (100 and 100 \
+             messages)"
         );
         let is_newer = ["9 13 0", &warning.id(), "30 15 1"].map(|id| warning.is_newer_than(id));
         assert_eq!(is_newer, [true, false, false]);

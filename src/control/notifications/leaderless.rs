@@ -22,8 +22,8 @@ pub(crate) async fn watch(app: Arc<App>) {
     let wants = |receiver: &EventReceiver| receiver.wants(EventKind::NoLeader);
     let mut settings = app.settings.subscribe();
     while settings.wait_for(|active| active.settings.receivers.iter().any(wants)).await.is_ok() {
-        // Dropping the set cancels the retries once there is a leader again.
         let since = Instant::now();
+        // Dropping the set cancels the retries once there is a leader again.
         let mut attempts = JoinSet::new();
         while let MemberHealth { has_leader: false, impairment: Some(impairment), .. } =
             app.log.health().current()
@@ -32,7 +32,8 @@ pub(crate) async fn watch(app: Arc<App>) {
             if since.elapsed() > GRACE_PERIOD && attempts.is_empty() {
                 let name = app.log.members().own_name();
                 let text = format!(
-                    "{name} has no leader ({impairment}). To see all members, run `ecconfigd members`."
+                    "{name} has no leader ({impairment}). To see all members, run \
+                     `ecconfigd members`."
                 );
                 let event = new_event(EventKind::NoLeader, name, &text);
                 attempts = settings

@@ -70,8 +70,9 @@ async fn observe(
         receivers: receivers.to_vec(),
     };
     let mut reports = None;
-    let needs_reports = [EventKind::NodeFailed, EventKind::Drift].map(|it| observer.is_wanted(it));
-    if is_leader && needs_reports.contains(&true) && Instant::now() >= *nodes_due {
+    let needs_reports =
+        observer.is_wanted(EventKind::NodeFailed) || observer.is_wanted(EventKind::Drift);
+    if is_leader && needs_reports && Instant::now() >= *nodes_due {
         reports = Some(app.nodes.recent().await);
         *nodes_due = Instant::now() + NODES_INTERVAL;
     }
@@ -79,7 +80,8 @@ async fn observe(
         task::spawn_blocking(move || observer.detect(is_leader, reports.as_deref())).await;
     for change in changes.unwrap_or_default() {
         if let Err(error) = app.log.change_outbox(change).await {
-            return tracing::debug!("cannot record an event in the log, will retry: {error}");
+            tracing::debug!("cannot record an event in the log, will retry: {error}");
+            return;
         }
     }
 }

@@ -53,6 +53,7 @@ impl Observer {
         if !is_leader {
             return changes;
         }
+
         let store = &self.app.store;
         for subcluster in
             store.names().iter().filter_map(|name| store.get_if_open(name.as_str())?.ok())
@@ -67,6 +68,7 @@ impl Observer {
             changes.extend(self.nodes(&rows, reports).into_iter().flatten());
             changes.extend(self.drift(&rows, reports));
         }
+
         let names = store.names();
         let is_deleted =
             |what: &str| names.iter().all(|known| what.split('/').next() != Some(known.as_str()));
@@ -90,64 +92,73 @@ impl Observer {
         let observation = self.observe(kind, name, Some(format!("{newest} {commit}")))?;
         let last =
             observation.from.as_ref().and_then(|value| value.split(' ').next()?.parse().ok());
-        // Existing history is not reported, either to a new subscriber or for a copied subcluster.
         let last = last.unwrap_or(newest);
-        let steps: Vec<(u64, u64)> = match newest.checked_sub(last).filter(|new| *new > 0) {
-            _ if observation.from.is_none() => Vec::new(),
-            Some(..=MAX_SINGLE_COMMITS) => {
-                (last..newest).map(|before| (before, before + 1)).collect()
-            }
-            Some(_) => vec![(last, newest)],
-            // A merge has renumbered the revisions.
-            None => vec![(newest - 1, newest)],
-        };
-        let event = |(previous, number): (u64, u64)| {
-            let info = browse::revision_info(subcluster, number).ok()?;
-            let others = if number - previous > 1 {
-                format!(" (the last of {} new revisions)", number - previous)
+
+        let mut events = Vec::new();
+        // Existing history is not reported, either to a new subscriber or for a copied subcluster.
+        if observation.from.is_some() {
+            if newest <= last {
+                // A merge has renumbered the revisions.
+                events.push(self.commit_event(subcluster, newest - 1, newest)?);
+            } else if newest - last > MAX_SINGLE_COMMITS {
+                events.push(self.commit_event(subcluster, last, newest)?);
             } else {
-                String::new()
-            };
-            let text = format!(
-                "{} committed revision {number} of {name}{others}: {}",
-                self.app.author(name, &info),
-                info.subject()
-            );
-            Some(Event { previous: Some(previous), ..self.event(kind, &text, Some((name, info))) })
+                for previous in last..newest {
+                    events.push(self.commit_event(subcluster, previous, previous + 1)?);
+                }
+            }
+        }
+        Some(self.notice(kind, vec![observation], events))
+    }
+
+    /// One event for the revisions after `previous`, up to `number`.
+    fn commit_event(&self, subcluster: &Subcluster, previous: u64, number: u64) -> Option<Event> {
+        let name = subcluster.name().as_str();
+        let info = browse::revision_info(subcluster, number).ok()?;
+        let others = if number - previous > 1 {
+            format!(" (the last of {} new revisions)", number - previous)
+        } else {
+            String::new()
         };
-        Some(self.notice(
-            kind,
-            vec![observation],
-            steps.into_iter().map(event).collect::<Option<_>>()?,
-        ))
+        let text = format!(
+            "{} committed revision {number} of {name}{others}: {}",
+            self.app.author(name, &info),
+            info.subject()
+        );
+        let event = self.event(EventKind::Commit, &text, Some((name, info)));
+        Some(Event { previous: Some(previous), ..event })
     }
 
     /// One event for all nodes that have started to drift, unless the last one is too recent.
     fn drift(&self, rows: &[FleetRow<'_>], reports: &AllReports) -> Vec<OutboxChange> {
         let kind = EventKind::Drift;
         let known: BTreeSet<&str> = rows.iter().map(FleetRow::node).collect();
-        let drifted = rows.iter().filter_map(|row| {
+        let mut drifted = BTreeMap::new();
+        for row in rows {
             let report = &row.received.report;
-            let edited = report.edited.as_ref().map(|it| format!("uncommitted changes to {it}"));
-            let differs =
-                || report.differs.as_ref().map(|it| format!("changed running options {it}"));
-            Some((row.node(), edited.or_else(differs)?))
-        });
-        let drifted: BTreeMap<&str, String> = drifted.collect();
+            if let Some(files) = &report.edited {
+                drifted.insert(row.node(), format!("uncommitted changes to {files}"));
+            } else if let Some(options) = &report.differs {
+                drifted.insert(row.node(), format!("changed running options {options}"));
+            }
+        }
         let is_clean = |node: &str| {
+            // A missing node may report to a silent member, and would be announced again on its return.
             let is_known = known.contains(node) || reports.silent.is_empty();
             node != LAST_EVENT && is_known && !drifted.contains_key(node)
         };
         let mut changes = Vec::from_iter(self.clear(kind, is_clean));
+
         let now = node_reports::now().seconds();
         let time = self.observe(kind, LAST_EVENT, Some(now.to_string())).filter(|time| {
             let last = time.from.as_ref().and_then(|last| last.parse().ok());
             last.is_none_or(|last| now.abs_diff(last) >= DRIFT_INTERVAL)
         });
         let Some(time) = time else { return changes };
+
         let new = drifted
             .keys()
-            .filter_map(|it| Some((*it, self.observe(kind, it, Some(String::new()))?)));
+            .filter_map(|node| Some((*node, self.observe(kind, node, Some(String::new()))?)));
         let (nodes, observations): (Vec<&str>, Vec<_>) = new.unzip();
         let Some((first, others)) = nodes.split_first() else { return changes };
         let more =
@@ -159,6 +170,7 @@ impl Observer {
         let nodes = nodes.iter().take(MAX_NAMED).map(|node| (*node).to_owned()).collect();
         let mut events = vec![Event { nodes, ..self.event(kind, &text, None) }];
         let observations = [vec![time], observations].concat();
+        // Only the first entry carries the event.
         for part in observations.chunks(MAX_OBSERVATIONS) {
             changes.push(self.notice(kind, part.to_vec(), std::mem::take(&mut events)));
         }
@@ -171,7 +183,8 @@ impl Observer {
         let rollout = SubclusterRollout::of(&self.app, name)?;
         let (record, value) = last_stop(rollout.state.history())?;
         let observation = self.observe(kind, name, Some(value))?;
-        let stop = rollout.stop().filter(|it| it.subcluster == name && it.time == record.ended);
+        let stop =
+            rollout.stop().filter(|stop| stop.subcluster == name && stop.time == record.ended);
         let age = node_reports::now().seconds().saturating_sub(record.ended);
         let event = match stop {
             Some(stop) => self.stop_event(stop)?,
@@ -220,9 +233,10 @@ impl Observer {
         let kind = EventKind::GateWarning;
         let rollout = SubclusterRollout::of(&self.app, name)?;
         let warning = GateWarning::of(&rollout.state, node_reports::now().seconds())?;
-        let observation = self.observe(kind, name, Some(warning.id()));
-        let observation =
-            observation.filter(|it| it.from.as_ref().is_none_or(|id| warning.is_newer_than(id)))?;
+        let observation = self.observe(kind, name, Some(warning.id()))?;
+        if observation.from.as_ref().is_some_and(|id| !warning.is_newer_than(id)) {
+            return None;
+        }
         let event = Event {
             subcluster: Some(name.to_owned()),
             revision: Some(warning.release.own.revision),
@@ -254,6 +268,7 @@ impl Observer {
         });
         let (rows, observations): (Vec<&FleetRow<'_>>, Vec<_>) = new.take(MAX_OBSERVATIONS).unzip();
         let (first, others) = rows.split_first()?;
+
         let culprit = first.culprit(&self.app).filter(|_| state == NodeState::Failed);
         let target = culprit.as_ref().map(|(name, info)| {
             format!(" to revision {} of {name} by {}", info.number, self.app.author(name, info))
@@ -294,7 +309,8 @@ impl Observer {
             None => (
                 None,
                 format!(
-                    "{name} has a new certificate, valid until {}. Update any copies of its server.crt.",
+                    "{name} has a new certificate, valid until {}. Update any copies of its \
+                     server.crt.",
                     self.app.tls.expiry_date()
                 ),
             ),
@@ -317,11 +333,11 @@ impl Observer {
             .next()
             .filter(|(rest, _)| rest.is_empty())
             .map(|(_, value)| value.clone());
-        (from != to && (to.is_none() || self.is_wanted(kind))).then_some(Observation {
-            key,
-            from,
-            to,
-        })
+        // The state of an unwanted kind can still be cleared.
+        if from == to || to.is_some() && !self.is_wanted(kind) {
+            return None;
+        }
+        Some(Observation { key, from, to })
     }
 
     pub(super) fn clear(

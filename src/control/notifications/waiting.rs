@@ -39,6 +39,7 @@ pub(super) fn detect(observer: &Observer) -> Vec<OutboxChange> {
     let (cancelled, rejected) = ended.partition(|found| found.record.conditions.at.is_some());
     changes.extend(report(observer, EventKind::ScheduleCancelled, cancelled));
     changes.extend(report(observer, EventKind::ProposalRejected, rejected));
+
     if observer.is_wanted(EventKind::ChangeWarning)
         && let Ok(forecast) = ForecastInput::of(&state, app.now()).forecast(&app.store)
     {
@@ -49,6 +50,7 @@ pub(super) fn detect(observer: &Observer) -> Vec<OutboxChange> {
         });
         changes.extend(report(observer, EventKind::ChangeWarning, blocked.collect()));
     }
+
     let is_pending = |what: &str| {
         let found = what
             .split_once('/')
@@ -145,6 +147,7 @@ fn report(observer: &Observer, kind: EventKind, findings: Vec<Finding<'_>>) -> V
         }
         current.insert(what);
     }
+
     let mut changes = Vec::new();
     for (subcluster, found) in new {
         let (findings, observations): (Vec<_>, Vec<_>) =

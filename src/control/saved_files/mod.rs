@@ -62,23 +62,21 @@ struct QueuedFile {
 impl SaveQueue {
     /// Commits a file and returns the commit, or `None` if the content is unchanged. `caller` is the commit identity, and
     /// `authority` the real sender.
-    ///
-    /// # Errors
-    /// Same as [`Push::commit`].
     pub async fn save(
         &self,
         app: &Arc<App>,
         subcluster: Arc<Subcluster>,
         caller: &Caller,
         authority: Authority,
-        (file, _share): (SavedFile, QuotaShare),
+        file: SavedFile,
+        share: QuotaShare,
     ) -> Result<Option<Id>, Error> {
         let key = BatchKey {
             subcluster: subcluster.name().to_string(),
             account: caller.account.name.clone(),
         };
         let (result, saved) = oneshot::channel();
-        let waiting = QueuedFile { file: file.into(), authority, _share, result };
+        let waiting = QueuedFile { file: file.into(), authority, _share: share, result };
         if self.add(key.clone(), waiting) {
             let task = CommitTask { app: app.clone(), subcluster, caller: caller.clone() };
             // Use a separate task, so that other nodes' files are saved even if this client disconnects. It is
@@ -112,7 +110,9 @@ impl SaveQueue {
     }
 
     fn with_limiter<T>(&self, key: &BatchKey, work: fn(&mut RateLimiter, Instant) -> T) -> T {
-        let (mut limiters, now) = (self.limiters.lock(), Instant::now());
+        let mut limiters = self.limiters.lock();
+        // Read under the lock, so that a limiter never sees the time go backward.
+        let now = Instant::now();
         work(limiters.entry(key.clone()).or_insert(RateLimiter::new(now)), now)
     }
 
@@ -121,16 +121,16 @@ impl SaveQueue {
         let mut all = self.waiting.lock();
         let waiting = all.get_mut(key)?;
         if waiting.is_empty() {
+            // Under the same lock as the check, or a file could be queued for a task that is exiting.
             all.remove(key);
             return None;
         }
         let mut bytes = 0;
-        let batch = waiting.iter().take(MAX_BATCH_FILES).take_while(|queued| {
-            let has_space = bytes < MAX_SAVED_BATCH;
-            bytes += queued.file.content.len();
-            has_space
-        });
-        let count = batch.count();
+        let mut count = 0;
+        while count < waiting.len().min(MAX_BATCH_FILES) && bytes < MAX_SAVED_BATCH {
+            bytes += waiting[count].file.content.len();
+            count += 1;
+        }
         Some(waiting.drain(..count).collect())
     }
 }
@@ -153,6 +153,7 @@ struct CommitTask {
 impl CommitTask {
     async fn save_all(&self, key: &BatchKey) {
         loop {
+            // Subscribed first, so that a batch that fills up right after the check still ends the delay.
             let full = self.app.saves.full.notified();
             let delay = self.app.saves.delay(key);
             if !delay.is_zero() {
@@ -236,6 +237,7 @@ fn joint_authority(senders: &[Authority]) -> Authority {
     };
     Authority {
         relies_on: senders.iter().map(grant).collect(),
+        // The oldest, so that the entry is rejected if any sender was authorized by outdated rules.
         rules: senders.iter().filter_map(|sender| sender.rules).min(),
         ..Authority::server()
     }

@@ -45,7 +45,7 @@ pub(crate) async fn put(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerR
     let file = SavedFile { node, path, content };
     let commit = app
         .saves
-        .save(app, subcluster, committer, caller.submission().authority, (file, share))
+        .save(app, subcluster, committer, caller.submission().authority, file, share)
         .await?;
     Ok(json::ok(&SavedCommit { commit }))
 }
