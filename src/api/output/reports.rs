@@ -21,9 +21,9 @@ pub struct WorkingCopyInfo {
     pub url: String,
     /// The checked-out revision.
     pub revision: usize,
-    /// The commit of that revision.
+    /// The commit of the checked-out revision.
     pub commit: String,
-    /// Its author.
+    /// The author of that revision.
     pub author: String,
     /// When it was committed.
     pub time: i64,
@@ -83,11 +83,11 @@ pub struct LoggedPath {
 #[derive(Serialize, JsonSchema)]
 pub struct BlamedLine<'a> {
     // Keep the fields in alphabetical order: `eccfg blame` prints them without sorting the keys.
-    /// Null for an uncommitted line.
+    /// Who last changed the line, or null if it is uncommitted.
     pub author: Option<&'a str>,
     /// The line number, starting at 1.
     pub line: usize,
-    /// Null for an uncommitted line.
+    /// The revision that last changed the line, or null if it is uncommitted.
     pub revision: Option<usize>,
     /// The line without its newline.
     pub text: String,
@@ -190,7 +190,7 @@ pub struct ListedNodeKey {
     pub node: String,
     /// When the key was registered. Null for a node without a key.
     pub registered: Option<i64>,
-    /// Who registered it. Null for a node without a key.
+    /// Who registered the key. Null for a node without a key.
     pub by: Option<String>,
 }
 

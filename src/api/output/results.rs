@@ -64,7 +64,7 @@ impl FilesResult {
 pub struct AffectedFile {
     /// The path in the working copy.
     pub path: String,
-    /// A diff has only the first three.
+    /// What happens to the file. A diff has only `added`, `deleted` and `modified`.
     #[schemars(extend("enum" = [
         "added", "deleted", "modified", "updated", "merged", "conflict", "reverted", "resolved"
     ]))]
@@ -93,7 +93,7 @@ pub struct CommitResult {
     /// All new revisions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub revisions: Vec<SubclusterRevision>,
-    /// The commit of `eccfg put running`, which creates no revision.
+    /// Only for `eccfg put running`, which creates no revision: the new commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// True if the change is committed, but waits behind a stop. The exit status is 12.
@@ -111,13 +111,13 @@ pub struct CommitResult {
     /// With `includes`, the ID for `--include`, or null if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest_waiting: Option<Option<String>>,
-    /// The revision that `eccfg cherry-pick` applies.
+    /// Only for `eccfg cherry-pick`: the revision to apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<SubclusterRevision>,
-    /// The paths that keep `eccfg cherry-pick` from applying it.
+    /// Only for `eccfg cherry-pick`: the paths that conflict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
-    /// The public key that `eccfg secret rotate-key` has created.
+    /// Only for `eccfg secret rotate-key`: the new public key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recipient: Option<String>,
 }
@@ -129,7 +129,7 @@ pub struct PendingProposal {
     pub name: String,
     /// The number of approvals so far, or null if the server did not report it in time.
     pub approvals: Option<usize>,
-    /// The number of approvals that it needs, or null likewise.
+    /// The number of approvals required, or null if the server did not report it in time.
     pub required: Option<usize>,
 }
 
@@ -251,10 +251,10 @@ pub struct WaitResult {
     /// The awaited revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// For `eccfg nodes wait`, the number of nodes that run it.
+    /// For `eccfg nodes wait`, the number of nodes that run the revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running: Option<usize>,
-    /// For `eccfg nodes wait`, the names of the nodes that do not.
+    /// For `eccfg nodes wait`, the names of the nodes that do not run the revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub late: Option<Vec<String>>,
 }
@@ -267,7 +267,7 @@ pub struct AccountResult {
     /// Absent if `--if-missing` has found the account.
     #[serde(flatten)]
     pub account: Option<ChangedAccount>,
-    /// After a removal or a new password, what has ended with it.
+    /// After a removal or a new password, what has ended with the account or the old password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impact: Option<RevocationImpact>,
     /// After a removal or a role change, the members that did not confirm it.
@@ -280,11 +280,11 @@ pub struct AccountResult {
 pub struct ChangedAccount {
     /// The account's name.
     pub name: String,
-    /// Null after a removal.
+    /// The account's role, or null after a removal.
     pub role: Option<String>,
-    /// Null for a new account.
+    /// The role before the change, or null for a new account.
     pub previous_role: Option<String>,
-    /// The subclusters that it is limited to, or null for all.
+    /// The subclusters that the account is limited to, or null for all.
     pub subclusters: Option<Vec<String>>,
 }
 
@@ -312,7 +312,7 @@ pub struct NewJoinTokenResult {
     pub created: CreatedJoinToken,
     /// The server's address.
     pub server: String,
-    /// The fingerprint of its certificate.
+    /// The fingerprint of the server's certificate.
     pub fingerprint: String,
     /// The bootstrap command to run on the node.
     pub command: String,
@@ -327,10 +327,10 @@ pub struct RevokedTokenResult {
     /// The revoked API token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<TokenStatus>,
-    /// What has ended with it.
+    /// What has ended with the token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impact: Option<RevocationImpact>,
-    /// The members that did not confirm it.
+    /// The members that did not confirm the revocation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed: Option<Vec<String>>,
 }
@@ -408,7 +408,7 @@ pub struct VerifyResult {
 pub struct IntactSubcluster {
     /// The latest revision, if there is one.
     pub revision: Option<u64>,
-    /// The commit of that revision.
+    /// The commit of the latest revision.
     pub commit: Option<String>,
     /// The number of git references.
     pub references: usize,

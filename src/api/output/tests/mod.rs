@@ -17,7 +17,9 @@ const MARK: &str = "<!-- The rest of this page is generated from src/api/output/
 fn json_reference_is_up_to_date() {
     let current = fs::read_to_string(format!("{DOCS}/json.md")).unwrap();
     let (introduction, _) = current.split_once(MARK).unwrap();
-    let (reference, schemas) = generate();
+    let openapi = fs::read_to_string(format!("{DOCS}/openapi.json")).unwrap();
+    let openapi: Value = serde_json::from_str(&openapi).unwrap();
+    let (reference, schemas) = generate(&openapi["components"]["schemas"]);
     let page = format!("{introduction}{MARK}{reference}");
 
     for (name, expected) in [("json.md", page), ("json-schema.json", schema_file(schemas))] {
@@ -33,7 +35,7 @@ fn json_reference_is_up_to_date() {
 }
 
 /// The Markdown, and the schema of each command and each type by name.
-fn generate() -> (String, Map<String, Value>) {
+fn generate(api_types: &Value) -> (String, Map<String, Value>) {
     let settings = SchemaSettings::draft2020_12().for_serialize();
     let mut generator = settings.with_transform(RecursiveTransform(forbid_null)).into_generator();
     let mut schemas = Map::new();
@@ -51,12 +53,33 @@ fn generate() -> (String, Map<String, Value>) {
     // Of the alternatives of an `Inspection`, this command prints only an `Evaluation`.
     schemas["eccfg eval"]["required"] = vec!["values"].into();
 
-    page += "\n## Types\n\nA field that is marked with ? is absent if it does not apply.\n";
-    for (name, schema) in generator.take_definitions(true) {
-        page += &format!("\n### {name}\n\n{}\n{}", description(&schema), tables(&schema));
-        schemas.insert(name, schema);
-    }
+    let types = generator.take_definitions(true);
+    let page = with_types(&page, &types, api_types);
+    schemas.extend(types);
     (page, schemas)
+}
+
+/// Appends a section for each type. A nested type that openapi.json explains gets only a table row.
+fn with_types(command_tables: &str, types: &Map<String, Value>, api_types: &Value) -> String {
+    let (nested, explained): (Vec<_>, Vec<_>) = types.iter().partition(|(name, _)| {
+        api_types.get(name.as_str()).is_some() && !command_tables.contains(&link(name))
+    });
+
+    let mut page = command_tables.to_owned();
+    page += "\n## Types\n\nA field that is marked with ? is absent if it does not apply.\n";
+    for (name, schema) in explained {
+        page += &format!("\n### {name}\n\n{}\n\n{}", description(schema), field_list(schema));
+    }
+
+    page += "\n## Nested types\n\n[openapi.json](openapi.json) explains each of these fields and values.\n\n\
+             | type | fields or values |\n|---|---|\n";
+    for (name, schema) in &nested {
+        page += &format!("| {name} | {} |\n", summary(schema));
+    }
+    for (name, _) in nested {
+        page = page.replace(&link(name), &format!("[{name}](#nested-types)"));
+    }
+    page
 }
 
 /// schemars allows null for every `Option`, even one that is omitted instead. The few fields that can be both absent
@@ -81,40 +104,53 @@ fn forbid_null(schema: &mut Schema) {
     }
 }
 
-/// The fields of a struct, or the values of an enum.
-fn tables(schema: &Value) -> String {
+/// The label and schema of each field: `changed`, the required fields as declared, then the others by name. Only
+/// `required` keeps the order of declaration.
+fn labeled_fields(schema: &Value) -> Vec<(String, &Value)> {
+    let Some(fields) = schema["properties"].as_object() else { return Vec::new() };
+    let required = items(&schema["required"]);
+    let position = |name: &str| required.iter().position(|required| required == name);
+    let mut names = Vec::from_iter(fields.keys().map(String::as_str));
+    names.sort_by_key(|&name| (name != "changed", position(name).unwrap_or(usize::MAX)));
+
+    let mut labeled = Vec::new();
+    for name in names {
+        let mark = if position(name).is_some() { "" } else { "?" };
+        let field = &fields[name];
+        labeled.push((format!("`{name}`{mark} ({})", type_name(field)), field));
+    }
+    labeled
+}
+
+/// A list item for each field of a struct, and one for the variants of a flattened enum.
+fn field_list(schema: &Value) -> String {
     let mut text = String::new();
-    if let Some(fields) = schema["properties"].as_object() {
-        text += "\n| field | type | meaning |\n|---|---|---|\n";
-        for (name, field) in fields {
-            let is_required = items(&schema["required"]).iter().any(|required| required == name);
-            let mark = if is_required { "" } else { "?" };
-            text +=
-                &format!("| `{name}`{mark} | {} | {} |\n", type_name(field), description(field));
-        }
+    for (label, field) in labeled_fields(schema) {
+        text += &format!("- {label}: {}\n", description(field));
     }
-    if let Some(variants) = schema["oneOf"].as_array() {
-        text += "\n| value | meaning |\n|---|---|\n";
-        for variant in variants {
-            text += &format!("| {} | {} |\n", type_name(variant), description(variant));
-        }
+    if let Some(alternatives) = schema["anyOf"].as_array() {
+        let summaries = Vec::from_iter(alternatives.iter().map(summary));
+        text += &format!("- Also the fields of one of these: {}.\n", summaries.join("; "));
     }
-    for (index, alternative) in items(&schema["anyOf"]).iter().enumerate() {
-        let start = if index == 0 { "It also has" } else { "Or it has" };
-        if alternative.get("$ref").is_some() {
-            text += &format!("\n{start} the fields of {}.\n", type_name(alternative));
-        } else {
-            text += &format!("\n{start} these fields:\n{}", tables(alternative));
-        }
-    }
+    assert!(!text.is_empty(), "cannot describe {schema}");
     text
+}
+
+/// The fields of a struct or the values of an enum, on one line.
+fn summary(schema: &Value) -> String {
+    let mut parts = Vec::from_iter(labeled_fields(schema).into_iter().map(|(label, _)| label));
+    parts.extend(items(&schema["oneOf"]).iter().map(type_name));
+    if parts.is_empty() { type_name(schema) } else { parts.join(", ") }
+}
+
+fn link(name: &str) -> String {
+    format!("[{name}](#{})", name.to_lowercase())
 }
 
 /// Such as `array of string`, or a link.
 fn type_name(schema: &Value) -> String {
     if let Some(reference) = schema["$ref"].as_str() {
-        let name = reference.trim_start_matches("#/$defs/");
-        return format!("[{name}](#{})", name.to_lowercase());
+        return link(reference.trim_start_matches("#/$defs/"));
     }
     if let Some(values) = schema.get("enum").or(schema.get("const")) {
         let words = items(values).iter().map(|value| format!("`{}`", value.as_str().unwrap()));
@@ -140,11 +176,7 @@ fn description(schema: &Value) -> String {
         .split_inclusive(". ")
         .filter(|sentence| !sentence.contains("Display") && !sentence.contains("::"));
     let text = String::from_iter(sentences);
-    text.trim_end()
-        .replace("[`", "`")
-        .replace("`]", "`")
-        .replace("`None`", "`null`")
-        .replace('|', "\\|")
+    text.trim_end().replace("[`", "`").replace("`]", "`").replace("`None`", "`null`")
 }
 
 /// The values of a keyword that may be absent, a single value or an array.
