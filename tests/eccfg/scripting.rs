@@ -5,26 +5,43 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Server, on_terminal, text};
+use crate::fixture::{Server, checked_json, on_terminal, text};
 use crate::machine::Machine;
 
-/// Parses all of standard output as one document.
+/// Parses all of standard output as one document, and checks a success or a proposal against its schema.
 #[track_caller]
-fn document(output: &Output, status: i32) -> Value {
+fn document(command_line: &str, output: &Output, status: i32) -> Value {
     assert_eq!(output.status.code(), Some(status), "{}", text(output));
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{e}: {}", text(output)))
+    let document = serde_json::from_slice(&output.stdout)
+        .unwrap_or_else(|error| panic!("{error}: {}", text(output)));
+    // `verify` also prints `"changed": false`, which its schema does not describe.
+    if matches!(status, 0 | 11) && command_line != "ecconfigd verify" {
+        checked_json(schema_name(command_line), &String::from_utf8_lossy(&output.stdout));
+    }
+    document
+}
+
+/// The longest prefix of a command line that has a schema.
+fn schema_name(command_line: &str) -> &str {
+    let schemas = include_str!("../../docs/json-schema.json");
+    let mut name = command_line;
+    while !schemas.contains(&format!("{name:?}:")) {
+        name = name.rsplit_once(' ').expect("every command has a schema").0;
+    }
+    name
 }
 
 #[track_caller]
 fn eccfg(machine: &Machine, status: i32, line: &str) -> Value {
-    document(&machine.run(&format!("{line} --format json")), status)
+    document(&format!("eccfg {line}"), &machine.run(&format!("{line} --format json")), status)
 }
 
 #[track_caller]
 fn ecconfigd(server: &Server, status: i32, line: &str, input: &str) -> Value {
     let listen = server.address.to_string();
     let words = line.split(' ').chain(["--format", "json", "--listen", &listen]);
-    document(&server.ecconfigd(&words.collect::<Vec<_>>(), input), status)
+    let output = server.ecconfigd(&words.collect::<Vec<_>>(), input);
+    document(&format!("ecconfigd {line}"), &output, status)
 }
 
 #[test]
