@@ -259,6 +259,41 @@ fn comparisons_of_prose_are_recognized() {
     assert!(!compares_prose(r#"line.strip_prefix("want ")"#));
 }
 
+/// `Message` does not look for labels, so such a line would be printed as a detail, and be missing from `hints` in JSON.
+#[test]
+fn no_string_embeds_a_note_or_a_hint() {
+    let mut found = Vec::new();
+    for (path, text) in sources() {
+        let mut previous = "";
+        for (index, line) in text.lines().map(str::trim).enumerate() {
+            if embeds_label(previous, line) {
+                found.push(format!("{}:{}: {line}", path.display(), index + 1));
+            }
+            previous = line;
+        }
+    }
+    assert!(found.is_empty(), "use `Message::note` or `Message::hint`: {found:#?}");
+}
+
+/// Whether a string, or a line in it, begins with a label.
+fn embeds_label(previous: &str, line: &str) -> bool {
+    let continues_string = previous.ends_with('\\');
+    let has_label = |label: &str| {
+        line.contains(&format!("\"{label}"))
+            || line.contains(&format!("\\n{label}"))
+            || continues_string && line.starts_with(label)
+    };
+    !line.starts_with("//") && (has_label("note: ") || has_label("hint: "))
+}
+
+#[test]
+fn embedded_labels_are_recognized() {
+    assert!(embeds_label("", r#"fail("failed\nhint: retry")"#));
+    assert!(embeds_label("", r#"let note = "note: unchanged";"#));
+    assert!(embeds_label(r#""failed\n\"#, r#"hint: retry""#));
+    assert!(!embeds_label("fn show(", "hint: &str,"));
+}
+
 #[test]
 fn every_path_on_the_architecture_page_exists() {
     let quoted = include_str!("../docs/architecture.md").split('`').skip(1).step_by(2);

@@ -3,11 +3,13 @@
 use std::io;
 use std::path::PathBuf;
 
+use ecconfigd_base::message::{Message, ToMessage};
+
 /// Why accounts could not be read or changed.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum Error {
     /// The file cannot be read or written.
-    #[error("cannot {action} {}: {source}", path.display())]
     File {
         /// "read" or "write".
         action: &'static str,
@@ -17,8 +19,6 @@ pub enum Error {
         source: io::Error,
     },
     /// A line of the accounts file is malformed.
-    #[error("{} line {line}: invalid account\n\
-         hint: remove the line, and recreate the account with `ecconfigd users add NAME`", path.display())]
     BadLine {
         /// The accounts file.
         path: PathBuf,
@@ -26,32 +26,51 @@ pub enum Error {
         line: usize,
     },
     /// The name is empty, too long, or contains a forbidden character.
-    #[error(
-        "invalid account name \"{0}\"\nhint: use 1 to 64 letters, digits or the characters . _ @ -"
-    )]
     BadName(String),
     /// The name cannot be given to a new account.
-    #[error(
-        "the account name \"{0}\" is reserved\nnote: the audit log uses it for commands that run on a server"
-    )]
     ReservedName(String),
     /// No account has this name.
-    #[error("account \"{0}\" does not exist\nhint: to list the accounts, run `eccfg account list`")]
     NoAccount(String),
     /// The name of a new account is in use.
-    #[error(
-        "account \"{0}\" already exists\nhint: to change its password, run `eccfg account password {0}`"
-    )]
     Exists(String),
     /// The password is empty, too long, or contains control characters.
-    #[error("the password must be 1 to {max} bytes long and contain no control characters", max = super::MAX_PASSWORD)]
     BadPassword,
     /// The password is among the first that an attacker would try.
-    #[error(
-        "the password is too easy to guess ({0})\nhint: choose a longer password, such as four unrelated words"
-    )]
     WeakPassword(String),
     /// Random numbers are unavailable, or hashing failed.
-    #[error("cannot hash the password: {0}")]
     Hash(String),
+}
+
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::File { action, path, source } => {
+                Message::new(format!("cannot {action} {}", path.display())).because(source)
+            }
+            Self::BadLine { path, line } => {
+                Message::new(format!("{} line {line}: invalid account", path.display())).hint(
+                    "remove the line, and recreate the account with `ecconfigd users add NAME`",
+                )
+            }
+            Self::BadName(name) => Message::new(format!("invalid account name \"{name}\""))
+                .hint("use 1 to 64 letters, digits or the characters . _ @ -"),
+            Self::ReservedName(name) => {
+                Message::new(format!("the account name \"{name}\" is reserved"))
+                    .note("the audit log uses it for commands that run on a server")
+            }
+            Self::NoAccount(name) => Message::new(format!("account \"{name}\" does not exist"))
+                .hint("to list the accounts, run `eccfg account list`"),
+            Self::Exists(name) => Message::new(format!("account \"{name}\" already exists"))
+                .hint(format!("to change its password, run `eccfg account password {name}`")),
+            Self::BadPassword => Message::new(format!(
+                "the password must be 1 to {} bytes long and contain no control characters",
+                super::MAX_PASSWORD
+            )),
+            Self::WeakPassword(reason) => {
+                Message::new(format!("the password is too easy to guess ({reason})"))
+                    .hint("choose a longer password, such as four unrelated words")
+            }
+            Self::Hash(cause) => Message::new(format!("cannot hash the password: {cause}")),
+        }
+    }
 }

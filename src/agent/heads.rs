@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_api::{NumberedCommit, Release};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{HeadsQuery, HeadsResponse, Remote, ServerRejectionKind, SubclusterHead};
@@ -65,11 +66,11 @@ pub fn newest_heads(
     match poll_heads(context, remote, working_copy, None, Duration::ZERO, skips_waves)? {
         HeadsResponse::Heads { heads, .. } => Ok(heads),
         HeadsResponse::Unchanged { .. } => Err(Error::refused(
-            format!(
-                "unexpected response from {}: \"not modified\" instead of the latest revision\n\
-                 note: the server does not appear to be an ecconfigd",
+            Message::new(format!(
+                "unexpected response from {}: \"not modified\" instead of the latest revision",
                 remote.address()
-            ),
+            ))
+            .note("the server does not appear to be an ecconfigd"),
             [],
         )),
     }

@@ -58,7 +58,7 @@ pub use node::settings::{checked_out_settings, settings_at};
 pub use preview::preview_pull;
 pub use pull::pull;
 pub use redaction::load_redactor;
-pub use rejection::{UpdateRejection, quote_details};
+pub use rejection::UpdateRejection;
 pub use report::{
     configured_name, is_node_working_copy, is_watch_running, known_name, report_end_of_conflict,
     report_status, send_report,

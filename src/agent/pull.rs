@@ -45,7 +45,7 @@ fn may_have_prevented_checks(error: &Error) -> bool {
         error,
         Error::Remote(_)
             | Error::Older { .. }
-            | Error::Host(_)
+            | Error::Host { .. }
             | Error::File { .. }
             | Error::Worktree(_)
     )

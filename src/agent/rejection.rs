@@ -1,9 +1,7 @@
 //! Explains a rejected update: which revisions failed, what the node runs now, and how to undo them.
 
-use std::fmt;
-
 use ecconfigd_api::{AssignmentKind, FailureStage, NodeFailure, ReleaseId, SubclusterRevision};
-use ecconfigd_base::message::quote;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_worktree::{
     GLOBAL, RejectedBy, TreeRejection, WorkingCopy, first_parents, revisions,
 };
@@ -124,10 +122,6 @@ impl UpdateRejection {
         Self { failure, rejected_by: rejection.by, incoming, is_reverted: true }
     }
 
-    pub(crate) fn hints(&self) -> Vec<String> {
-        vec![self.undo_hint(), self.retry_hint()]
-    }
-
     fn undo_hint(&self) -> String {
         let commands: Option<Vec<String>> =
             self.incoming.iter().map(IncomingRevisions::undo_command).collect();
@@ -158,8 +152,8 @@ impl UpdateRejection {
     }
 }
 
-impl fmt::Display for UpdateRejection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for UpdateRejection {
+    fn to_message(&self) -> Message {
         let previous = self.incoming.iter().filter_map(|revisions| revisions.previous.as_ref());
         let previous = SubclusterRevision::describe(previous);
         let previous = previous.as_deref().unwrap_or("the previous revision");
@@ -169,9 +163,11 @@ impl fmt::Display for UpdateRejection {
             (RejectedBy::MailServer, false) => "there is no earlier revision to revert to".into(),
             (RejectedBy::Check, false) => "the mail server was not reloaded".into(),
         };
-        let summary = self.failure.summary();
-        let details = quote_details(&self.failure);
-        write!(f, "{summary} on this node{details}\nnote: {note}")
+        Message::new(format!("{} on this node", self.failure.summary()))
+            .quote(self.failure.details())
+            .note(note)
+            .hint(self.undo_hint())
+            .hint(self.retry_hint())
     }
 }
 
@@ -194,9 +190,4 @@ pub fn failure_of(rejection: &TreeRejection) -> NodeFailure {
         output: rejection.reason.lines().map(str::to_owned).collect(),
         ..NodeFailure::default()
     })
-}
-
-/// The detail lines of an error message, each preceded by a line break.
-pub fn quote_details(failure: &NodeFailure) -> String {
-    quote(&failure.details().join("\n"))
 }

@@ -3,7 +3,7 @@
 use std::fs::{File, TryLockError};
 
 use ecconfigd_api::{NodeFailure, NodeReport, Obstacle, UpdateMethod};
-use ecconfigd_base::message::Message;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_client::{HeadsQuery, RedactedReport, Remote};
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
 use ecconfigd_worktree::{MergeStrategy, SavedEdits, WorkingCopy, WorkingCopyPaths};
@@ -215,9 +215,7 @@ pub fn record_failure(record: &mut AgentState, error: Option<&Error>) {
     record.failure = match (&details, error) {
         (Some(failure), _) => Some(one_line(failure)),
         (None, None | Some(Error::Rejected { .. })) => None,
-        (None, Some(error)) => {
-            Some(Message { notes: Vec::new(), ..Message::new(error) }.one_line())
-        }
+        (None, Some(error)) => Some(error.to_message().without_notes().one_line()),
     };
     record.failure_details = details.map(Box::new);
 }

@@ -4,7 +4,7 @@
 //! the update is blocked, like one that conflicts with local edits. That stops a rollout in which the node counts.
 
 use ecconfigd_api::ErrorCode;
-use ecconfigd_base::message::{Message, quote};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
@@ -153,13 +153,16 @@ impl NeededSecrets<'_> {
         let (reason, hint) = match cause {
             None => ("this node has no key (see `eccfg register`)".to_owned(), REGISTER),
             Some(error @ (client::Error::Authentication(_) | client::Error::UnknownNode(_))) => {
-                (format!("{} (see `eccfg register`)", Message::new(error).one_line()), REGISTER)
+                (format!("{} (see `eccfg register`)", error.to_message().one_line()), REGISTER)
             }
             Some(error) => (
-                Message::new(error).one_line(),
+                error.to_message().one_line(),
                 "to replace a secret that cannot be decrypted, run `eccfg secret add --from SOURCE PATH`",
             ),
         };
-        Error::refused(format!("cannot get the {noun} {paths}{}", quote(&reason)), [hint])
+        Error::refused(
+            Message::new(format!("cannot get the {noun} {paths}")).detail(reason),
+            [hint],
+        )
     }
 }

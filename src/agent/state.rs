@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use ecconfigd_api::{Assignment, NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_base::files::if_present;
-use ecconfigd_base::message::Message;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_fleet::traffic::TrafficDemand;
 use ecconfigd_git::protocol::Id;
@@ -143,10 +143,10 @@ impl AgentState {
         let tree = paths.tree.display();
         let option = if paths.is_explicit { format!(" --wc {tree}") } else { String::new() };
         Err(Error::refused(
-            format!(
-                "the state of {tree} is in {age} format, which this version cannot read\n\
-                 note: nothing was changed"
-            ),
+            Message::new(format!(
+                "the state of {tree} is in {age} format, which this version cannot read"
+            ))
+            .note("nothing was changed"),
             [&format!("to set it up again and keep local edits, run `eccfg bootstrap{option}`")],
         ))
     }
@@ -266,7 +266,7 @@ impl AgentState {
         *UNSAVED.lock() = written.as_ref().err().map(|error| UnsavedState {
             directory: directory.to_owned(),
             stored: fs::read(&file).ok(),
-            record: Self { write_error: Some(Message::new(error).one_line()), ..self.clone() },
+            record: Self { write_error: Some(error.to_message().one_line()), ..self.clone() },
         });
         written
     }

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use ecconfigd_api::NodeFailure;
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use ecconfigd_worktree::{GLOBAL, MergeStrategy, WorkingCopy, WorkingCopyLock};
@@ -220,12 +221,12 @@ pub fn follow_cluster_boot(
     }
     if current == GLOBAL || boot.cluster_name == GLOBAL {
         return Err(Error::refused(
-            format!(
-                "cluster.boot names subcluster {}, but {} is a working copy of {current}\n\
-                 note: a pull cannot switch to or from global",
+            Message::new(format!(
+                "cluster.boot names subcluster {}, but {} is a working copy of {current}",
                 boot.cluster_name,
                 working_copy.paths.tree.display()
-            ),
+            ))
+            .note("a pull cannot switch to or from global"),
             ["to switch, move the working copy away and run `eccfg bootstrap HOST`"],
         ));
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ecconfigd_base::message::{Label, Message, shorten};
+use ecconfigd_base::message::{Label, Message, ToMessage, shorten};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::{EnumString, IntoStaticStr, VariantArray};
@@ -124,26 +124,30 @@ pub struct Problem {
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.detail)?;
-        self.hints.iter().try_for_each(|hint| write!(f, "\nhint: {hint}"))
+        self.to_message().fmt(f)
+    }
+}
+
+impl ToMessage for Problem {
+    fn to_message(&self) -> Message {
+        Message::new(&self.detail).hints(&self.hints)
     }
 }
 
 impl std::error::Error for Problem {}
 
 impl Problem {
-    /// Splits a [`Message`] into a one-line detail and its hints. Escape any untrusted name in `text`, or a line break
-    /// in that name could add a hint.
-    pub fn new(code: ErrorCode, text: impl Into<String>) -> Self {
-        let message = Message::new(text.into());
+    /// The detail is the error's summary, details and notes on one line.
+    pub fn new(code: ErrorCode, error: impl ToMessage) -> Self {
+        let message = error.to_message();
         let detail = message.one_line();
-        let hints = bounded(&message.hints);
+        let hints = bounded(&message.all_hints());
         Self { code, status: code.status(), detail, hints, ..Self::default() }
     }
 
     /// The `error:` and `hint:` lines for git's side-band, without a final line break.
     pub fn render(&self) -> String {
-        Message::new(self).render(Label::Error, false)
+        self.to_message().render(Label::Error, false)
     }
 
     /// The response body: these fields, and the `type` and `title` derived from the code.
@@ -166,9 +170,8 @@ impl Problem {
             PROBLEM_JSON => serde_json::from_slice(body).unwrap_or_default(),
             "text/plain" => {
                 let text = String::from_utf8_lossy(body);
-                // Compares text: the label shows that the body is a rendered `Message`.
-                match text.strip_prefix("error: ") {
-                    Some(message) => Self::new(ErrorCode::Unknown, message),
+                match Label::Error.strip(&text) {
+                    Some(message) => Self::new(ErrorCode::Unknown, Message::decode(message)),
                     None => Self { detail: text.into_owned(), ..Self::default() },
                 }
             }
@@ -180,6 +183,6 @@ impl Problem {
 
 /// Limits the number and length of hints, and keeps each on one line.
 fn bounded(hints: &[String]) -> Vec<String> {
-    let bound = |hint: &String| shorten(&Message::new(hint).summary, MAX_HINT_LENGTH);
+    let bound = |hint: &String| shorten(&Message::new(hint).summary(), MAX_HINT_LENGTH);
     hints.iter().take(MAX_HINTS).map(bound).collect()
 }

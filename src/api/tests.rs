@@ -1,5 +1,6 @@
 //! The files in `golden/` are one sample of each format, so that an accidental change is noticed.
 
+use ecconfigd_base::message::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -92,13 +93,17 @@ fn a_problem_keeps_its_format() {
 #[test]
 fn a_multi_line_error_becomes_a_one_line_detail_and_hints() {
     let text = "cannot commit\ndisk full\nnote: nothing was changed\nhint: run `df`";
-    let problem = Problem::new(ErrorCode::DiskFull, text);
+    let message = Message::new("cannot commit")
+        .detail("disk full")
+        .note("nothing was changed")
+        .hint("run `df`");
+    let problem = Problem::new(ErrorCode::DiskFull, message);
     let detail = "cannot commit: disk full (nothing was changed)";
     assert_eq!(problem.detail, detail);
     assert_eq!(json!(problem.document())["hints"], json!(["run `df`"]));
     assert_eq!(problem.to_git_reason(), format!("disk-full: {detail}"));
     assert_eq!(problem.render(), format!("error: {detail}\nhint: run `df`"));
-    assert_eq!(Problem::new(problem.code, problem.to_string()), problem);
+    assert_eq!(Problem::new(problem.code, &problem), problem);
     let decoded = Problem::from_response(507, "text/plain", format!("error: {text}\n").as_bytes());
     assert_eq!((decoded.detail, decoded.hints), (problem.detail, problem.hints));
 }

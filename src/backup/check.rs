@@ -8,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_replication::read_state_file;
 use ecconfigd_repository::{self as repository, RepositoryFiles, RepositoryState, SubclusterName};
 use tar::Archive;
@@ -28,7 +29,7 @@ pub struct CheckReport {
     /// The state of each intact subcluster.
     pub intact: BTreeMap<String, SubclusterSummary>,
     /// One error message for each problem found.
-    pub problems: Vec<String>,
+    pub problems: Vec<Message>,
 }
 
 /// Checks each file's checksum and every reachable object. Extracts the archive into the system's temporary
@@ -48,7 +49,10 @@ pub fn check_archive(from: impl Read) -> Result<CheckReport, Error> {
     Ok(CheckReport {
         format: Some(format),
         intact,
-        problems: damaged_audit_files(&dir.path().join(file_rules::STATE)),
+        problems: damaged_audit_files(&dir.path().join(file_rules::STATE))
+            .into_iter()
+            .map(Message::new)
+            .collect(),
     })
 }
 
@@ -74,9 +78,9 @@ pub(super) fn check_extracted(
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     let state = dir.join(file_rules::STATE);
     let accounts = accounts::AccountsFile::at(state.join("accounts"));
-    accounts.read().map_err(|error| Error::Corrupt(error.to_string()))?;
+    accounts.read().map_err(|error| Error::Corrupt(error.to_message()))?;
     read_state_file(&state.join(file_rules::INITIAL_STATE))
-        .map_err(|error| Error::Corrupt(error.to_string()))?;
+        .map_err(|error| Error::Corrupt(error.to_message()))?;
     check_repositories(state.join(file_rules::DELETED), &manifest.deleted)?;
     check_repositories(state.join(file_rules::LIVE), &manifest.subclusters)
 }
@@ -96,12 +100,14 @@ fn check_repositories(
             .map_err(|source| Error::CorruptRepository { subcluster: name.to_string(), source })?;
         let summary = check_one(&repositories, &name)?;
         if summaries.get(name.as_str()) != Some(&summary) {
-            return Err(Error::Corrupt(format!("subcluster {name} does not match the manifest")));
+            return Err(Error::Corrupt(
+                format!("subcluster {name} does not match the manifest").into(),
+            ));
         }
         found.insert(name.to_string(), summary);
     }
     match summaries.keys().find(|name| !found.contains_key(*name)) {
-        Some(name) => Err(Error::Corrupt(format!("subcluster {name} is missing"))),
+        Some(name) => Err(Error::Corrupt(format!("subcluster {name} is missing").into())),
         None => Ok(found),
     }
 }
@@ -116,13 +122,13 @@ pub fn check_directory(dir: &Path) -> Result<CheckReport, Error> {
     let mut intact = BTreeMap::new();
     let mut problems = Vec::new();
     let accounts = accounts::AccountsFile::at(state.join("accounts"));
-    problems.extend(accounts.read().err().map(|error| error.to_string()));
+    problems.extend(accounts.read().err().map(|error| error.to_message()));
     for name in RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))? {
         match check_with_retries(&repositories, &name) {
             Ok(summary) => {
                 intact.insert(name.to_string(), summary);
             }
-            Err(error) => problems.push(error.to_string()),
+            Err(error) => problems.push(error.to_message()),
         }
     }
     Ok(CheckReport { format: None, intact, problems })
@@ -131,10 +137,10 @@ pub fn check_directory(dir: &Path) -> Result<CheckReport, Error> {
 fn find_state_directory(dir: &Path) -> Result<PathBuf, Error> {
     let candidates = [dir.to_owned(), dir.join(file_rules::STATE)];
     candidates.into_iter().find(|state| state.join("repo").is_dir()).ok_or_else(|| {
-        Error::Rejected(format!(
-            "no repositories to check: {} is not a directory",
-            dir.join("repo").display()
-        ))
+        Error::Rejected(
+            format!("no repositories to check: {} is not a directory", dir.join("repo").display())
+                .into(),
+        )
     })
 }
 

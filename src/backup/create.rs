@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files::if_present;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::state_format;
 use ecconfigd_replication as replication;
 use ecconfigd_replication::Cut;
@@ -29,7 +30,7 @@ pub struct BackupReport {
     /// The state of each subcluster in the archive.
     pub subclusters: BTreeMap<String, SubclusterSummary>,
     /// One warning for each item that the archive omits, with the reason.
-    pub skipped: Vec<String>,
+    pub skipped: Vec<Message>,
     /// What the server has lost, and an earlier backup may still have.
     pub losses: Vec<String>,
 }
@@ -117,7 +118,7 @@ fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {
 fn plan_live(
     dir: &Path,
     cut: &Cut,
-    skipped: &mut Vec<String>,
+    skipped: &mut Vec<Message>,
     losses: &mut Vec<String>,
 ) -> Result<Vec<PlannedRepository>, Error> {
     let state = cut.state.as_ref().filter(|_| !cut.adopts_repositories);
@@ -132,14 +133,18 @@ fn plan_live(
         let path = dir.join(name.as_str());
         match (RepositoryFiles::open(&path), state) {
             (Err(repository::Error::Subversion), _) => {
-                skipped.push(format!(
-                    "skipped {name}, which is one of the original's Subversion repositories"
-                ));
+                skipped.push(
+                    format!(
+                        "skipped {name}, which is one of the original's Subversion repositories"
+                    )
+                    .into(),
+                );
             }
             (_, None) => planned.push(PlannedRepository::on_disk(&path, name.as_str(), losses)?),
             (_, Some(state)) if state.has_subcluster(name.as_str()) => {}
-            (_, Some(_)) => skipped
-                .push(format!("skipped {name}, which was not a subcluster when the backup began")),
+            (_, Some(_)) => skipped.push(
+                format!("skipped {name}, which was not a subcluster when the backup began").into(),
+            ),
         }
     }
     Ok(planned)
@@ -189,8 +194,8 @@ fn require_accounts(layout: &Layout, cut: &Cut) -> Result<(), Error> {
         Some(state) if state.accounts.is_empty() => Err(Error::Rejected(
             "this server has no accounts, or has not received the cluster's data yet".into(),
         )),
-        None if file.read().map_err(|error| Error::Accounts(error.to_string()))?.is_empty() => {
-            Err(Error::Accounts(format!("{} contains no accounts", file.path().display())))
+        None if file.read().map_err(|error| Error::Accounts(error.to_message()))?.is_empty() => {
+            Err(Error::Accounts(format!("{} contains no accounts", file.path().display()).into()))
         }
         _ => Ok(()),
     }

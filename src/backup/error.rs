@@ -3,21 +3,20 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_repository as repository;
 
 use super::file_rules::MAX_ENTRIES;
 
 /// Why a backup cannot be created, checked or restored.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum Error {
     /// The archive cannot be written.
-    #[error("cannot write the backup: {0}")]
     Write(io::Error),
     /// The archive cannot be read.
-    #[error("cannot read the backup: {0}")]
     Read(io::Error),
     /// A file outside the archive cannot be read or written.
-    #[error("{}: {source}", path.display())]
     File {
         /// The path of the file.
         path: PathBuf,
@@ -25,24 +24,13 @@ pub enum Error {
         source: io::Error,
     },
     /// The input is not a backup.
-    #[error("not an ecconfigd backup: {0}")]
-    NotABackup(String),
+    NotABackup(Message),
     /// The backup is in an older format.
-    #[error(
-        "the backup is in an older format ({format}), which this version cannot read\n\
-         note: it is a tar archive, and its repositories in ecconfigd/repo are plain git\n\
-         hint: to extract them, run `tar -xf FILE ecconfigd/repo`"
-    )]
     Older {
         /// The format number.
         format: u64,
     },
     /// A newer version of ecconfigd created the backup.
-    #[error(
-        "the backup was created by a newer ecconfigd (format {format})\n\
-         note: it is a tar archive, and its repositories in ecconfigd/repo are plain git\n\
-         hint: use ecconfigd {program} or later"
-    )]
     Newer {
         /// The format number.
         format: u64,
@@ -50,16 +38,10 @@ pub enum Error {
         program: String,
     },
     /// The archive's content has changed since it was created.
-    #[error("the backup is corrupt: {0}")]
-    Corrupt(String),
+    Corrupt(Message),
     /// The accounts cannot be read, so the backup would lack them.
-    #[error(
-        "cannot back up the accounts: {0}\n\
-         hint: repair the accounts file first; to create an account, run `ecconfigd users add NAME`"
-    )]
-    Accounts(String),
+    Accounts(Message),
     /// A repository is corrupt.
-    #[error("subcluster {subcluster} is corrupt: {source}")]
     CorruptRepository {
         /// The subcluster name.
         subcluster: String,
@@ -67,13 +49,45 @@ pub enum Error {
         source: repository::Error,
     },
     /// There are more files than a backup can hold.
-    #[error(
-        "too many files for a backup (the limit is {MAX_ENTRIES})\nhint: run `git gc` in each repository"
-    )]
     TooMany,
     /// The request is not valid for this backup or directory.
-    #[error("{0}")]
-    Rejected(String),
+    Rejected(Message),
+}
+
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Write(source) => Message::new("cannot write the backup").because(source),
+            Self::Read(source) => Message::new("cannot read the backup").because(source),
+            Self::File { path, source } => Message::new(path.display().to_string()).because(source),
+            Self::NotABackup(message) => Message::new("not an ecconfigd backup").because(message),
+            Self::Older { format } => Message::new(format!(
+                "the backup is in an older format ({format}), which this version cannot read"
+            ))
+            .note("it is a tar archive, and its repositories in ecconfigd/repo are plain git")
+            .hint("to extract them, run `tar -xf FILE ecconfigd/repo`"),
+            Self::Newer { format, program } => Message::new(format!(
+                "the backup was created by a newer ecconfigd (format {format})"
+            ))
+            .note("it is a tar archive, and its repositories in ecconfigd/repo are plain git")
+            .hint(format!("use ecconfigd {program} or later")),
+            Self::Corrupt(message) => Message::new("the backup is corrupt").because(message),
+            Self::Accounts(message) => {
+                Message::new("cannot back up the accounts").because(message).hint(
+                    "repair the accounts file first; to create an account, run `ecconfigd users \
+                     add NAME`",
+                )
+            }
+            Self::CorruptRepository { subcluster, source } => {
+                Message::new(format!("subcluster {subcluster} is corrupt")).because(source)
+            }
+            Self::TooMany => {
+                Message::new(format!("too many files for a backup (the limit is {MAX_ENTRIES})"))
+                    .hint("run `git gc` in each repository")
+            }
+            Self::Rejected(message) => message.clone(),
+        }
+    }
 }
 
 impl Error {

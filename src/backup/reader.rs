@@ -7,6 +7,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::message::Message;
 use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_repository::SubclusterName;
 use serde::de::DeserializeOwned;
@@ -18,8 +19,13 @@ use super::file_rules::{self, DELETED, LIVE, MAX_ENTRIES, STATE, rule_for};
 use super::manifest::{ArchiveFormat, Manifest};
 use super::repository::DIRECTORIES;
 
-const NOT_TAR: &str = "the file is not a tar archive\n\
-     hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd verify -`";
+fn not_tar() -> Error {
+    Error::NotABackup(
+        Message::new("the file is not a tar archive").hint(
+            "if it is compressed, decompress it first, as in `zcat FILE | ecconfigd verify -`",
+        ),
+    )
+}
 
 /// Looks only at the two fields that the header has in every format.
 fn check_format(header: &serde_json::Value) -> Result<(), Error> {
@@ -48,9 +54,12 @@ impl<'a, R: Read> Reader<'a, R> {
         let mut entries = archive.entries().map_err(Error::Read)?.raw(true);
         let not_a_backup = |what: &str| Error::NotABackup(what.into());
         let first = entries.next().ok_or_else(|| not_a_backup("the file is empty"))?;
-        let first = first.map_err(|error| {
-            if is_content_error(&error) { not_a_backup(NOT_TAR) } else { Error::Read(error) }
-        })?;
+        let first =
+            first.map_err(
+                |error| {
+                    if is_content_error(&error) { not_tar() } else { Error::Read(error) }
+                },
+            )?;
         if first.path_bytes()[..] != *file_rules::FORMAT.as_bytes() {
             return Err(not_a_backup(&format!(
                 "the archive does not begin with {}",
@@ -72,8 +81,11 @@ impl<'a, R: Read> Reader<'a, R> {
         let manifest = self.read(dir)?;
         let live = manifest.subclusters.keys().map(|name| (LIVE, name));
         for (parent, name) in live.chain(manifest.deleted.keys().map(|name| (DELETED, name))) {
-            let bad =
-                || Error::Corrupt(format!("invalid subcluster name \"{}\"", name.escape_debug()));
+            let bad = || {
+                Error::Corrupt(
+                    format!("invalid subcluster name \"{}\"", name.escape_debug()).into(),
+                )
+            };
             let name = SubclusterName::new(name).ok_or_else(bad)?;
             for directory in DIRECTORIES {
                 create_dir_with_parents(&dir.join(format!("{STATE}/{parent}/{name}/{directory}")))?;
@@ -92,7 +104,7 @@ impl<'a, R: Read> Reader<'a, R> {
             }
             let path = entry.path_bytes().into_owned();
             let name = String::from_utf8_lossy(&path).escape_debug().to_string();
-            let corrupt = |what| Error::Corrupt(format!("\"{name}\" {what}"));
+            let corrupt = |what| Error::Corrupt(format!("\"{name}\" {what}").into());
             match entry.header().entry_type() {
                 // Directories are created on demand.
                 EntryType::Directory => continue,
@@ -125,7 +137,7 @@ impl<'a, R: Read> Reader<'a, R> {
             self.files.keys().chain(manifest.files.keys()).find(|path| differs(path))
         {
             let path = path.escape_debug();
-            return Err(Error::Corrupt(format!("checksum mismatch for \"{path}\"")));
+            return Err(Error::Corrupt(format!("checksum mismatch for \"{path}\"").into()));
         }
         Ok(manifest)
     }
@@ -138,7 +150,11 @@ fn is_content_error(error: &io::Error) -> bool {
 }
 
 fn cannot_read(error: io::Error) -> Error {
-    if is_content_error(&error) { Error::Corrupt(error.to_string()) } else { Error::Read(error) }
+    if is_content_error(&error) {
+        Error::Corrupt(error.to_string().into())
+    } else {
+        Error::Read(error)
+    }
 }
 
 /// Reads a JSON file of the archive.
@@ -148,13 +164,13 @@ fn json<T: DeserializeOwned>(entry: impl Read, path: &str) -> Result<(T, Checksu
     entry.take(limit + 1).read_to_end(&mut content).map_err(cannot_read)?;
     let length = content.len() as u64;
     if length > limit {
-        return Err(Error::Corrupt(format!("\"{path}\" is too large")));
+        return Err(Error::Corrupt(format!("\"{path}\" is too large").into()));
     }
     let mut summing = ChecksumReader::new(&content[..], length);
     io::copy(&mut summing, &mut io::sink()).map_err(Error::Read)?;
     let sum = summing.finish().map_err(Error::Read)?;
     let value = serde_json::from_slice(&content)
-        .map_err(|error| Error::Corrupt(format!("\"{path}\": {error}")))?;
+        .map_err(|error| Error::Corrupt(format!("\"{path}\": {error}").into()))?;
     Ok((value, sum))
 }
 

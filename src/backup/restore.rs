@@ -12,6 +12,7 @@ use std::path::Path;
 
 use ecconfigd_base::files::{if_present, sync_dir, sync_tree};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::state_format;
 use ecconfigd_momentum::is_same_node;
 use tar::Archive;
@@ -143,41 +144,46 @@ fn check_empty(state: &Path) -> Result<(), Error> {
     }
     found.sort();
     let state = state.display();
-    Err(Error::Rejected(format!(
-        "{state} is not empty ({})\n\
-         note: nothing was restored\n\
-         hint: to move its contents aside, run `find {state}/ -mindepth 1 -maxdepth 1 ! -name lost+found \
-         -exec mv -t \"$(mktemp -d {state}.old-XXXXXX)\" {{}} +`",
-        found.join(", "),
-    )))
+    Err(Error::Rejected(
+        Message::new(format!("{state} is not empty ({})", found.join(", ")))
+            .note("nothing was restored")
+            .hint(format!(
+                "to move its contents aside, run `find {state}/ -mindepth 1 -maxdepth 1 ! -name \
+                 lost+found -exec mv -t \"$(mktemp -d {state}.old-XXXXXX)\" {{}} +`"
+            )),
+    ))
 }
 
 /// Checks that the requested mode is valid for this backup and host.
 fn check_mode(mode: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<(), Error> {
-    let reject = |reason: String| Err(Error::Rejected(reason));
+    let reject = |reason| Err(Error::Rejected(reason));
     match (mode, &archive.member) {
         (RestoreMode::Standalone, None) | (RestoreMode::NewCluster, _) => Ok(()),
-        (RestoreMode::Standalone, Some(member)) => reject(format!(
-            "this backup is from {}, a member of a cluster ({})\n\
-             hint: if other members are still running, add `--member` to get the current data from them\n\
-             hint: if all members are permanently lost, add `--force-new-cluster`",
-            member.name.escape_debug(),
-            member.members.join(", ").escape_debug(),
-        )),
-        (RestoreMode::Member, None) => reject(
-            "cannot use --member with a backup from a standalone server\n\
-             hint: restore it without `--member`\n\
-             hint: to add a new server to a cluster, run `eccfg join HOST`"
-                .into(),
-        ),
-        (RestoreMode::Member, Some(member)) if !is_same_node(&member.name, host) => {
-            reject(format!(
-                "this backup is from {}, but this server is {host}\n\
-                 note: two servers with the same key could not be told apart\n\
-                 hint: start this server without the backup, and run `eccfg join HOST`",
+        (RestoreMode::Standalone, Some(member)) => reject(
+            Message::new(format!(
+                "this backup is from {}, a member of a cluster ({})",
                 member.name.escape_debug(),
+                member.members.join(", ").escape_debug()
             ))
-        }
+            .hint(
+                "if other members are still running, add `--member` to get the current data from \
+                 them",
+            )
+            .hint("if all members are permanently lost, add `--force-new-cluster`"),
+        ),
+        (RestoreMode::Member, None) => reject(
+            Message::new("cannot use --member with a backup from a standalone server")
+                .hint("restore it without `--member`")
+                .hint("to add a new server to a cluster, run `eccfg join HOST`"),
+        ),
+        (RestoreMode::Member, Some(member)) if !is_same_node(&member.name, host) => reject(
+            Message::new(format!(
+                "this backup is from {}, but this server is {host}",
+                member.name.escape_debug()
+            ))
+            .note("two servers with the same key could not be told apart")
+            .hint("start this server without the backup, and run `eccfg join HOST`"),
+        ),
         (RestoreMode::Member, Some(_)) => Ok(()),
     }
 }

@@ -71,12 +71,13 @@ impl<W: Write> Writer<W> {
         length: u64,
     ) -> Result<Option<Vec<u8>>, Error> {
         let rule = rule_for(path)
-            .ok_or_else(|| Error::Rejected(format!("{path} is not allowed in a backup")))?;
+            .ok_or_else(|| Error::Rejected(format!("{path} is not allowed in a backup").into()))?;
         if length > rule.max_length {
             let limit = rule.max_length;
-            return Err(Error::Rejected(format!(
-                "{path} is too large for a backup ({length} bytes, the limit is {limit})"
-            )));
+            return Err(Error::Rejected(
+                format!("{path} is too large for a backup ({length} bytes, the limit is {limit})")
+                    .into(),
+            ));
         }
         let mut header = self.entry(path, rule.mode, length)?;
         header.set_entry_type(EntryType::Regular);

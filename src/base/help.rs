@@ -4,6 +4,8 @@
 use clap::Command;
 use clap::error::ErrorKind;
 
+use crate::message::Message;
+
 /// The heading of the options that every subcommand accepts.
 pub const COMMON_OPTIONS: &str = "Common options";
 /// The heading of the section that [`examples`] formats.
@@ -31,7 +33,7 @@ pub fn section(command: &Command, heading: &str) -> Vec<String> {
 
 /// Converts clap's error to the format of [`crate::message`]: one line, followed by clap's suggestions and the
 /// relevant `--help` as hints.
-pub fn usage_error(program: &str, error: &clap::Error) -> String {
+pub fn usage_error(program: &str, error: &clap::Error) -> Message {
     let text = error.to_string();
     let summary = match error.kind() {
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "a subcommand is required",
@@ -44,7 +46,7 @@ pub fn usage_error(program: &str, error: &clap::Error) -> String {
     let command = subcommands.fold(program.to_owned(), |command, word| command + " " + word);
     let help = format!("for usage, run `{command} --help`");
     let tips = text.lines().filter_map(|line| line.strip_prefix("  tip: "));
-    tips.chain([help.as_str()]).take(2).fold(summary, |message, hint| message + "\nhint: " + hint)
+    Message::new(summary).hints(tips.chain([help.as_str()]).take(2))
 }
 
 #[cfg(test)]
@@ -59,7 +61,7 @@ mod tests {
         let command = Command::new("eccfg").subcommand(pull);
         let error = command.try_get_matches_from(["eccfg", "pull", "--retyr"]).unwrap_err();
         assert_eq!(
-            usage_error("eccfg", &error),
+            usage_error("eccfg", &error).text(),
             "unexpected argument '--retyr' found\n\
              hint: a similar argument exists: '--retry'\n\
              hint: for usage, run `eccfg pull --help`"

@@ -4,7 +4,6 @@
 //! child processes can add anything to the document.
 
 use std::ffi::OsString;
-use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write, stderr, stdout};
 use std::os::fd::AsFd;
@@ -12,7 +11,7 @@ use std::os::fd::AsFd;
 use clap::{Arg, ArgMatches, Command, value_parser};
 use serde::Serialize;
 
-use crate::message::Message;
+use crate::message::ToMessage;
 use crate::print::{self, OutputFormat};
 
 const OPTION: &str = "format";
@@ -30,10 +29,10 @@ pub struct JsonError {
 }
 
 impl JsonError {
-    /// `text` has the format of a [`Message`]. Scripts match on `code`, so it must never change.
-    pub fn new(code: &'static str, text: impl Display, exit_status: u8) -> Self {
-        let message = Message::new(text);
-        Self { code, detail: message.one_line(), hints: message.hints, exit_status }
+    /// Scripts match on `code`, so it must never change.
+    pub fn new(code: &'static str, error: impl ToMessage, exit_status: u8) -> Self {
+        let message = error.to_message();
+        Self { code, detail: message.one_line(), hints: message.all_hints(), exit_status }
     }
 }
 

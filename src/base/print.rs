@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ValueEnum;
 
-use crate::message::{Label, Message, use_color};
+use crate::message::{Label, ToMessage, use_color};
 
 /// The value of `--format`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -65,19 +65,19 @@ pub fn text(text: &str) {
     text.lines().for_each(line);
 }
 
-/// Prints a [`Message`] with the label `error:` to standard error.
-pub fn error(text: impl Display) {
+/// Prints a message with the label `error:` to standard error.
+pub fn error(text: impl ToMessage) {
     message(Label::Error, text);
 }
 
-/// Prints a [`Message`] with the label `warning:` to standard error.
-pub fn warning(text: impl Display) {
+/// Prints a message with the label `warning:` to standard error.
+pub fn warning(text: impl ToMessage) {
     message(Label::Warning, text);
 }
 
-/// Prints a [`Message`] to standard error, in color on a terminal.
-pub fn message(label: Label, text: impl Display) {
-    styled_stderr_line(Message::new(text).render(label, use_color(&stderr())));
+/// Prints a message to standard error, in color on a terminal.
+pub fn message(label: Label, text: impl ToMessage) {
+    styled_stderr_line(text.to_message().render(label, use_color(&stderr())));
 }
 
 /// Prints a line to standard error without a label, such as a prompt.

@@ -9,9 +9,10 @@ use std::path::PathBuf;
 
 use crate::files;
 use crate::layout::Layout;
+use crate::message::{Message, ToMessage};
 
 /// The format that this version reads and writes.
-pub const FORMAT: u32 = 11;
+pub const FORMAT: u32 = 12;
 
 /// Names that exist only once a server has run or a backup was restored. Both record the format first. Repositories,
 /// accounts and certificates are not listed, because an administrator or a takeover may supply them before the first
@@ -33,28 +34,47 @@ const MAX_LENGTH: u64 = 32;
 /// Why this version must not use a state directory.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
+#[error("{}", self.to_message())]
 pub enum StateFormatError {
-    #[error(
-        "{state} is in an older format, which this version cannot read\n\
-         note: nothing was changed\n\
-         note: its repositories in {state}/repo are plain git\n\
-         hint: to start a new server with only those repositories, run `mkdir -m 700 {state}.old && find {state} \
-         -mindepth 1 -maxdepth 1 ! -name lost+found -exec mv -t {state}.old {{}} + && cp -a {state}.old/repo {state}`"
-    )]
     Older { state: PathBuf },
-    #[error(
-        "{state} was written by a newer ecconfigd (format {format})\n\
-         note: nothing was changed\n\
-         note: its repositories in {state}/repo are plain git\n\
-         hint: reinstall the newer version"
-    )]
     Newer { state: PathBuf, format: u32 },
-    #[error(
-        "cannot read the format number in {file}: {source}\n\
-         note: nothing was changed\n\
-         hint: if this version wrote the directory, run `echo {FORMAT} >{file}`"
-    )]
     Unreadable { file: PathBuf, source: io::Error },
+}
+
+impl ToMessage for StateFormatError {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Older { state } => {
+                let state = state.display();
+                Message::new(format!(
+                    "{state} is in an older format, which this version cannot read"
+                ))
+                .note("nothing was changed")
+                .note(format!("its repositories in {state}/repo are plain git"))
+                .hint(format!(
+                    "to start a new server with only those repositories, run `mkdir -m 700 \
+                     {state}.old && find {state} -mindepth 1 -maxdepth 1 ! -name lost+found -exec \
+                     mv -t {state}.old {{}} + && cp -a {state}.old/repo {state}`"
+                ))
+            }
+            Self::Newer { state, format } => Message::new(format!(
+                "{} was written by a newer ecconfigd (format {format})",
+                state.display()
+            ))
+            .note("nothing was changed")
+            .note(format!("its repositories in {}/repo are plain git", state.display()))
+            .hint("reinstall the newer version"),
+            Self::Unreadable { file, source } => {
+                Message::new(format!("cannot read the format number in {}", file.display()))
+                    .because(source)
+                    .note("nothing was changed")
+                    .hint(format!(
+                        "if this version wrote the directory, run `echo {FORMAT} >{}`",
+                        file.display()
+                    ))
+            }
+        }
+    }
 }
 
 /// Checks that the state directory has this version's format, or that no server has used it yet. Writes nothing.

@@ -1,5 +1,7 @@
 //! Adds hints to the operating system's error messages.
 
+use crate::message::{Message, ToMessage};
+
 /// Substrings of the system's messages (strerror(3), untranslated), each with its hint.
 const HINTS: [(&str, &str); 7] = [
     ("No space left on device", "free some disk space and try again"),
@@ -17,15 +19,17 @@ const HINTS: [(&str, &str); 7] = [
     ("Too many open files", "raise the open file limit (`ulimit -n`) and try again"),
 ];
 
-/// Returns a message from the system or libgit2, followed by a `hint:` line if the error is a common one. The result
-/// must come last in any message that includes it.
-pub fn with_hint(message: &str) -> String {
+/// The message of an error from the system or libgit2, with a hint if the error is a common one.
+pub fn explain(error: impl ToMessage) -> Message {
+    let original = error.to_message();
+    let text = original.one_line();
     // Compares text: libgit2 keeps errno only as its strerror(3) text.
-    match HINTS.iter().find(|(part, _)| message.contains(part)) {
+    let explained = match HINTS.iter().find(|(part, _)| text.contains(part)) {
         // The rest of libgit2's message names its own temporary files.
-        Some((cause, hint)) => format!("{cause}\nhint: {hint}"),
-        None => without_numbers(message),
-    }
+        Some(&(cause, hint)) => Message::new(cause).hint(hint),
+        None => original,
+    };
+    explained.into_system_error()
 }
 
 /// Removes each "(os error N)", which Rust appends to the system's messages.
@@ -61,10 +65,10 @@ mod tests {
             (Errno::EIO, "dmesg"),
             (Errno::EMFILE, "ulimit -n"),
         ] {
-            let text = with_hint(&io::Error::from(errno).to_string());
+            let text = explain(io::Error::from(errno)).to_cause().text();
             assert!(text.contains(words) && !text.contains("os error"), "{text}");
         }
-        assert_eq!(with_hint(&io::Error::from(Errno::ENOTDIR).to_string()), "Not a directory");
+        assert_eq!(explain(io::Error::from(Errno::ENOTDIR)).to_cause().text(), "Not a directory");
     }
 
     #[test]

@@ -8,7 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use ecconfigd_api::ErrorCode;
+use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::{MAX_DEPTH, path_obstacle};
@@ -170,8 +171,10 @@ impl PossibleCopies {
 }
 
 fn denial(path: &str, reason: &str, owner: &str, hint: &str) -> Error {
-    let reason = format!("{reason}\nnote: that requires the right to read the secrets of {owner}");
-    rejection(ErrorCode::InvalidSecret, path, &reason, hint)
+    let message = Message::new(format!("{} {reason}", quoted(path)))
+        .note(format!("that requires the right to read the secrets of {owner}"))
+        .hint(hint);
+    Error::Invalid(Problem::new(ErrorCode::InvalidSecret, message).into())
 }
 
 fn exposure_of(repository: &Repository, file: &VisitedFile<'_>) -> Result<Option<Exposure>, Error> {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
 
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_git::diff::SecretChange;
@@ -47,7 +48,7 @@ pub enum Error {
     Invalid(Box<Problem>),
     /// This server lacks the private key that a secret may need. The reason is shown to clients.
     #[error("{0}")]
-    MissingKey(String),
+    MissingKey(Message),
     /// The repository cannot be read, or lacks the revision or the secret.
     #[error(transparent)]
     Repository(#[from] RepositoryError),
@@ -125,12 +126,14 @@ impl SubclusterKeys {
     fn failure(&self, subcluster: &Subcluster, path: &str, error: SecretError) -> Error {
         let name = subcluster.name();
         match (error, self.missing.first()) {
-            (SecretError::WrongRecipient, Some(recipient)) => Error::MissingKey(format!(
-                "cannot decrypt {}: this server lacks the private key for {recipient}\n\
-                 hint: to see which servers are down, run `ecconfigd members` on a server\n\
-                 hint: if no server has the key, see \"Keys for secrets\" in backup.md",
-                quoted(path)
-            )),
+            (SecretError::WrongRecipient, Some(recipient)) => Error::MissingKey(
+                Message::new(format!(
+                    "cannot decrypt {}: this server lacks the private key for {recipient}",
+                    quoted(path)
+                ))
+                .hint("to see which servers are down, run `ecconfigd members` on a server")
+                .hint("if no server has the key, see \"Keys for secrets\" in backup.md"),
+            ),
             (SecretError::WrongRecipient, None) => invalid(
                 path,
                 &format!(
@@ -154,7 +157,9 @@ pub(crate) fn quoted(path: &str) -> String {
 }
 
 pub(crate) fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -> Error {
-    Error::Invalid(Problem::new(code, format!("{} {reason}\nhint: {hint}", quoted(path))).into())
+    Error::Invalid(
+        Problem::new(code, Message::new(format!("{} {reason}", quoted(path))).hint(hint)).into(),
+    )
 }
 
 fn invalid(path: &str, reason: &str, hint: &str) -> Error {
@@ -358,9 +363,9 @@ pub fn read(
             let entry = entry.ok_or_else(|| {
                 let revision = describe(subcluster, commit);
                 let plain = quoted(plain);
-                Error::Repository(RepositoryError::NotFound(format!(
-                    "{revision} of {name} has no secret {plain}"
-                )))
+                Error::Repository(RepositoryError::NotFound(
+                    format!("{revision} of {name} has no secret {plain}").into(),
+                ))
             })?;
             let decrypted = keys.decrypt(repository, entry.id())?;
             let (_, plaintext) =
@@ -638,10 +643,9 @@ pub fn reencrypt(
 }
 
 fn not_a_revision(subcluster: &Subcluster, commit: Id) -> Error {
-    Error::Repository(RepositoryError::NotFound(format!(
-        "commit {commit} is not a revision of subcluster {}",
-        subcluster.name()
-    )))
+    Error::Repository(RepositoryError::NotFound(
+        format!("commit {commit} is not a revision of subcluster {}", subcluster.name()).into(),
+    ))
 }
 
 /// A file or directory that is new or has changed.

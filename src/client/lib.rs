@@ -46,4 +46,4 @@ pub use redaction::{RedactedFile, RedactedReport, Redactor, RetiredSecrets};
 pub use remote::{ConnectOptions, NodeList, Remote, SaveResult};
 pub use sanitize::sanitize;
 pub use tokens::TokenClient;
-pub use trust::TrustError;
+pub use trust::{TrustCommand, TrustError};

@@ -44,7 +44,7 @@ fn period(text: &str, now: Timestamp, zone: &TimeZone) -> Result<Option<TimePeri
     }
     parse_past(text, now, zone)
         .map(Some)
-        .map_err(|error| Error::BadRequest(format!("invalid date {text:?}\n  {error}")))
+        .map_err(|error| Error::BadRequest(format!("invalid date {text:?}\n  {error}").into()))
 }
 
 /// The zone and its name. The browser's offset, in seconds, stands in for a zone that this host's database lacks.
@@ -59,6 +59,6 @@ fn requested_zone(parameters: &Parameters) -> Result<(TimeZone, String), Error> 
     let seconds = parameters.get("offset").parse().ok();
     let offset = seconds
         .and_then(|seconds| Offset::from_seconds(seconds).ok())
-        .ok_or_else(|| Error::BadRequest(format!("unknown time zone {name:?}")))?;
+        .ok_or_else(|| Error::BadRequest(format!("unknown time zone {name:?}").into()))?;
     Ok((TimeZone::fixed(offset), format!("UTC{offset}")))
 }

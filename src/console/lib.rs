@@ -27,6 +27,7 @@ mod visit;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::response::{self, Body, full};
 use ecconfigd_http::{RequestBody, request_bytes};
@@ -46,9 +47,11 @@ const PREFIX: &str = "/console/";
 /// Maximum size of a form, in bytes: enough for the largest editable file with every byte percent-encoded.
 const MAX_FORM: usize = 1 << 20;
 
-const SESSION_EXPIRED: &str = "your session has expired\n\
-     note: nothing was changed\n\
-     hint: to recover your text, log in from another tab and then reload this page";
+fn session_expired() -> Message {
+    Message::new("your session has expired")
+        .note("nothing was changed")
+        .hint("to recover your text, log in from another tab and then reload this page")
+}
 
 /// Responds with server-sent events for the changes of all subclusters.
 pub type EventStream = fn(&Arc<App>, &Caller, &HeaderMap) -> Result<Response<Body>, Error>;
@@ -108,7 +111,7 @@ pub async fn handle(
                 && request.method() == Method::POST
                 && is_from_browser(&request) =>
         {
-            return Ok(Page::of_error(&Error::Forbidden(SESSION_EXPIRED.into())).respond(None));
+            return Ok(Page::of_error(&Error::Forbidden(session_expired())).respond(None));
         }
         Err(Error::Unauthorized) if is_from_browser(&request) => {
             // After the login, the browser fetches this with GET, so a form cannot be repeated.

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::response::Body;
 use ecconfigd_http::{RequestBody, request_bytes};
@@ -85,10 +86,9 @@ impl Visitor {
             Ok(())
         } else {
             Err(Error::Forbidden(
-                "this form belongs to another session\n\
-                 note: nothing was changed\n\
-                 hint: reload the form and try again"
-                    .into(),
+                Message::new("this form belongs to another session")
+                    .note("nothing was changed")
+                    .hint("reload the form and try again"),
             ))
         }
     }
@@ -159,11 +159,11 @@ fn next_page(wanted: &str) -> String {
     }
 }
 
-fn page(form: &Parameters, failure: Option<(StatusCode, String)>) -> Response<Body> {
+fn page(form: &Parameters, failure: Option<(StatusCode, Message)>) -> Response<Body> {
     let mut page = Page::new("Log in");
     page.subtitle = "Use the same account as for eccfg.".into();
     if let Some((status, message)) = failure {
-        page.fail(status, &message);
+        page.fail(status, message);
     }
     let fields = HtmlForm::post("login", "").hidden("next", form.get("next"));
     page.section(

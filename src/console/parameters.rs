@@ -58,7 +58,7 @@ impl Parameters {
         }
         // Limited to 32 bits, so that the callers' arithmetic cannot overflow.
         let number = text.parse::<u32>().map(|number| Some(number.into()));
-        number.map_err(|_| Error::BadRequest(format!("{name} must be a number")))
+        number.map_err(|_| Error::BadRequest(format!("{name} must be a number").into()))
     }
 
     /// The URL of the same page with one parameter changed.

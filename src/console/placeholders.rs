@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_control::Error;
 use ecconfigd_momentum::masking::{CHANGED, MASK, masked_ranges};
 
@@ -27,7 +28,7 @@ pub(crate) fn insert(original: &str) -> String {
 /// If a placeholder is damaged, if its value would no longer be masked, or if masked text was pasted from another page.
 pub(crate) fn restore(original: &str, edited: &str, max_size: usize) -> Result<String, Error> {
     let rejected = |summary: &str| {
-        Error::BadRequest(format!("{summary}\nhint: type the real value, or use git or eccfg"))
+        Error::BadRequest(Message::new(summary).hint("type the real value, or use git or eccfg"))
     };
     let count_masks = |text: &str| text.lines().filter(|line| has_masked_value(line)).count();
     if count_masks(edited) > count_masks(original) {

@@ -8,6 +8,7 @@ use ecconfigd_api::{
     ApprovalRequest, AuditAction, LapsedApproval, PatchWarning, PreviewedSubcluster, Problem,
     ProposalStatus, ScheduleCancellation, ScheduleStatus,
 };
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::time::utc;
 use ecconfigd_changes as changes;
 use ecconfigd_changes::proposals::{
@@ -126,7 +127,7 @@ fn find_open(app: &App, subcluster: &str, name: &str) -> Result<WaitingChange, E
     if record.subcluster() == subcluster {
         text += &format!("\n  {}", cancellation.reason);
     }
-    Err(repository::Error::NotFound(text).into())
+    Err(repository::Error::NotFound(text.into()).into())
 }
 
 /// One proposal without its patch. Unlike [`show`], this does not count as a review. Blocks.
@@ -160,7 +161,7 @@ pub struct ProposalDetails {
     /// The effective diff of each subcluster that the proposal affects.
     pub effective: Vec<PreviewedSubcluster>,
     /// Why the policy would reject an approval by the caller's account, for example because it is an author.
-    pub rejection: Option<String>,
+    pub rejection: Option<Message>,
 }
 
 /// Like [`show`], in more detail. Blocks.
@@ -184,7 +185,7 @@ pub fn details(
         diff,
         findings: changes::check_proposal(&app.store, app, &review, caller.actor())?,
         effective: changes::compare_proposal(&app.store, &review, &is_visible),
-        rejection: rejection.err().map(|rejection| rejection.to_string()),
+        rejection: rejection.err().map(|rejection| rejection.to_message()),
     })
 }
 
@@ -317,9 +318,10 @@ fn after_approval(name: &str, error: &Error) -> Error {
     if error.is_unexpected() {
         tracing::error!("cannot commit proposal {name}: {}", error.chain());
     }
-    let text =
-        format!("recorded your approval, but cannot commit proposal {name}\n{}", error.public());
-    Problem::new(error.problem().code, text).into()
+    let message =
+        Message::new(format!("recorded your approval, but cannot commit proposal {name}"))
+            .detail(error.public());
+    Problem::new(error.problem().code, message).into()
 }
 
 fn try_approve(
@@ -355,7 +357,7 @@ fn try_approve(
     // The conflict of a scheduled change may be gone by its time, when it is too late to approve.
     let may_recover = is_scheduled && submitter_grant(app, &state, &review.record).is_some();
     if let Some(problem) = problem_of(app, &state, &review.record)?.filter(|_| !may_recover) {
-        return Err(repository::Error::BadRef(problem).into());
+        return Err(Error::Rejected(problem));
     }
 
     // The approval lapses if the patch or the password changes, or the account is demoted.
@@ -431,16 +433,19 @@ pub(crate) fn problem_of(
     app: &App,
     state: &State,
     record: &WaitingChange,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Message>, Error> {
     let name = &record.name;
     if !record.is_open() {
         return Ok(None);
     }
     if record.account.is_none() {
-        return Ok(Some(format!(
-            "change {name} is incomplete: a branch was changed on the server, or one of its halves was deleted\n{}",
-            propose_again(name)
-        )));
+        return Ok(Some(
+            Message::new(format!(
+                "change {name} is incomplete: a branch was changed on the server, or one of its \
+                 halves was deleted"
+            ))
+            .hint(propose_again(name)),
+        ));
     }
     let forecast = ForecastInput::of(state, app.now()).forecast(&app.store)?;
     if let Some(conflict) = forecast.conflict(record) {
@@ -450,11 +455,11 @@ pub(crate) fn problem_of(
         return Ok(None);
     }
     Ok(Some(match record.conditions.at {
-        Some(_) => CancelReason::Unauthorized.to_string(),
-        None => format!(
-            "the password or token that pushed proposal {name} is no longer valid for it\n{}",
-            propose_again(name)
-        ),
+        Some(_) => CancelReason::Unauthorized.to_string().into(),
+        None => Message::new(format!(
+            "the password or token that pushed proposal {name} is no longer valid for it"
+        ))
+        .hint(propose_again(name)),
     }))
 }
 
@@ -499,7 +504,7 @@ pub(crate) fn commit(
     status.global_revision = revision(1);
     let warning =
         |message| PatchWarning { code: PatchNoteCode::Blocks.name().into(), path: None, message };
-    status.warnings.extend(accepted.blocked.into_iter().map(warning));
+    status.warnings.extend(accepted.blocked.iter().map(Message::text).map(warning));
     let committed = change.parts.iter().zip(&accepted.applied);
     let moves = committed
         .filter_map(|(part, applied)| BootMove::new(part.subcluster, &part.commands[0], applied));
@@ -614,7 +619,7 @@ pub(crate) fn status_of(
         proposed_by: facts.proposed_by.clone(),
         approved_by: tally.approved_by,
         lapsed: lapsed.collect(),
-        problem: problem_of(app, state, record)?,
+        problem: problem_of(app, state, record)?.as_ref().map(Message::text),
         required,
         revision: None,
         global_revision: None,

@@ -1,12 +1,10 @@
 //! Request errors and their messages for clients. The cause of a server error is logged but never sent.
 
-use std::borrow::Cow;
 use std::error::Error as _;
-use std::fmt::Display;
 
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::events;
-use ecconfigd_base::message::Message;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable;
 use ecconfigd_changes::secrets;
 use ecconfigd_fleet::rollout::CommandError;
@@ -17,65 +15,47 @@ use ecconfigd_repository as repository;
 use ecconfigd_state::{ApiTokenRejection, Rejection};
 use hyper::StatusCode;
 
-const LOG_HINT: &str = "hint: to see the cause, run `journalctl -u ecconfigd` on the server";
+const LOG_HINT: &str = "to see the cause, run `journalctl -u ecconfigd` on the server";
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
+#[error("{}", self.to_message())]
 pub enum Error {
-    #[error("unknown URL")]
     NoRoute,
-    #[error("malformed URL")]
     BadUrl,
-    #[error("{0}")]
-    BadRequest(String),
-    #[error("method not allowed (this URL supports {0})")]
+    BadRequest(Message),
     BadMethod(String),
-    #[error("unknown HTTP method (method names are upper case)")]
     UnknownMethod,
-    #[error("a valid username and password are required")]
     Unauthorized,
-    #[error(
-        "the API token is invalid, expired or revoked\nhint: to create a new one, run `eccfg token create NAME`"
-    )]
     InvalidToken,
     /// The client authenticated with a key that is not registered.
-    #[error(
-        "no node is registered with this key\nhint: to register this node, run `eccfg register`"
-    )]
     UnknownKey,
-    #[error("{0}")]
-    Forbidden(Cow<'static, str>),
+    Forbidden(Message),
+    /// The request breaks a rule, or contradicts the current state.
+    Rejected(Message),
+    /// Something outside the repositories does not exist, such as a token, a key or a node.
+    NotFound(Message),
+    StillInConflict {
+        name: String,
+        damage: String,
+    },
     /// The named server is not a cluster member. The message lists the members.
-    #[error("{0}")]
     NotAMember(String),
-    #[error("unsupported content type or content encoding")]
     BadContentType,
-    #[error("the content type must be application/json")]
     NotJson,
-    #[error("request is too large (the limit is {0} bytes)")]
     TooLarge(u64),
-    #[error("too many failed logins from your address; try again later")]
     TooManyLogins,
-    #[error("the server is busy; try again later")]
     Busy,
-    #[error("{0}")]
     Impaired(ecconfigd_api::Impairment),
-    #[error("this server is still joining the cluster; try again later or use another server")]
     Joining,
-    #[error(
-        "this server was removed from the cluster and its data is out of date; use another server"
-    )]
     Removed,
-    #[error("this server is a witness and does not serve clients; use another server")]
     Witness,
-    #[error("timed out reading the request body")]
     TooSlow,
-    #[error("the client disconnected")]
     ClientDisconnected,
-    #[error("the requested range is outside the file")]
-    BadRange { length: u64 },
-    #[error("internal error: a worker thread panicked")]
+    BadRange {
+        length: u64,
+    },
     Panicked,
     #[error(transparent)]
     Problem(#[from] Problem),
@@ -88,11 +68,71 @@ pub enum Error {
     #[error(transparent)]
     RejectedCommand(Rejection),
     /// The cluster cannot serve the request now, and nothing was changed.
-    #[error("{0}")]
-    Unavailable(String),
+    Unavailable(Message),
     /// The change may or may not have been committed.
-    #[error("{0}")]
-    OutcomeUnknown(String),
+    OutcomeUnknown(Message),
+}
+
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::NoRoute => Message::new("unknown URL"),
+            Self::BadUrl => Message::new("malformed URL"),
+            Self::BadRequest(message) => message.clone(),
+            Self::BadMethod(methods) => {
+                Message::new(format!("method not allowed (this URL supports {methods})"))
+            }
+            Self::UnknownMethod => {
+                Message::new("unknown HTTP method (method names are upper case)")
+            }
+            Self::Unauthorized => Message::new("a valid username and password are required"),
+            Self::InvalidToken => Message::new("the API token is invalid, expired or revoked")
+                .hint("to create a new one, run `eccfg token create NAME`"),
+            Self::UnknownKey => Message::new("no node is registered with this key")
+                .hint("to register this node, run `eccfg register`"),
+            Self::Forbidden(message) => message.clone(),
+            Self::Rejected(message) => message.clone(),
+            Self::NotFound(message) => message.clone(),
+            Self::StillInConflict { name, damage } => Message::new(format!(
+                "subcluster {name} is still in CONFLICT: {damage}"
+            ))
+            .hint(format!(
+                "repair its repository on the server, then run `eccfg subcluster resolve {name}` \
+                 again"
+            )),
+            Self::NotAMember(text) => Message::new(text),
+            Self::BadContentType => Message::new("unsupported content type or content encoding"),
+            Self::NotJson => Message::new("the content type must be application/json"),
+            Self::TooLarge(limit) => {
+                Message::new(format!("request is too large (the limit is {limit} bytes)"))
+            }
+            Self::TooManyLogins => {
+                Message::new("too many failed logins from your address; try again later")
+            }
+            Self::Busy => Message::new("the server is busy; try again later"),
+            Self::Impaired(impairment) => Message::new(impairment.to_string()),
+            Self::Joining => Message::new(
+                "this server is still joining the cluster; try again later or use another server",
+            ),
+            Self::Removed => Message::new(
+                "this server was removed from the cluster and its data is out of date; use \
+                 another server",
+            ),
+            Self::Witness => Message::new(
+                "this server is a witness and does not serve clients; use another server",
+            ),
+            Self::TooSlow => Message::new("timed out reading the request body"),
+            Self::ClientDisconnected => Message::new("the client disconnected"),
+            Self::BadRange { .. } => Message::new("the requested range is outside the file"),
+            Self::Panicked => Message::new("internal error: a worker thread panicked"),
+            Self::Problem(problem) => problem.to_message(),
+            Self::Repository(error) => error.to_message(),
+            Self::Secret(problem) => problem.to_message(),
+            Self::RejectedCommand(rejection) => rejection.to_message(),
+            Self::Unavailable(message) => message.clone(),
+            Self::OutcomeUnknown(message) => message.clone(),
+        }
+    }
 }
 
 impl From<replication::Error> for Error {
@@ -100,6 +140,9 @@ impl From<replication::Error> for Error {
         match error {
             replication::Error::Repository(error) => Self::Repository(error),
             replication::Error::RejectedCommand(rejection) => Self::RejectedCommand(rejection),
+            replication::Error::RejectedRef(rejection) => Self::Rejected(rejection.to_message()),
+            replication::Error::RejectedMembership(reason) => Self::Rejected(reason),
+            replication::Error::NoMember(reason) => Self::NotFound(reason),
             replication::Error::Unreplicated(reason) => Self::Unavailable(reason),
             replication::Error::OutcomeUnknown(reason) => Self::OutcomeUnknown(reason),
         }
@@ -126,11 +169,11 @@ impl From<CommandError> for Error {
     fn from(error: CommandError) -> Self {
         let (code, note) = match error {
             CommandError::Changed(_) | CommandError::StoppedAgain => {
-                (ErrorCode::RolloutChanged, "\nnote: nothing was changed")
+                (ErrorCode::RolloutChanged, Some("nothing was changed"))
             }
-            _ => (ErrorCode::InvalidRequest, ""),
+            _ => (ErrorCode::InvalidRequest, None),
         };
-        Self::Problem(Problem::new(code, format!("{error}{note}")))
+        Self::Problem(Problem::new(code, Message::new(error.to_string()).notes(note)))
     }
 }
 
@@ -163,6 +206,9 @@ impl Error {
             Self::UnknownKey => ErrorCode::UnknownKey,
             Self::Forbidden(_) => ErrorCode::Forbidden,
             Self::BadContentType | Self::NotJson => ErrorCode::UnsupportedMediaType,
+            Self::Rejected(_) => ErrorCode::Rejected,
+            Self::NotFound(_) => ErrorCode::NotFound,
+            Self::StillInConflict { .. } => ErrorCode::RepositoryDamaged,
             Self::TooLarge(_) => ErrorCode::TooLarge,
             Self::NotAMember(_) => ErrorCode::NoSuchMember,
             Self::TooManyLogins => ErrorCode::TooManyLogins,
@@ -189,6 +235,23 @@ impl Error {
             && !matches!(self, Self::RejectedCommand(Rejection::StaleRules))
     }
 
+    /// Whether the change does not fit the rules, the files or the refs.
+    pub(crate) fn is_inapplicable(&self) -> bool {
+        use repository::Error::{Inapplicable, NoRevisions, RefNameConflict};
+        matches!(
+            self,
+            Self::Rejected(_)
+                | Self::Repository(Inapplicable(_) | NoRevisions(_) | RefNameConflict(_))
+        )
+    }
+
+    /// Whether the other refs of a push might be accepted without the one that has caused this error.
+    pub(crate) fn may_concern_one_ref(&self) -> bool {
+        use repository::Error::{Locked, Stale};
+        self.is_inapplicable()
+            || matches!(self, Self::Repository(Stale { .. } | Locked(_)) | Self::Secret(_))
+    }
+
     /// The HTTP status, which follows from the error code.
     pub fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.code().status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
@@ -213,26 +276,26 @@ impl Error {
     }
 
     /// The [`Message`] for the client. Client errors are described in full, but server errors only point to the log.
-    pub fn public(&self) -> String {
+    pub fn public(&self) -> Message {
         use repository::Error::{DiskFull, DiskReadOnly, NoSubcluster, Unreadable};
         match self {
-            Self::Repository(DiskFull) => "the server's disk is full\nnote: nothing was changed\n\
-                 hint: free some space in /var/ecconfigd on the server, then retry"
-                .into(),
-            Self::Repository(DiskReadOnly) => {
-                format!("the server's disk is read-only\nnote: nothing was changed\n{LOG_HINT}")
-            }
+            Self::Repository(DiskFull) => Message::new("the server's disk is full")
+                .note("nothing was changed")
+                .hint("free some space in /var/ecconfigd on the server, then retry"),
+            Self::Repository(DiskReadOnly) => Message::new("the server's disk is read-only")
+                .note("nothing was changed")
+                .hint(LOG_HINT),
             Self::Repository(Unreadable { name, .. }) => {
-                format!("{}\n{LOG_HINT}", unreadable(name))
+                Message::new(unreadable(name)).hint(LOG_HINT)
             }
-            // The name comes straight from the request, so a line break in it could inject a hint.
+            // The name comes straight from the request, so a line break in it could add a line.
             Self::Repository(NoSubcluster(name)) => {
-                NoSubcluster(printable(name.as_bytes()).to_string()).to_string()
+                NoSubcluster(printable(name.as_bytes()).to_string()).to_message()
             }
             error if error.status() == StatusCode::INTERNAL_SERVER_ERROR => {
-                format!("internal server error\n{LOG_HINT}")
+                Message::new("internal server error").hint(LOG_HINT)
             }
-            error => error.to_string(),
+            error => error.to_message(),
         }
     }
 
@@ -262,11 +325,10 @@ impl Error {
 
     /// The error and its causes on one line and without hints, for the log.
     pub fn chain(&self) -> String {
-        let one_line = |error: &dyn Display| Message::new(error).one_line();
-        let mut text = one_line(self);
+        let mut text = self.to_message().one_line();
         let mut next = self.source();
         while let Some(cause) = next {
-            let cause_text = one_line(&cause);
+            let cause_text = Message::new(cause.to_string()).one_line();
             if !text.ends_with(&cause_text) {
                 text = format!("{text}: {cause_text}");
             }
@@ -299,7 +361,9 @@ fn repository_code(error: &repository::Error) -> ErrorCode {
         Error::InConflict(_) => ErrorCode::SubclusterInConflict,
         Error::Corrupt(_) => ErrorCode::RepositoryDamaged,
         Error::Stale { .. } => ErrorCode::Stale,
-        Error::BadRef(_) => ErrorCode::Rejected,
+        Error::Inapplicable(_) | Error::NoRevisions(_) | Error::RefNameConflict(_) => {
+            ErrorCode::Rejected
+        }
         Error::Locked(_) => ErrorCode::Locked,
         Error::DiskFull => ErrorCode::DiskFull,
         Error::DiskReadOnly => ErrorCode::DiskReadOnly,

@@ -75,7 +75,7 @@ pub async fn admit(
     key: &str,
 ) -> Result<Introduction, Error> {
     if !is_node_name(&name) {
-        return Err(Error::BadRequest(format!("invalid host name {name:?}")));
+        return Err(Error::BadRequest(format!("invalid host name {name:?}").into()));
     }
     let key: KeyId = key.parse().map_err(|()| {
         Error::BadRequest("invalid key: expected sha256// followed by 32 bytes in base64".into())

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ecconfigd_accounts::{Account, Rights, Role, SERVICE, SubclusterScope};
 use ecconfigd_api::NodeReport;
+use ecconfigd_base::message::Message;
 use ecconfigd_policy::PolicyRejection;
 use ecconfigd_replication::NodeKey;
 use ecconfigd_state::Credential;
@@ -70,7 +71,8 @@ fn known(app: &App, key: &str) -> Result<NodeKey, Error> {
     match app.log.state().node_keys.get(key).cloned() {
         Some(known) if known.revoked.is_none() => Ok(known),
         Some(NodeKey { node, .. }) => Err(Error::Forbidden(
-            format!("the key of node {node} was revoked\nhint: to register a new key, run `eccfg register` on the node").into(),
+            Message::new(format!("the key of node {node} was revoked"))
+                .hint("to register a new key, run `eccfg register` on the node"),
         )),
         None => Err(Error::UnknownKey),
     }

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ecconfigd_api::{AuditAction, NodeRemoval, NodeRevocation};
+use ecconfigd_base::message::Message;
 use ecconfigd_momentum::{GLOBAL, is_node_name};
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::{ANY_KEY, NodeKeyChange};
-use ecconfigd_repository::{self as repository, SubclusterName};
+use ecconfigd_repository::SubclusterName;
 use ecconfigd_state::{AuditEvent, Command, NodeRegistration};
 use ecconfigd_tls::KeyId;
 
@@ -33,7 +34,7 @@ impl NodeKeyRequest {
     pub(crate) fn registration(&self, key: Option<&str>) -> Result<NodeRegistration, Error> {
         let Self { node, subcluster, replaces } = self;
         if !is_node_name(node) {
-            return Err(Error::BadRequest(format!("invalid node name {node:?}")));
+            return Err(Error::BadRequest(format!("invalid node name {node:?}").into()));
         }
         if subcluster.as_ref().is_some_and(|name| SubclusterName::new(name).is_none()) {
             return Err(Error::BadRequest("invalid subcluster name".into()));
@@ -46,9 +47,8 @@ impl NodeKeyRequest {
         }
         let key = key.ok_or_else(|| {
             Error::BadRequest(
-                "cannot register a node without its client certificate\n\
-                 hint: run `eccfg register` on the node itself"
-                    .into(),
+                Message::new("cannot register a node without its client certificate")
+                    .hint("run `eccfg register` on the node itself"),
             )
         })?;
         Ok(NodeRegistration {
@@ -96,10 +96,9 @@ pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<NodeR
     let key = revocable_key(app, caller, node).await?;
     let Some(revocation) = revoke_if_any(app, node, key, caller, None).await? else {
         let node = node.escape_debug();
-        let missing = format!(
-            "node {node} has no key\nhint: to list the registered keys, run `eccfg nodes keys`"
-        );
-        return Err(repository::Error::NotFound(missing).into());
+        let missing = Message::new(format!("node {node} has no key"))
+            .hint("to list the registered keys, run `eccfg nodes keys`");
+        return Err(Error::NotFound(missing));
     };
     Ok(revocation)
 }
@@ -135,10 +134,12 @@ pub async fn remove_node(
         .await;
     if !matches!(released, Ok(Ok(()))) {
         let node = node.escape_debug();
-        return Err(Error::OutcomeUnknown(format!(
-            "removed node {node}, but its hold may or may not have been released\n\
-             hint: to release it, run `eccfg nodes unhold {node}`"
-        )));
+        return Err(Error::OutcomeUnknown(
+            Message::new(format!(
+                "removed node {node}, but its hold may or may not have been released"
+            ))
+            .hint(format!("to release it, run `eccfg nodes unhold {node}`")),
+        ));
     }
     Ok(NodeRemoval { known, missed })
 }

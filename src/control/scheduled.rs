@@ -56,12 +56,12 @@ pub(crate) fn require_none_pending(app: &App, subcluster: &Subcluster) -> Result
     let Some((at, change)) = pending.filter(|_| subcluster.check_not_in_conflict().is_ok()) else {
         return Ok(());
     };
-    let text = format!(
-        "cannot delete subcluster {name}: change {change} is scheduled for {}\n\
-         hint: to cancel it, run `eccfg changes cancel {change} --subcluster {name}`",
+    let message = Message::new(format!(
+        "cannot delete subcluster {name}: change {change} is scheduled for {}",
         utc(at)
-    );
-    Err(Problem::new(ErrorCode::Rejected, text).into())
+    ))
+    .hint(format!("to cancel it, run `eccfg changes cancel {change} --subcluster {name}`"));
+    Err(Problem::new(ErrorCode::Rejected, message).into())
 }
 
 /// Deploys, cancels and expires changes while this member is the leader. It is idle while there are none.
@@ -175,7 +175,7 @@ fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
         has_pending_predecessor: record.conditions.builds_on.iter().any(is_pending),
         is_deployed: outcome == MergeOutcome::Unchanged,
         conflict: match outcome {
-            MergeOutcome::Conflict(conflict) => Some(Message::new(&conflict).one_line()),
+            MergeOutcome::Conflict(conflict) => Some(conflict.one_line()),
             MergeOutcome::Changed | MergeOutcome::Unchanged => None,
         },
         approvals: status.approved_by.len(),
@@ -280,12 +280,12 @@ fn reached_subclusters<'a>(state: &'a State, record: &'a WaitingChange) -> Vec<&
 
 /// Whether the change itself was rejected. Anything else, such as a lost quorum, is retried during the grace period.
 fn is_final(error: &Error) -> bool {
-    use repository::Error::{BadPack, BadRef};
+    use repository::Error::BadPack;
     match error {
         Error::Problem(problem) => problem.code != ErrorCode::Stale,
-        Error::BadRequest(_) | Error::Repository(BadPack(_) | BadRef(_)) => true,
+        Error::BadRequest(_) | Error::Repository(BadPack(_)) => true,
         Error::Secret(_) => !error.status().is_server_error(),
-        _ => false,
+        _ => error.is_inapplicable(),
     }
 }
 

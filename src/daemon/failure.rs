@@ -1,6 +1,5 @@
 //! Fatal errors, each with a message and a sysexits(3) exit code.
 
-use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -10,6 +9,7 @@ use ecconfigd_accounts::{self as accounts, SERVICE};
 use ecconfigd_backup as backup;
 use ecconfigd_base::json::JsonError;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
 use ecconfigd_base::state_format::StateFormatError;
 use ecconfigd_eccfg::Printer;
@@ -37,17 +37,17 @@ pub(super) fn is_permanent(code: ExitCode) -> bool {
     [EX_USAGE, EX_CONFIG].map(ExitCode::from).contains(&code)
 }
 
-/// A fatal error. The message has the format of [`ecconfigd_base::message`].
+/// A fatal error.
 #[derive(Debug)]
 pub(super) struct Failure {
     code: u8,
     is_outcome_unknown: bool,
-    pub(super) message: String,
+    pub(super) message: Message,
 }
 
 impl Failure {
-    fn new(code: u8, message: impl Display) -> Self {
-        Self { code, is_outcome_unknown: false, message: message.to_string() }
+    fn new(code: u8, message: impl ToMessage) -> Self {
+        Self { code, is_outcome_unknown: false, message: message.to_message() }
     }
 
     /// Fails with the first failure's exit code if there are any failures. Prints every message except the last, which
@@ -69,47 +69,46 @@ impl Failure {
             File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
         };
         needed.iter().find(is_denied).map_or(Ok(()), |path| {
-            let message = format!(
-                "cannot read {}: Permission denied\nhint: run this command as root or {SERVICE}",
-                path.display(),
-            );
+            let message =
+                Message::new(format!("cannot read {}: Permission denied", path.display()))
+                    .hint(format!("run this command as root or {SERVICE}"));
             Err(Self::new(UNKNOWN, message))
         })
     }
 
-    pub(super) fn usage(message: impl Display) -> Self {
+    pub(super) fn usage(message: impl ToMessage) -> Self {
         Self::new(EX_USAGE, message)
     }
 
     /// A required resource, such as the port, is unavailable.
-    pub(super) fn unavailable(message: impl Display) -> Self {
+    pub(super) fn unavailable(message: impl ToMessage) -> Self {
         Self::new(EX_UNAVAILABLE, message)
     }
 
     /// An internal error, which indicates a bug.
-    pub(super) fn internal(message: impl Display) -> Self {
+    pub(super) fn internal(message: impl ToMessage) -> Self {
         Self::new(EX_SOFTWARE, message)
     }
 
     /// A system call failed.
-    pub(super) fn system(message: impl Display) -> Self {
+    pub(super) fn system(message: impl ToMessage) -> Self {
         Self::new(EX_OSERR, message)
     }
 
     pub(super) fn cannot_spawn_thread(error: io::Error) -> Self {
-        Self::system(format!(
-            "cannot start a thread: {error}\n\
-             hint: raise the process limit (`ulimit -u`, or TasksMax= in the service unit)"
-        ))
+        Self::system(
+            Message::new(format!("cannot start a thread: {error}"))
+                .hint("raise the process limit (`ulimit -u`, or TasksMax= in the service unit)"),
+        )
     }
 
-    pub(super) fn cannot_create(message: impl Display) -> Self {
+    pub(super) fn cannot_create(message: impl ToMessage) -> Self {
         Self::new(EX_CANTCREAT, message)
     }
 
     pub(super) fn cannot_write(path: &Path, error: &io::Error) -> Self {
-        let advice = advice(error);
-        Self::cannot_create(format!("cannot write {}: {error}{advice}", path.display()))
+        let message = Message::new(format!("cannot write {}", path.display())).because(error);
+        Self::cannot_create(message.hints(advice(error)))
     }
 
     /// The replication log in `dir` cannot be used.
@@ -118,10 +117,10 @@ impl Failure {
             ErrorKind::StorageFull
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),
-            _ => Self::system(format!(
-                "cannot open the replication log in {}: {error}",
-                dir.display()
-            )),
+            _ => Self::system(
+                Message::new(format!("cannot open the replication log in {}", dir.display()))
+                    .because(error),
+            ),
         }
     }
 
@@ -136,32 +135,32 @@ impl Failure {
                 (EX_CANTCREAT, advice(&ErrorKind::ReadOnlyFilesystem.into()))
             }
             Repository(Io(cause)) => (EX_CONFIG, advice(cause)),
-            _ => (EX_OSERR, ""),
+            _ => (EX_OSERR, None),
         };
-        let dir = dir.display();
-        Self::new(code, format!("cannot use the repositories in {dir}: {error}{advice}"))
+        let summary = format!("cannot use the repositories in {}", dir.display());
+        Self::new(code, Message::new(summary).because(error).hints(advice))
     }
 
     /// The replication log failed while the server was running.
     pub(super) fn log(cause: &str) -> Self {
-        Self::system(format!(
-            "exiting because the replication log failed: {cause}\n\
-             note: the server checks the entire log at its next start"
-        ))
+        Self::system(
+            Message::new(format!("exiting because the replication log failed: {cause}"))
+                .note("the server checks the entire log at its next start"),
+        )
     }
 
     /// The input is corrupt.
-    pub(super) fn data(message: impl Display) -> Self {
+    pub(super) fn data(message: impl ToMessage) -> Self {
         Self::new(EX_DATAERR, message)
     }
 
     /// A retry may succeed.
-    pub(super) fn temporary(message: impl Display) -> Self {
+    pub(super) fn temporary(message: impl ToMessage) -> Self {
         Self::new(EX_TEMPFAIL, message)
     }
 
     /// A file that the operator maintains is invalid.
-    pub(super) fn config(message: impl Display) -> Self {
+    pub(super) fn config(message: impl ToMessage) -> Self {
         Self::new(EX_CONFIG, message)
     }
 
@@ -172,7 +171,10 @@ impl Failure {
         if libsystemd::logging::connected_to_journal() {
             // Old versions of journald cannot attribute a datagram to a unit once its sender has exited, so
             // `journalctl -u` would miss it. Standard error is always attributed. 3 is the priority (sd-daemon(3)).
-            print::stderr_line(format_args!("<3>{}", super::logging::single_line(message.clone())));
+            print::stderr_line(format_args!(
+                "<3>{}",
+                super::logging::single_line(message.to_string())
+            ));
         } else if tracing::dispatcher::has_been_set() && !io::stderr().is_terminal() {
             tracing::error!(target: TARGET, "{message}");
         } else {
@@ -212,17 +214,18 @@ impl Failure {
     }
 }
 
-/// A hint line to append to the error, or an empty string if there is no clear remedy.
-fn advice(error: &io::Error) -> &'static str {
+/// A hint, if there is a clear remedy.
+fn advice(error: &io::Error) -> Option<&'static str> {
     match error.kind() {
-        ErrorKind::PermissionDenied => {
-            "\nhint: as root, make the service user (normally ecuser) the owner of the file and its directory"
-        }
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "\nhint: free some disk space",
+        ErrorKind::PermissionDenied => Some(
+            "as root, make the service user (normally ecuser) the owner of the file and its \
+             directory",
+        ),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("free some disk space"),
         ErrorKind::ReadOnlyFilesystem => {
-            "\nhint: remount the file system read-write, and check `dmesg` for disk errors"
+            Some("remount the file system read-write, and check `dmesg` for disk errors")
         }
-        _ => "",
+        _ => None,
     }
 }
 
@@ -241,14 +244,14 @@ impl From<accounts::Error> for Failure {
         match &error {
             BadName(_) | ReservedName(_) | BadPassword => Self::usage(error),
             WeakPassword(_) => {
-                Self::usage(format!("{error}\nhint: to use it anyway, add `--force`"))
+                Self::usage(error.to_message().hint("to use it anyway, add `--force`"))
             }
             NoAccount(_) | Exists(_) => Self::usage(error),
             BadLine { .. } => Self::config(error),
             File { action: "read", source, .. } => {
-                Self::config(format!("{error}{}", advice(source)))
+                Self::config(error.to_message().hints(advice(source)))
             }
-            File { source, .. } => Self::cannot_create(format!("{error}{}", advice(source))),
+            File { source, .. } => Self::cannot_create(error.to_message().hints(advice(source))),
             Hash(_) => Self::system(error),
         }
     }
@@ -281,9 +284,9 @@ impl From<ecconfigd_control::Error> for Failure {
 impl From<ecconfigd_eccfg::Error> for Failure {
     fn from(error: ecconfigd_eccfg::Error) -> Self {
         match error {
-            ecconfigd_eccfg::Error::Usage { .. } => Self::usage(error.with_hints()),
-            ecconfigd_eccfg::Error::File { .. } => Self::system(error.with_hints()),
-            _ => Self::unavailable(error.with_hints()),
+            ecconfigd_eccfg::Error::Usage(_) => Self::usage(error),
+            ecconfigd_eccfg::Error::File { .. } => Self::system(error),
+            _ => Self::unavailable(error),
         }
     }
 }
@@ -292,11 +295,11 @@ impl From<backup::Error> for Failure {
     fn from(error: backup::Error) -> Self {
         use backup::Error::{File, Newer, Older, Rejected, Write};
         match &error {
-            _ if error.is_disk_full() => {
-                Self::cannot_create(format!("{error}{}", advice(&ErrorKind::StorageFull.into())))
-            }
+            _ if error.is_disk_full() => Self::cannot_create(
+                error.to_message().hints(advice(&ErrorKind::StorageFull.into())),
+            ),
             File { source, .. } | Write(source) => {
-                Self::cannot_create(format!("{error}{}", advice(source)))
+                Self::cannot_create(error.to_message().hints(advice(source)))
             }
             Rejected(_) => Self::usage(error),
             Older { .. } | Newer { .. } => Self::config(error),
@@ -314,7 +317,9 @@ impl From<import::Error> for Failure {
             import::Error::Rejected(_)
             | import::Error::NoLiveDirectory { .. }
             | import::Error::HasSecrets(_) => Self::usage(error),
-            import::Error::Io(cause) => Self::cannot_create(format!("{error}{}", advice(cause))),
+            import::Error::Io(cause) => {
+                Self::cannot_create(error.to_message().hints(advice(cause)))
+            }
             import::Error::Git(_) => Self::system(error),
         }
     }
@@ -332,9 +337,9 @@ impl From<takeover::Error> for Failure {
 impl From<tls::Error> for Failure {
     fn from(error: tls::Error) -> Self {
         match error {
-            tls::Error::Write(..) => Self::cannot_create(error.with_hint()),
+            tls::Error::Write(..) => Self::cannot_create(error),
             tls::Error::Tls(_) => Self::system(error),
-            _ => Self::config(error.with_hint()),
+            _ => Self::config(error),
         }
     }
 }

@@ -48,7 +48,7 @@ fn run(passed: &mut PassedSockets) -> ExitCode {
     };
     // Without this, libgit2 reads root's ~/.gitconfig, and fails to open any repository as the service user.
     if let Err(error) = libgit2::configure() {
-        return Failure::system(error).report_to(printer);
+        return Failure::system(error.to_string()).report_to(printer);
     }
     let result = match &args.command {
         Some(command) => commands::run(&args, command, printer),

@@ -1,5 +1,7 @@
 //! How a command can end without failing.
 
+use ecconfigd_base::message::Message;
+
 /// The end of a command that has done what it was asked to.
 #[must_use]
 pub enum Completion {
@@ -35,21 +37,22 @@ pub struct CreatedProposal {
 
 impl CreatedProposal {
     /// Tells the author what happens next.
-    pub fn message(&self) -> String {
+    pub fn message(&self) -> Message {
         let Self { subcluster, name, approvals, is_restorable, force_invalid } = self;
         let count =
             approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
         let count = count.unwrap_or_default();
         let reason = force_invalid.as_deref().and_then(|reason| shlex::try_quote(reason).ok());
         let option = reason.map(|reason| format!(" --force-invalid {reason}")).unwrap_or_default();
-        let mut text = format!(
-            "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is approved.\n\
-             hint: ask another administrator to run `eccfg approve {name}{option}`"
-        );
+        let mut message = Message::new(format!(
+            "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is \
+             approved."
+        ))
+        .hint(format!("ask another administrator to run `eccfg approve {name}{option}`"));
         if *is_restorable {
-            text +=
-                &format!("\nhint: to edit the change again, run `eccfg changes restore {name}`");
+            message = message
+                .hint(format!("to edit the change again, run `eccfg changes restore {name}`"));
         }
-        text
+        message
     }
 }

@@ -7,8 +7,9 @@ use ecconfigd_accounts::SERVICE;
 use ecconfigd_agent as agent;
 use ecconfigd_api::ErrorCode;
 use ecconfigd_base::json::JsonError;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{printable, printable_truncated_list};
-use ecconfigd_base::system_error::with_hint;
+use ecconfigd_base::system_error::explain;
 use ecconfigd_client as client;
 use ecconfigd_client::PASSWORD_VARIABLE;
 use ecconfigd_momentum::AddressError;
@@ -39,64 +40,133 @@ pub(crate) const EXIT_CODES: [(u8, &str); 13] = [
 /// A failed command. Its `Display` is the message without the hints.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
+#[error("{}", self.to_cause().text())]
 pub enum Error {
     /// Nothing is broken, but the user must act first. A reason that other code must recognize gets its own variant.
-    #[error("{message}")]
-    Refused { message: String, hints: Vec<String> },
+    Refused(Message),
     /// The text says what was left alone.
-    #[error("cannot ask for confirmation without a terminal\nnote: {0}")]
     Unconfirmed(&'static str),
     /// Another error, whose own hints do not fit the situation.
-    #[error("{error}")]
-    WithHints { error: Box<Error>, hints: Vec<String> },
+    WithHints {
+        error: Box<Error>,
+        hints: Vec<String>,
+    },
     /// The command line is invalid.
-    #[error("{message}")]
-    Usage { message: String, hints: Vec<String> },
-    #[error("revision {name} not found\nnote: the latest revision known to this node is {newest}")]
-    NoSuchRevision { name: String, newest: usize },
+    Usage(Message),
+    NoSuchRevision {
+        name: String,
+        newest: usize,
+    },
     /// Both times are in Unix seconds.
-    #[error("there was no revision at {}\nnote: revision 1 is from {}", exact_time(*.time), exact_time(*.first))]
-    BeforeFirstRevision { time: i64, first: i64 },
+    BeforeFirstRevision {
+        time: i64,
+        first: i64,
+    },
     /// `revision` is set if the argument could also be a revision that the user wants to undo.
-    #[error("{} not found in the working copy", printable(.path))]
-    NoSuchPath { path: Vec<u8>, revision: Option<String> },
-    #[error("invalid node name {0:?}")]
+    NoSuchPath {
+        path: Vec<u8>,
+        revision: Option<String>,
+    },
     InvalidNodeName(String),
 
-    #[error("no password for {SERVICE} is stored on this node")]
     NoStoredPassword(PathBuf),
-    #[error("a password is required for {account}, but {}", if *.has_terminal { "none was entered" } else { "there is no terminal to prompt on" })]
-    NoPassword { account: String, has_terminal: bool },
-    #[error(transparent)]
+    NoPassword {
+        account: String,
+        has_terminal: bool,
+    },
     Remote(#[from] client::Error),
-    #[error(transparent)]
     Worktree(#[from] worktree::Error),
-    #[error("{path}: {}", with_hint(&.source.to_string()))]
-    File { path: PathBuf, source: io::Error },
+    File {
+        path: PathBuf,
+        source: io::Error,
+    },
     /// A failure of an update that no other command can have.
-    #[error(transparent)]
     Agent(agent::Error),
-    #[error(
-        "commit aborted: cannot ask about new or missing files without a terminal\n  {}", printable_truncated_list(.0, 10)
-    )]
     Undecided(Vec<Vec<u8>>),
-    #[error("the configuration has errors")]
     InvalidFiles,
-    #[error("commit aborted: the configuration has errors")]
     InvalidCommit,
-    #[error(
-        "commit aborted: {SETTINGS_FILE} is invalid\nnote: --force-invalid does not apply to this file"
-    )]
     InvalidSettings,
 }
 
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Refused(message) => message.clone(),
+            Self::Unconfirmed(outcome) => {
+                Message::new("cannot ask for confirmation without a terminal")
+                    .note(*outcome)
+                    .hint("to proceed without confirmation, add `--yes`")
+            }
+            Self::WithHints { error, hints } => error.to_cause().hints(hints),
+            Self::Usage(message) => message.clone(),
+            Self::NoSuchRevision { name, newest } => {
+                Message::new(format!("revision {name} not found"))
+                    .note(format!("the latest revision known to this node is {newest}"))
+                    .hint("to fetch newer revisions, run `eccfg pull`")
+            }
+            Self::BeforeFirstRevision { time, first } => {
+                Message::new(format!("there was no revision at {}", exact_time(*time)))
+                    .note(format!("revision 1 is from {}", exact_time(*first)))
+            }
+            Self::NoSuchPath { path, revision } => {
+                let hint = match revision {
+                    Some(revision) => format!(
+                        "to undo revision {revision}, run `eccfg revert-revision {revision}`"
+                    ),
+                    None => format!(
+                        "if it was deleted in an earlier revision, run `eccfg restore {}`",
+                        shell_quoted(path)
+                    ),
+                };
+                Message::new(format!("{} not found in the working copy", printable(path)))
+                    .hint(hint)
+            }
+            Self::InvalidNodeName(name) => Message::new(format!("invalid node name {name:?}"))
+                .hint("choose a different name with --node-name NAME"),
+            Self::NoStoredPassword(path) => {
+                Message::new(format!("no password for {SERVICE} is stored on this node"))
+                    .hint(format!("to store it in {}, run `eccfg store-password`", path.display()))
+            }
+            Self::NoPassword { account, has_terminal } => Message::new(format!(
+                "a password is required for {account}, but {}",
+                if *has_terminal {
+                    "none was entered"
+                } else {
+                    "there is no terminal to prompt on"
+                }
+            ))
+            .hint(format!("use --password-file FILE, or set {PASSWORD_VARIABLE}")),
+            Self::Remote(error) => error.to_message(),
+            Self::Worktree(error) => error.to_message(),
+            Self::File { path, source } => {
+                Message::new(path.display().to_string()).because(explain(source))
+            }
+            Self::Agent(error) => error.to_message(),
+            Self::Undecided(paths) => Message::new(
+                "commit aborted: cannot ask about new or missing files without a terminal",
+            )
+            .detail(printable_truncated_list(paths, 10))
+            .hint("to commit all changes, run `eccfg commit --add-all --delete-all`")
+            .hint("to commit only some files, run `eccfg commit FILE...`"),
+            Self::InvalidFiles => Message::new("the configuration has errors"),
+            Self::InvalidCommit => Message::new("commit aborted: the configuration has errors")
+                .hint("fix the errors and run the command again")
+                .hint("to commit anyway, add `--force-invalid REASON`"),
+            Self::InvalidSettings => {
+                Message::new(format!("commit aborted: {SETTINGS_FILE} is invalid"))
+                    .note("--force-invalid does not apply to this file")
+            }
+        }
+    }
+}
+
 impl Error {
-    pub(crate) fn refused<const N: usize>(message: impl ToString, hints: [&str; N]) -> Self {
-        Self::Refused { message: message.to_string(), hints: at_most_two(hints) }
+    pub(crate) fn refused<const N: usize>(message: impl ToMessage, hints: [&str; N]) -> Self {
+        Self::Refused(message.to_message().hints(at_most_two(hints)))
     }
 
-    pub(crate) fn usage<const N: usize>(message: impl ToString, hints: [&str; N]) -> Self {
-        Self::Usage { message: message.to_string(), hints: at_most_two(hints) }
+    pub(crate) fn usage<const N: usize>(message: impl ToMessage, hints: [&str; N]) -> Self {
+        Self::Usage(message.to_message().hints(at_most_two(hints)))
     }
 
     /// Attaches a path to an I/O error, for use with `map_err`.
@@ -114,58 +184,11 @@ impl Error {
         }
     }
 
-    /// The message followed by its `hint:` lines, ready for `ecconfigd_base::print::error`.
-    pub fn with_hints(&self) -> String {
-        self.hints().iter().fold(self.to_string(), |text, hint| format!("{text}\nhint: {hint}"))
-    }
-
-    pub(crate) fn hints(&self) -> Vec<String> {
-        match self {
-            Self::Refused { hints, .. } | Self::Usage { hints, .. } => hints.clone(),
-            Self::Unconfirmed(_) => at_most_two(["to proceed without confirmation, add `--yes`"]),
-            Self::WithHints { hints, .. } => hints.clone(),
-            Self::Remote(error) => error.hints(),
-            Self::Worktree(error) => error.hints(),
-            Self::NoSuchRevision { .. } => {
-                at_most_two(["to fetch newer revisions, run `eccfg pull`"])
-            }
-            Self::NoSuchPath { revision: Some(revision), .. } => {
-                vec![format!("to undo revision {revision}, run `eccfg revert-revision {revision}`")]
-            }
-            Self::NoSuchPath { path, revision: None } => vec![format!(
-                "if it was deleted in an earlier revision, run `eccfg restore {}`",
-                shell_quoted(path)
-            )],
-            Self::NoStoredPassword(path) => {
-                vec![format!("to store it in {}, run `eccfg store-password`", path.display())]
-            }
-            Self::NoPassword { .. } => {
-                vec![format!("use --password-file FILE, or set {PASSWORD_VARIABLE}")]
-            }
-            Self::InvalidNodeName(_) => {
-                at_most_two(["choose a different name with --node-name NAME"])
-            }
-            Self::Agent(error) => error.hints(),
-            Self::Undecided(_) => at_most_two([
-                "to commit all changes, run `eccfg commit --add-all --delete-all`",
-                "to commit only some files, run `eccfg commit FILE...`",
-            ]),
-            Self::InvalidCommit => at_most_two([
-                "fix the errors and run the command again",
-                "to commit anyway, add `--force-invalid REASON`",
-            ]),
-            Self::File { .. }
-            | Self::BeforeFirstRevision { .. }
-            | Self::InvalidFiles
-            | Self::InvalidSettings => Vec::new(),
-        }
-    }
-
     /// One of [`EXIT_CODES`].
     pub(crate) fn exit_code(&self) -> u8 {
         use worktree::Error::{File, Git, NoParent, PrivateHistory, Rejected};
         match self {
-            Self::Usage { .. } | Self::Worktree(NoParent(_)) => 2,
+            Self::Usage(_) | Self::Worktree(NoParent(_)) => 2,
             Self::NoStoredPassword(_) | Self::NoPassword { .. } => 3,
             Self::WithHints { error, .. } => error.exit_code(),
             Self::Remote(error) => error.exit_code(),
@@ -179,7 +202,7 @@ impl Error {
             )
             | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
-            Self::Refused { .. } | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
+            Self::Refused(_) | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
             Self::NoSuchRevision { .. }
             | Self::BeforeFirstRevision { .. }
             | Self::NoSuchPath { .. }
@@ -188,7 +211,7 @@ impl Error {
     }
 
     pub(crate) fn to_json(&self) -> JsonError {
-        JsonError::new(self.code(), self.with_hints(), self.exit_code())
+        JsonError::new(self.code(), self, self.exit_code())
     }
 
     /// The code for scripts, as listed in docs/json.md: the server's if there is one.
@@ -225,13 +248,13 @@ impl Error {
 impl From<agent::Error> for Error {
     fn from(error: agent::Error) -> Self {
         match error {
-            agent::Error::Refused { message, hints } => Self::Refused { message, hints },
+            agent::Error::Refused(message) => Self::Refused(message),
             agent::Error::Remote(error) => Self::Remote(error),
             agent::Error::Worktree(error) => Self::Worktree(error),
             agent::Error::File { path, source } => Self::File { path, source },
-            agent::Error::Host(error) => match error.downcast() {
+            agent::Error::Host { error, message } => match error.downcast() {
                 Ok(own) => *own,
-                Err(other) => Self::Agent(agent::Error::Host(other)),
+                Err(error) => Self::Agent(agent::Error::Host { error, message }),
             },
             other => Self::Agent(other),
         }
@@ -242,12 +265,12 @@ impl From<agent::Error> for Error {
 impl From<Error> for agent::Error {
     fn from(error: Error) -> Self {
         match error {
-            Error::Refused { message, hints } => Self::Refused { message, hints },
+            Error::Refused(message) => Self::Refused(message),
             Error::Remote(error) => Self::Remote(error),
             Error::Worktree(error) => Self::Worktree(error),
             Error::File { path, source } => Self::File { path, source },
             Error::Agent(error) => error,
-            other => Self::Host(Box::new(other)),
+            other => Self::Host { message: other.to_cause(), error: Box::new(other) },
         }
     }
 }
@@ -267,7 +290,7 @@ impl From<TakeoverError> for Error {
 /// Invalid addresses come from the command line.
 impl From<AddressError> for Error {
     fn from(error: AddressError) -> Self {
-        Self::usage(error, [])
+        Self::usage(error.to_string(), [])
     }
 }
 

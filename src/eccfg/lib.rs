@@ -39,7 +39,7 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use ecconfigd_base::help::usage_error;
-use ecconfigd_base::message::Label;
+use ecconfigd_base::message::{Label, Message, ToMessage};
 use ecconfigd_base::{print, process};
 use libsystemd::logging::connected_to_journal;
 
@@ -149,11 +149,14 @@ fn print_completion(completion: &Completion, printer: &mut Printer) -> ExitCode 
         Completion::Done if print::is_incomplete() => return ExitCode::from(6),
         Completion::Done => {}
         Completion::Proposed(proposal) => {
-            print::stderr_line(with_exit_status(proposal.message(), code))
+            print::stderr_line(proposal.message().text());
+            if let Some(note) = exit_status_note(code) {
+                print::message(Label::Note, note);
+            }
         }
         Completion::HeldBack => {
             let text = "the change was committed, but will not roll out until the stop ends";
-            print::warning(with_exit_status(text.to_owned(), code));
+            print::warning(Message::new(text).notes(exit_status_note(code)));
         }
     }
     ExitCode::from(code)
@@ -161,16 +164,13 @@ fn print_completion(completion: &Completion, printer: &mut Printer) -> ExitCode 
 
 fn print_failure(error: &Error, printer: &mut Printer) {
     printer.finish(Some(error.to_json()));
-    print::message(Label::Error, with_exit_status(error.with_hints(), error.exit_code()));
+    print::error(error.to_message().notes(exit_status_note(error.exit_code())));
 }
 
 /// Explains the exit code in the journal, where systemd labels it with an unrelated name such as NOPERMISSION.
-fn with_exit_status(mut text: String, code: u8) -> String {
-    if connected_to_journal() {
-        let (_, meaning) = error::EXIT_CODES[usize::from(code)];
-        text += &format!("\nnote: exit status {code}: {meaning}");
-    }
-    text
+fn exit_status_note(code: u8) -> Option<String> {
+    let (_, meaning) = error::EXIT_CODES[usize::from(code)];
+    connected_to_journal().then(|| format!("exit status {code}: {meaning}"))
 }
 
 fn run(

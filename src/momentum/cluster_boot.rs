@@ -72,13 +72,13 @@ impl RepoSource {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterBootError {
     /// The required key `cluster_name` is missing or empty.
-    #[error("cluster_name is not set (for example, cluster_name=default)")]
+    #[error("{}", self.problem())]
     NoClusterName,
     /// A line without `=`, with its 1-based line number.
-    #[error("line {0}: expected KEY=VALUE, found {1:?}")]
+    #[error("line {0}: {problem}", problem = self.problem())]
     NoAssignment(usize, String),
     /// A key has an invalid value.
-    #[error("line {line}: invalid value {value:?} for {key} (expected {allowed})")]
+    #[error("line {line}: {}", self.problem())]
     BadValue {
         /// The 1-based line number.
         line: usize,
@@ -89,6 +89,21 @@ pub enum ClusterBootError {
         /// The allowed values.
         allowed: &'static str,
     },
+}
+
+impl ClusterBootError {
+    /// The message without the line number.
+    pub fn problem(&self) -> String {
+        match self {
+            Self::NoClusterName => {
+                "cluster_name is not set (for example, cluster_name=default)".to_owned()
+            }
+            Self::NoAssignment(_, found) => format!("expected KEY=VALUE, found {found:?}"),
+            Self::BadValue { key, value, allowed, .. } => {
+                format!("invalid value {value:?} for {key} (expected {allowed})")
+            }
+        }
+    }
 }
 
 impl ClusterBoot {

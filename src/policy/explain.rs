@@ -2,6 +2,7 @@
 
 use ecconfigd_accounts::Rights;
 use ecconfigd_api::{AccessExplanation, AccessVerdict, DecidingRule};
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_settings::{ActiveSettings, SETTINGS_FILE};
 
@@ -22,7 +23,7 @@ pub fn explain(
         None => (AccessVerdict::Denied, Some(format!("account {account} does not exist"))),
         Some(Ok(())) => (AccessVerdict::Allowed, None),
         Some(Err(PolicyRejection::NeedsApproval { .. })) => (AccessVerdict::NeedsApproval, None),
-        Some(Err(rejection)) => (AccessVerdict::Denied, Some(rejection.to_string())),
+        Some(Err(rejection)) => (AccessVerdict::Denied, Some(rejection.to_message().text())),
     };
     let settings = &active.settings;
     let writers =

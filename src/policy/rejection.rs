@@ -2,104 +2,78 @@
 
 use ecconfigd_accounts::{Role, SERVICE};
 use ecconfigd_api::{ErrorCode, Problem, TokenPermission};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
 
-const TOKEN_HINT: &str = "hint: to create a token with other limits, run `eccfg token create NAME`";
+const TOKEN_HINT: &str = "to create a token with other limits, run `eccfg token create NAME`";
 
 /// Why a request is denied. Keep the first line short: for a push, it becomes git's `ng` reason, and the hints go to
 /// the side-band. Paths are relative to the repository.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the message of each variant documents it")]
+#[error("{}", self.to_message())]
 pub enum PolicyRejection {
     /// `pushed` is the pushed commit, or `None` if the server created the commit.
-    #[error("changes to {} require approval\nhint: to propose them, {}", .path.escape_debug(), how_to_propose(.pushed))]
-    NeedsApproval { path: String, pushed: Option<Id> },
-    #[error(
-        "{account} is not allowed to change {} ({SETTINGS_FILE} restricts {} to {})",
-        .path.escape_debug(), .pattern.escape_debug(), .writers.join(", ").escape_debug()
-    )]
-    NotAWriter { account: String, path: String, pattern: String, writers: Vec<String> },
-    #[error(
-        "commit {:.7} must be signed with an SSH key\n\
-         hint: with eccfg, pass --signing-key FILE\n\
-         hint: with git, set gpg.format to ssh and run `git commit -S`",
-        .commit
-    )]
-    Unsigned { commit: Id },
-    #[error("commit {:.7} has an invalid signature", .commit)]
-    BadSignature { commit: Id },
-    #[error("commit {:.7} is signed with key {fingerprint}, which is not listed in {SETTINGS_FILE}", .commit)]
-    UnknownSigner { commit: Id, fingerprint: String },
-    #[error(
-        "commit {:.7} was already pushed to another branch or subcluster\n\
-         note: its signature does not show that it was meant to go live here\n\
-         hint: to sign it again, run `git commit --amend --no-edit --allow-empty -S`",
-        .commit
-    )]
-    ReusedSignature { commit: Id },
-    #[error("{0}")]
+    NeedsApproval {
+        path: String,
+        pushed: Option<Id>,
+    },
+    NotAWriter {
+        account: String,
+        path: String,
+        pattern: String,
+        writers: Vec<String>,
+    },
+    Unsigned {
+        commit: Id,
+    },
+    BadSignature {
+        commit: Id,
+    },
+    UnknownSigner {
+        commit: Id,
+        fingerprint: String,
+    },
+    ReusedSignature {
+        commit: Id,
+    },
     SettingsLocked(SettingsProblem),
-    #[error(
-        "cannot {action} subcluster {subcluster}: it is protected by approval, writers or signatures in \
-         {SETTINGS_FILE}\n\
-         hint: {remedy}"
-    )]
-    ProtectedSubcluster { action: &'static str, subcluster: String, remedy: String },
-    #[error(
-        "cannot copy {original} to {subcluster}: changes to {} require approval there\n\
-         note: {original} requires fewer approvals for that file\n\
-         hint: to start from the templates, run `eccfg subcluster create {subcluster}`, then propose the files",
-        .path.escape_debug()
-    )]
-    UnapprovedCopy { original: String, subcluster: String, path: String },
-    #[error(
-        "changes to {subcluster} must be signed, and the server cannot sign a copy\n\
-         hint: copy the files into a working copy of {subcluster}, and commit them with --signing-key FILE"
-    )]
-    UnsignedCopy { subcluster: String },
-    #[error(
-        "this push would renumber the revisions of a protected subcluster\n\
-         note: the latest revision must be the first parent of a merge\n\
-         hint: to put your commits on top of it, run `git pull --rebase origin boot`"
-    )]
+    ProtectedSubcluster {
+        action: &'static str,
+        subcluster: String,
+        remedy: String,
+    },
+    UnapprovedCopy {
+        original: String,
+        subcluster: String,
+        path: String,
+    },
+    UnsignedCopy {
+        subcluster: String,
+    },
     Renumbers,
-    #[error(
-        "this change would create {count} revisions, but only its result was reviewed\n\
-         hint: squash it into one commit, and propose it again"
-    )]
-    SeveralRevisions { count: usize },
+    SeveralRevisions {
+        count: usize,
+    },
 
-    #[error(
-        "proposal {proposal} has changed since you reviewed it\n\
-         hint: to review it again, run `eccfg changes {proposal}`"
-    )]
-    ProposalMoved { proposal: String },
-    #[error(
-        "proposal {proposal} may have changed since you reviewed it, because commits that it builds on were deployed\n\
-         hint: to review it again, run `eccfg changes {proposal}`"
-    )]
-    ProposalBaseMoved { proposal: String },
-    #[error(
-        "proposal {proposal} changes both a subcluster and {GLOBAL}, so one commit does not identify it\n\
-         hint: to review and approve both halves, run `eccfg approve {proposal}`"
-    )]
-    UnreviewedHalf { proposal: String },
-    #[error(
-        "cannot approve proposal {proposal}: there is no record of who pushed it\n\
-         hint: run `eccfg reject {proposal}`, then ask its author to push it again"
-    )]
-    UnknownProposer { proposal: String },
-    #[error(
-        "{account} is an author of proposal {proposal}, so another administrator must approve it"
-    )]
-    OwnProposal { proposal: String, account: String },
-    #[error(
-        "{account} and {other} count as one person for proposal {proposal}\n\
-         note: {holder} may know both passwords, and has set that of {affected}\n\
-         hint: as root on a server, run `ecconfigd passwd {affected}`, and let its owner type the password"
-    )]
+    ProposalMoved {
+        proposal: String,
+    },
+    ProposalBaseMoved {
+        proposal: String,
+    },
+    UnreviewedHalf {
+        proposal: String,
+    },
+    UnknownProposer {
+        proposal: String,
+    },
+    OwnProposal {
+        proposal: String,
+        account: String,
+    },
     SamePerson {
         proposal: String,
         account: String,
@@ -107,107 +81,313 @@ pub enum PolicyRejection {
         holder: String,
         affected: String,
     },
-    #[error(
-        "proposal {proposal} contains no changes\nhint: to delete it, run `eccfg reject {proposal}`"
-    )]
-    EmptyProposal { proposal: String },
+    EmptyProposal {
+        proposal: String,
+    },
 
-    #[error("this request requires the username and password of an account")]
     NeedsAccount,
-    #[error(
-        "an API token cannot be used to {action}\n\
-         hint: log in with the account's password instead"
-    )]
-    PasswordRequired { action: &'static str },
-    #[error("{token} may not {action}\nnote: the token is limited to {subclusters}\n{TOKEN_HINT}")]
-    OutsideTokenLimits { token: String, action: String, subclusters: String },
-    #[error("{token} may not {action}\nnote: the token has the {role} role\n{TOKEN_HINT}")]
-    TokenRole { token: String, action: &'static str, role: Role },
-    #[error(
-        "{token} may not {action}\n\
-         note: the token lacks the permission {permission}\n\
-         hint: to grant it to a new token, pass `--allow {permission}` to `eccfg token create`"
-    )]
-    MissingPermission { token: String, action: &'static str, permission: TokenPermission },
-    #[error(
-        "{token} may not {action}\n\
-         note: a program's token can read, commit and control rollouts\n\
-         hint: use your password, or run `eccfg login HOST`"
-    )]
-    LoginRequired { token: String, action: &'static str },
-    #[error(
-        "{token} may not {action}\n\
-         note: {creator} created the token, and a writers rule in {SETTINGS_FILE} now restricts {creator}\n\
-         hint: ask an unrestricted administrator to replace the token"
-    )]
-    RestrictedCreator { token: String, action: &'static str, creator: String },
-    #[error("{account} may not {action}\nnote: the account is limited to {subclusters}")]
-    OutsideAccountLimits { account: String, action: String, subclusters: String },
-    #[error(
-        "account {account} needs a new password before it can approve\n\
-         note: {setter} has set the current one, and could approve with it\n\
-         hint: run `{command}`"
-    )]
-    PasswordOfOther { account: String, setter: String, command: String },
-    #[error("{account} cannot have API tokens, because it has the service role")]
-    ServiceTokens { account: String },
-    #[error("this account is read-only ({account} has the reader role)")]
-    ReadOnly { account: String },
-    #[error(
-        "cannot change the password of {account} remotely, because all nodes share it\n\
-         hint: run `ecconfigd passwd {account}` on a server"
-    )]
-    SharedAccount { account: String },
-    #[error("only administrators may {action} ({account} has the {role} role)")]
-    NotAnAdministrator { action: &'static str, account: String, role: Role },
-    #[error(
-        "{account} may not {action} in subcluster {}\n\
-         note: this requires write access to the whole subcluster, which a writers rule in {SETTINGS_FILE} denies\n\
-         hint: to use another account, pass --username",
-        .subcluster.escape_debug()
-    )]
-    PartialWriter { action: &'static str, account: String, subcluster: String },
-    #[error(
-        "{account} may not {action}\n\
-         note: this requires an administrator whom no writers rule in {SETTINGS_FILE} restricts\n\
-         hint: to use another account, pass --username"
-    )]
-    Restricted { action: &'static str, account: String },
-    #[error(
-        "root on a member must admit server {name} first, because approvals or signatures are required\n\
-         hint: as root on a member, run `ecconfigd members admit {name} {key}`, then join again"
-    )]
-    NotAdmitted { name: String, key: String },
-    #[error(
-        "only root on a server may {action}, because approvals or signatures are required\n\
-         hint: as root on a server, run `{command}`"
-    )]
-    NeedsRoot { action: &'static str, command: String },
-    #[error(
-        "cannot change account {SERVICE} remotely, because all nodes share it\n\
-         hint: as root on a server, run `{command}`"
-    )]
-    ServiceAccount { command: String },
-    #[error("this account can only push to the running branch")]
+    PasswordRequired {
+        action: &'static str,
+    },
+    OutsideTokenLimits {
+        token: String,
+        action: String,
+        subclusters: String,
+    },
+    TokenRole {
+        token: String,
+        action: &'static str,
+        role: Role,
+    },
+    MissingPermission {
+        token: String,
+        action: &'static str,
+        permission: TokenPermission,
+    },
+    LoginRequired {
+        token: String,
+        action: &'static str,
+    },
+    RestrictedCreator {
+        token: String,
+        action: &'static str,
+        creator: String,
+    },
+    OutsideAccountLimits {
+        account: String,
+        action: String,
+        subclusters: String,
+    },
+    PasswordOfOther {
+        account: String,
+        setter: String,
+        command: String,
+    },
+    ServiceTokens {
+        account: String,
+    },
+    ReadOnly {
+        account: String,
+    },
+    SharedAccount {
+        account: String,
+    },
+    NotAnAdministrator {
+        action: &'static str,
+        account: String,
+        role: Role,
+    },
+    PartialWriter {
+        action: &'static str,
+        account: String,
+        subcluster: String,
+    },
+    Restricted {
+        action: &'static str,
+        account: String,
+    },
+    NotAdmitted {
+        name: String,
+        key: String,
+    },
+    NeedsRoot {
+        action: &'static str,
+        command: String,
+    },
+    ServiceAccount {
+        command: String,
+    },
     RunningOnly,
-    #[error("only node {node} can write to {node}/, because it has its own key")]
-    OtherNodeDirectory { node: String },
-    #[error("node {node} can only write to {node}/, not to {}", .path.escape_debug())]
-    OutsideOwnDirectory { node: String, path: String },
-    #[error(
-        "the key of node {node} is valid only for subclusters {own} and {GLOBAL}\n\
-         hint: if the node has moved to {}, run `eccfg register` on it as an administrator\n\
-         hint: to use your own account instead, pass --username",
-        .wanted.escape_debug()
-    )]
-    OtherSubcluster { node: String, own: String, wanted: String },
-    #[error(
-        "the shared node password is disabled (shared_node_password = off in {SETTINGS_FILE})\n\
-         hint: to give this node its own key, run `eccfg register`"
-    )]
+    OtherNodeDirectory {
+        node: String,
+    },
+    OutsideOwnDirectory {
+        node: String,
+        path: String,
+    },
+    OtherSubcluster {
+        node: String,
+        own: String,
+        wanted: String,
+    },
     SharedPasswordOff,
-    #[error("the shared node password is rejected while {SETTINGS_FILE} is invalid or unreadable")]
     SharedPasswordLocked,
+}
+
+impl ToMessage for PolicyRejection {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::NeedsApproval { path, pushed } => {
+                Message::new(format!("changes to {} require approval", path.escape_debug()))
+                    .hint(format!("to propose them, {}", how_to_propose(pushed)))
+            }
+            Self::NotAWriter { account, path, pattern, writers } => Message::new(format!(
+                "{account} is not allowed to change {} ({SETTINGS_FILE} restricts {} to {})",
+                path.escape_debug(),
+                pattern.escape_debug(),
+                writers.join(", ").escape_debug()
+            )),
+            Self::Unsigned { commit } => {
+                Message::new(format!("commit {commit:.7} must be signed with an SSH key"))
+                    .hint("with eccfg, pass --signing-key FILE")
+                    .hint("with git, set gpg.format to ssh and run `git commit -S`")
+            }
+            Self::BadSignature { commit } => {
+                Message::new(format!("commit {commit:.7} has an invalid signature"))
+            }
+            Self::UnknownSigner { commit, fingerprint } => Message::new(format!(
+                "commit {commit:.7} is signed with key {fingerprint}, which is not listed in \
+                 {SETTINGS_FILE}"
+            )),
+            Self::ReusedSignature { commit } => Message::new(format!(
+                "commit {commit:.7} was already pushed to another branch or subcluster"
+            ))
+            .note("its signature does not show that it was meant to go live here")
+            .hint("to sign it again, run `git commit --amend --no-edit --allow-empty -S`"),
+            Self::SettingsLocked(problem) => Message::new(problem.to_string()),
+            Self::ProtectedSubcluster { action, subcluster, remedy } => Message::new(format!(
+                "cannot {action} subcluster {subcluster}: it is protected by approval, writers or \
+                 signatures in {SETTINGS_FILE}"
+            ))
+            .hint(remedy),
+            Self::UnapprovedCopy { original, subcluster, path } => Message::new(format!(
+                "cannot copy {original} to {subcluster}: changes to {} require approval there",
+                path.escape_debug()
+            ))
+            .note(format!("{original} requires fewer approvals for that file"))
+            .hint(format!(
+                "to start from the templates, run `eccfg subcluster create {subcluster}`, then \
+                 propose the files"
+            )),
+            Self::UnsignedCopy { subcluster } => Message::new(format!(
+                "changes to {subcluster} must be signed, and the server cannot sign a copy"
+            ))
+            .hint(format!(
+                "copy the files into a working copy of {subcluster}, and commit them with \
+                 --signing-key FILE"
+            )),
+            Self::Renumbers => {
+                Message::new("this push would renumber the revisions of a protected subcluster")
+                    .note("the latest revision must be the first parent of a merge")
+                    .hint("to put your commits on top of it, run `git pull --rebase origin boot`")
+            }
+            Self::SeveralRevisions { count } => Message::new(format!(
+                "this change would create {count} revisions, but only its result was reviewed"
+            ))
+            .hint("squash it into one commit, and propose it again"),
+            Self::ProposalMoved { proposal } => {
+                Message::new(format!("proposal {proposal} has changed since you reviewed it"))
+                    .hint(format!("to review it again, run `eccfg changes {proposal}`"))
+            }
+            Self::ProposalBaseMoved { proposal } => Message::new(format!(
+                "proposal {proposal} may have changed since you reviewed it, because commits that \
+                 it builds on were deployed"
+            ))
+            .hint(format!("to review it again, run `eccfg changes {proposal}`")),
+            Self::UnreviewedHalf { proposal } => Message::new(format!(
+                "proposal {proposal} changes both a subcluster and {GLOBAL}, so one commit does \
+                 not identify it"
+            ))
+            .hint(format!("to review and approve both halves, run `eccfg approve {proposal}`")),
+            Self::UnknownProposer { proposal } => Message::new(format!(
+                "cannot approve proposal {proposal}: there is no record of who pushed it"
+            ))
+            .hint(format!("run `eccfg reject {proposal}`, then ask its author to push it again")),
+            Self::OwnProposal { proposal, account } => Message::new(format!(
+                "{account} is an author of proposal {proposal}, so another administrator must \
+                 approve it"
+            )),
+            Self::SamePerson { proposal, account, other, holder, affected } => Message::new(
+                format!("{account} and {other} count as one person for proposal {proposal}"),
+            )
+            .note(format!("{holder} may know both passwords, and has set that of {affected}"))
+            .hint(format!(
+                "as root on a server, run `ecconfigd passwd {affected}`, and let its owner type \
+                 the password"
+            )),
+            Self::EmptyProposal { proposal } => {
+                Message::new(format!("proposal {proposal} contains no changes"))
+                    .hint(format!("to delete it, run `eccfg reject {proposal}`"))
+            }
+            Self::NeedsAccount => {
+                Message::new("this request requires the username and password of an account")
+            }
+            Self::PasswordRequired { action } => {
+                Message::new(format!("an API token cannot be used to {action}"))
+                    .hint("log in with the account's password instead")
+            }
+            Self::OutsideTokenLimits { token, action, subclusters } => {
+                Message::new(format!("{token} may not {action}"))
+                    .note(format!("the token is limited to {subclusters}"))
+                    .hint(TOKEN_HINT)
+            }
+            Self::TokenRole { token, action, role } => {
+                Message::new(format!("{token} may not {action}"))
+                    .note(format!("the token has the {role} role"))
+                    .hint(TOKEN_HINT)
+            }
+            Self::MissingPermission { token, action, permission } => {
+                Message::new(format!("{token} may not {action}"))
+                    .note(format!("the token lacks the permission {permission}"))
+                    .hint(format!(
+                        "to grant it to a new token, pass `--allow {permission}` to `eccfg token \
+                         create`"
+                    ))
+            }
+            Self::LoginRequired { token, action } => {
+                Message::new(format!("{token} may not {action}"))
+                    .note("a program's token can read, commit and control rollouts")
+                    .hint("use your password, or run `eccfg login HOST`")
+            }
+            Self::RestrictedCreator { token, action, creator } => {
+                Message::new(format!("{token} may not {action}"))
+                    .note(format!(
+                        "{creator} created the token, and a writers rule in {SETTINGS_FILE} now \
+                         restricts {creator}"
+                    ))
+                    .hint("ask an unrestricted administrator to replace the token")
+            }
+            Self::OutsideAccountLimits { account, action, subclusters } => {
+                Message::new(format!("{account} may not {action}"))
+                    .note(format!("the account is limited to {subclusters}"))
+            }
+            Self::PasswordOfOther { account, setter, command } => Message::new(format!(
+                "account {account} needs a new password before it can approve"
+            ))
+            .note(format!("{setter} has set the current one, and could approve with it"))
+            .hint(format!("run `{command}`")),
+            Self::ServiceTokens { account } => Message::new(format!(
+                "{account} cannot have API tokens, because it has the service role"
+            )),
+            Self::ReadOnly { account } => {
+                Message::new(format!("this account is read-only ({account} has the reader role)"))
+            }
+            Self::SharedAccount { account } => Message::new(format!(
+                "cannot change the password of {account} remotely, because all nodes share it"
+            ))
+            .hint(format!("run `ecconfigd passwd {account}` on a server")),
+            Self::NotAnAdministrator { action, account, role } => Message::new(format!(
+                "only administrators may {action} ({account} has the {role} role)"
+            )),
+            Self::PartialWriter { action, account, subcluster } => Message::new(format!(
+                "{account} may not {action} in subcluster {}",
+                subcluster.escape_debug()
+            ))
+            .note(format!(
+                "this requires write access to the whole subcluster, which a writers rule in \
+                 {SETTINGS_FILE} denies"
+            ))
+            .hint("to use another account, pass --username"),
+            Self::Restricted { action, account } => {
+                Message::new(format!("{account} may not {action}"))
+                    .note(format!(
+                        "this requires an administrator whom no writers rule in {SETTINGS_FILE} \
+                         restricts"
+                    ))
+                    .hint("to use another account, pass --username")
+            }
+            Self::NotAdmitted { name, key } => Message::new(format!(
+                "root on a member must admit server {name} first, because approvals or signatures \
+                 are required"
+            ))
+            .hint(format!(
+                "as root on a member, run `ecconfigd members admit {name} {key}`, then join again"
+            )),
+            Self::NeedsRoot { action, command } => Message::new(format!(
+                "only root on a server may {action}, because approvals or signatures are required"
+            ))
+            .hint(format!("as root on a server, run `{command}`")),
+            Self::ServiceAccount { command } => Message::new(format!(
+                "cannot change account {SERVICE} remotely, because all nodes share it"
+            ))
+            .hint(format!("as root on a server, run `{command}`")),
+            Self::RunningOnly => Message::new("this account can only push to the running branch"),
+            Self::OtherNodeDirectory { node } => Message::new(format!(
+                "only node {node} can write to {node}/, because it has its own key"
+            )),
+            Self::OutsideOwnDirectory { node, path } => Message::new(format!(
+                "node {node} can only write to {node}/, not to {}",
+                path.escape_debug()
+            )),
+            Self::OtherSubcluster { node, own, wanted } => Message::new(format!(
+                "the key of node {node} is valid only for subclusters {own} and {GLOBAL}"
+            ))
+            .hint(format!(
+                "if the node has moved to {}, run `eccfg register` on it as an administrator",
+                wanted.escape_debug()
+            ))
+            .hint("to use your own account instead, pass --username"),
+            Self::SharedPasswordOff => Message::new(format!(
+                "the shared node password is disabled (shared_node_password = off in \
+                 {SETTINGS_FILE})"
+            ))
+            .hint("to give this node its own key, run `eccfg register`"),
+            Self::SharedPasswordLocked => Message::new(format!(
+                "the shared node password is rejected while {SETTINGS_FILE} is invalid or \
+                 unreadable"
+            )),
+        }
+    }
 }
 
 impl From<PolicyRejection> for Problem {
@@ -258,7 +438,7 @@ impl From<PolicyRejection> for Problem {
             PasswordRequired { .. } => ErrorCode::PasswordRequired,
             OtherSubcluster { .. } => ErrorCode::WrongSubcluster,
         };
-        Self::new(code, rejection.to_string())
+        Self::new(code, rejection)
     }
 }
 
@@ -290,7 +470,8 @@ mod tests {
             OutsideOwnDirectory { node: "mta1".into(), path: forged() },
             OtherSubcluster { node: "mta1".into(), own: "west".into(), wanted: forged() },
         ] {
-            assert!(!rejection.to_string().contains("\nhint: forged"), "{rejection}");
+            let text = rejection.to_message().text();
+            assert!(!text.lines().any(|line| line.trim().starts_with("hint: forged")), "{text}");
         }
     }
 }

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::message::{Message, ToMessage};
 
 /// Maximum number of files and subdirectories in a node's directory.
 pub const MAX_NODE_FILES: usize = 100;
@@ -88,9 +89,12 @@ impl Allowance {
             format!("this change will fit in {minutes} min")
         };
         let limit = limit >> 20;
-        rejected(format!(
-            "{who} cannot add more than {limit} MiB a day to the branch running\nnote: {note}"
-        ))
+        rejected(
+            Message::new(format!(
+                "{who} cannot add more than {limit} MiB a day to the branch running"
+            ))
+            .note(note),
+        )
     }
 }
 
@@ -135,11 +139,14 @@ impl RunningBudget {
         for directory in &change.changed {
             check_size(directory)?;
             if directory.is_new && change.root_bytes > MAX_ROOT_BYTES && !has_key(&directory.node) {
-                return Err(rejected(format!(
-                    "the branch running of {subcluster} has too many directories (limit {} KiB of names)\n\
-                     hint: to exempt this node, give it a key with `eccfg register`",
-                    MAX_ROOT_BYTES >> 10
-                )));
+                return Err(rejected(
+                    Message::new(format!(
+                        "the branch running of {subcluster} has too many directories (limit {} \
+                         KiB of names)",
+                        MAX_ROOT_BYTES >> 10
+                    ))
+                    .hint("to exempt this node, give it a key with `eccfg register`"),
+                ));
             }
         }
         let charge = split(subcluster, change, sender, has_key);
@@ -187,12 +194,15 @@ fn check_size(directory: &ChangedDirectory) -> Result<(), Problem> {
     if files <= MAX_NODE_FILES && bytes <= MAX_NODE_BYTES {
         return Ok(());
     }
-    Err(rejected(format!(
-        "{}/ would be too large on the branch running (limit {MAX_NODE_FILES} files and {} MiB)\n\
-         hint: to make room, delete files from that directory and push the branch with git",
-        directory.node.escape_debug(),
-        MAX_NODE_BYTES >> 20,
-    )))
+    Err(rejected(
+        Message::new(format!(
+            "{}/ would be too large on the branch running (limit {MAX_NODE_FILES} files and {} \
+             MiB)",
+            directory.node.escape_debug(),
+            MAX_NODE_BYTES >> 20
+        ))
+        .hint("to make room, delete files from that directory and push the branch with git"),
+    ))
 }
 
 /// Divides the bytes of a change among the allowances that pay for it.
@@ -219,7 +229,7 @@ fn split(
     charge
 }
 
-fn rejected(detail: String) -> Problem {
+fn rejected(detail: impl ToMessage) -> Problem {
     Problem::new(ErrorCode::Rejected, detail)
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files::{remove_durably, rename_aside, replace_private, sync_dir};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage, io_error};
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::{Inbox, Snapshot, SubclusterName, repair};
 use ecconfigd_tls::{Pair, ServerTls};
@@ -21,9 +22,9 @@ use super::transport::Peers;
 
 /// Why [`recover`] failed. The server is still a member, and its log has every entry.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum RecoveryError {
     /// A failure on this host keeps an entry from being applied.
-    #[error("cannot apply entry {index} of the replication log\n  {cause}")]
     Entry {
         /// The entry's index in the log.
         index: u64,
@@ -35,6 +36,18 @@ pub enum RecoveryError {
     /// The log, the repositories or the accounts cannot be read or written.
     #[error(transparent)]
     Io(#[from] io::Error),
+}
+
+impl ToMessage for RecoveryError {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Entry { index, cause, .. } => {
+                Message::new(format!("cannot apply entry {index} of the replication log"))
+                    .detail(cause)
+            }
+            Self::Io(source) => source.to_message(),
+        }
+    }
 }
 
 /// The result of [`recover`].
@@ -92,7 +105,7 @@ fn salvage_log(layout: &Layout, database: Arc<Database>) -> Result<Recovered, Re
     // A member that has applied nothing has only the copies in its files.
     if current.applied.is_some() {
         let accounts = current.accounts.clone().into();
-        accounts::AccountsFile::of(layout).write(&accounts).map_err(io::Error::other)?;
+        accounts::AccountsFile::of(layout).write(&accounts).map_err(io_error)?;
         let state = serde_json::to_vec(&current.state).map_err(io::Error::other)?;
         replace_private(&layout.initial_state(), &state)?;
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ecconfigd_base::message::Message;
 use openraft::rt::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -114,7 +115,7 @@ impl Member {
     ) -> Result<T, Error> {
         tokio::select! {
             biased;
-            () = self.shutdown.ended() => Err(Error::OutcomeUnknown(String::from(
+            () = self.shutdown.ended() => Err(Error::OutcomeUnknown(Message::new(
                 "this server is shutting down, and the change may or may not have been committed; check \
                  before you retry"
             ))),

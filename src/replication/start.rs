@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::Inbox;
 use ecconfigd_tls::ServerTls;
@@ -144,14 +145,14 @@ impl LogConfig {
             return Database::open(&path);
         }
         opened.map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => io::Error::other(format!(
-                "{} {error}, and no other member has a copy\n\
-                 hint: restore {} from a backup\n\
-                 hint: to continue with the current repositories instead, run `ecconfigd recover \
-                 --force-new-cluster`",
-                path.display(),
-                self.layout.state().display(),
-            )),
+            io::ErrorKind::InvalidData => io::Error::other(
+                Message::new(format!("{} {error}, and no other member has a copy", path.display()))
+                    .hint(format!("restore {} from a backup", self.layout.state().display()))
+                    .hint(
+                        "to continue with the current repositories instead, run `ecconfigd \
+                         recover --force-new-cluster`",
+                    ),
+            ),
             _ => error,
         })
     }

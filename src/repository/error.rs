@@ -2,21 +2,21 @@
 
 use std::io;
 
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_git::protocol;
+use ecconfigd_git::refs::RefNameConflict;
 
 use crate::{PackInProgress, SubclusterName};
 
 /// A repository error, with its cause for the log. `control` decides how much of it clients see.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum Error {
     /// The subcluster does not exist.
-    #[error("subcluster \"{0}\" does not exist")]
     NoSubcluster(String),
     /// The name is already in use.
-    #[error("subcluster \"{0}\" already exists")]
     Exists(SubclusterName),
     /// The repository exists but cannot be opened or read.
-    #[error("cannot read the repository of subcluster {name}")]
     Unreadable {
         /// The name of the subcluster.
         name: String,
@@ -24,58 +24,93 @@ pub enum Error {
         source: Box<Self>,
     },
     /// The directory is a Subversion repository of the original ecconfigd.
-    #[error("the directory contains a Subversion repository from the original ecconfigd")]
     Subversion,
     /// The branch, revision, file or object does not exist.
-    #[error("{0}")]
-    NotFound(String),
+    NotFound(Message),
     /// The request violates the git protocol.
     #[error(transparent)]
     Protocol(#[from] protocol::Error),
     /// The pushed pack is invalid or not allowed.
-    #[error("{0}")]
     BadPack(String),
     /// The client is no longer waiting for the result.
-    #[error("the client disconnected")]
     Cancelled,
-    /// A ref cannot be created or updated. The reason is shown to clients.
-    #[error("{0}")]
-    BadRef(String),
+    /// An edit, a merge or an undo cannot be applied to the repository's files. The reason is shown to clients.
+    Inapplicable(Message),
+
+    /// The subcluster's repository is empty.
+    NoRevisions(SubclusterName),
+
+    /// The name of one ref would be a directory in the name of another.
+    RefNameConflict(RefNameConflict),
 
     /// Another program holds a lock that the change needs.
-    #[error("{0} is locked by another process; try again")]
     Locked(String),
     /// The subcluster is in CONFLICT.
-    #[error(
-        "subcluster {0} is in CONFLICT and rejects pulls and commits\n\
-         hint: to resolve it, run `eccfg subcluster resolve {0}` as an administrator"
-    )]
     InConflict(SubclusterName),
     /// The repository is corrupt. The description is shown to clients.
-    #[error("{0}")]
     Corrupt(String),
     /// A ref does not have the old value that the change expects.
-    #[error("{name} changed while this request was being processed; try again")]
     Stale {
         /// The full ref name.
         name: String,
     },
 
     /// The file system that holds the repositories is full.
-    #[error("the disk is full")]
     DiskFull,
     /// The file system that holds the repositories is mounted read-only.
-    #[error("the file system is mounted read-only")]
     DiskReadOnly,
     /// Another request is building the same pack. Retry when it has finished.
-    #[error("the same data is being prepared for another fetch; try again")]
     InProgress(PackInProgress),
     /// libgit2 failed.
-    #[error("git: {0}")]
     Git(git2::Error),
     /// A file operation failed.
-    #[error("I/O error: {0}")]
     Io(io::Error),
+}
+
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::NoSubcluster(name) => {
+                Message::new(format!("subcluster \"{name}\" does not exist"))
+            }
+            Self::Exists(name) => Message::new(format!("subcluster \"{name}\" already exists")),
+            Self::Unreadable { name, .. } => {
+                Message::new(format!("cannot read the repository of subcluster {name}"))
+            }
+            Self::Subversion => Message::new(
+                "the directory contains a Subversion repository from the original ecconfigd",
+            ),
+            Self::NotFound(message) => message.clone(),
+            Self::Protocol(error) => Message::new(error.to_string()),
+            Self::BadPack(reason) => Message::new(reason),
+            Self::Cancelled => Message::new("the client disconnected"),
+            Self::Inapplicable(message) => message.clone(),
+            Self::NoRevisions(name) => {
+                Message::new(format!("subcluster {name} has no revisions yet"))
+            }
+            Self::RefNameConflict(conflict) => Message::new(conflict.to_string()),
+            Self::Locked(name) => {
+                Message::new(format!("{name} is locked by another process; try again"))
+            }
+            Self::InConflict(name) => Message::new(format!(
+                "subcluster {name} is in CONFLICT and rejects pulls and commits"
+            ))
+            .hint(format!(
+                "to resolve it, run `eccfg subcluster resolve {name}` as an administrator"
+            )),
+            Self::Corrupt(damage) => Message::new(damage),
+            Self::Stale { name } => Message::new(format!(
+                "{name} changed while this request was being processed; try again"
+            )),
+            Self::DiskFull => Message::new("the disk is full"),
+            Self::DiskReadOnly => Message::new("the file system is mounted read-only"),
+            Self::InProgress(_) => {
+                Message::new("the same data is being prepared for another fetch; try again")
+            }
+            Self::Git(error) => Message::new(format!("git: {error}")),
+            Self::Io(source) => Message::new("I/O error").because(source),
+        }
+    }
 }
 
 impl Error {

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use ecconfigd_accounts::REALM;
 use ecconfigd_api::PROBLEM_JSON;
-use ecconfigd_base::message::{Label, Message};
+use ecconfigd_base::message::Label;
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, limits};
 use ecconfigd_git::protocol::MEMBERS_HEADER;
@@ -244,7 +244,7 @@ fn error_response(error: &Error, format: ErrorFormat) -> Response<Body> {
         let document = serde_json::to_string(&error.problem().document()).unwrap_or_default();
         new_response(error.status(), PROBLEM_JSON, full(document + "\n"))
     } else {
-        text(error.status(), &Message::new(error.public()).render(Label::Error, false))
+        text(error.status(), &error.public().render(Label::Error, false))
     };
     let headers = response.headers_mut();
     match error {

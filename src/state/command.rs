@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_accounts::{AccountChange, AccountEdit};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_fleet::rollout::{ChangeOptions, TrafficSeries};
 use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
@@ -141,30 +142,17 @@ pub enum Outcome {
 
 /// Why a command was rejected. A variant with a single field holds the name of the subcluster or account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum Rejection {
     /// The outcome of an earlier attempt, if there was one, is no longer stored.
-    #[error(
-        "this server is too far behind the others, so the change may or may not have been committed\n\
-         hint: check before you retry"
-    )]
     Expired,
     /// The sender's password, role, token or key has changed since the request was authenticated.
-    #[error(
-        "the password, token or key of this request is no longer valid\nnote: nothing was changed"
-    )]
     CredentialEnded,
     /// One of [`Authority::relies_on`](crate::Authority::relies_on) has changed.
-    #[error(
-        "an approval or a token that this request depends on is no longer valid\nnote: nothing was changed"
-    )]
     SupportingCredentialEnded,
     /// The request was authorized under earlier rules.
-    #[error("global/ecconfigd.conf was changed concurrently\nnote: nothing was changed; try again")]
     StaleRules,
     /// The sender has caused too many audit records.
-    #[error(
-        "too many audited requests by {who}\nnote: nothing was changed; try again in {seconds} s"
-    )]
     TooFrequent {
         /// The account or token.
         who: String,
@@ -172,21 +160,14 @@ pub enum Rejection {
         seconds: i64,
     },
     /// The subcluster does not exist.
-    #[error("subcluster \"{0}\" does not exist")]
     NoSubcluster(String),
     /// The subcluster already exists.
-    #[error("subcluster \"{0}\" already exists")]
     SubclusterExists(String),
     /// An undeletion does not match the last deletion of this name.
-    #[error(
-        "deleted subcluster {0} was changed concurrently\nnote: nothing was changed; try again"
-    )]
     StaleDeletion(String),
     /// The command has two changes for one subcluster.
-    #[error("internal error: one replication log entry changes subcluster {0} twice")]
     RepeatedSubcluster(String),
     /// A reference does not have the expected old value.
-    #[error("{reference} was changed concurrently")]
     StaleRef {
         /// The subcluster of the reference.
         subcluster: String,
@@ -194,28 +175,14 @@ pub enum Rejection {
         reference: String,
     },
     /// The new rollout state was computed from an outdated one.
-    #[error("the rollout state of subcluster {0} was changed concurrently")]
     StaleRollouts(String),
     /// The account does not have the expected old value.
-    #[error("account \"{0}\" was changed concurrently\nnote: nothing was changed; try again")]
     StaleAccount(String),
     /// The change would leave the cluster without an administrator.
-    #[error(
-        "account \"{0}\" is the only administrator who can manage accounts\n\
-         note: nothing was changed\n\
-         hint: to add another one first, run `eccfg account add --role administrator NAME`"
-    )]
     LastAdministrator(String),
     /// A new token names another parent than its sender, or the sender cannot create a token or a proposal.
-    #[error(
-        "internal error: the credential of this request cannot be the parent of what it creates"
-    )]
     WrongParent,
     /// The account has used up its budget of proposals and scheduled changes.
-    #[error(
-        "{account} has reached its limit of {MAX_WAITING} proposals and scheduled changes in {subcluster}\n\
-         hint: to find one to reject or cancel, run `eccfg changes`"
-    )]
     TooManyWaiting {
         /// The submitter's account.
         account: String,
@@ -223,10 +190,6 @@ pub enum Rejection {
         subcluster: String,
     },
     /// The account has used up its budget of changes, including cancelled ones.
-    #[error(
-        "{account} has reached its limit of {MAX_RETAINED} waiting and cancelled changes in {subcluster}\n\
-         note: the servers are removing the oldest cancelled ones; try again in a minute"
-    )]
     TooManyCancelled {
         /// The submitter's account.
         account: String,
@@ -234,16 +197,8 @@ pub enum Rejection {
         subcluster: String,
     },
     /// A push would move or delete the branch of this scheduled change.
-    #[error(
-        "{0} is a scheduled change, which cannot be updated or deleted\n\
-         hint: to cancel it, run `eccfg changes cancel {0}`"
-    )]
     ImmutableSchedule(String),
     /// A push would move or delete one half of a joint proposal.
-    #[error(
-        "proposal {name} also changes {other}, so one half cannot be updated or deleted\n\
-         hint: to delete both halves, run `eccfg reject {name}`"
-    )]
     JointProposal {
         /// The name of the proposal.
         name: String,
@@ -251,25 +206,12 @@ pub enum Rejection {
         other: String,
     },
     /// A new scheduled change builds on this one, which no longer waits.
-    #[error(
-        "the change builds on scheduled change {0}, which has just been deployed or cancelled\n\
-         hint: pull, then schedule the change again"
-    )]
     PredecessorEnded(String),
     /// The record of this proposal would grow too large.
-    #[error(
-        "proposal {0} shares more than {MAX_CONTRIBUTIONS} commits with other pushes\n\
-         hint: squash its commits, and push them under a new name"
-    )]
     TooManyContributions(String),
     /// The current key is not the expected one, or a key that a commit needs has been destroyed.
-    #[error(
-        "the secret keys of subcluster {0} were changed concurrently\n\
-         note: nothing was changed; try again"
-    )]
     StaleSecretKeys(String),
     /// git stores each reference as a file, so one name cannot be a directory prefix of another.
-    #[error("{reference} and {other} cannot both exist")]
     RefNameConflict {
         /// The full name of the reference that the command sets.
         reference: String,
@@ -277,13 +219,8 @@ pub enum Rejection {
         other: String,
     },
     /// The subcluster is in CONFLICT.
-    #[error("subcluster {0} is in CONFLICT")]
     InConflict(String),
     /// The subcluster accepts commits only through another member.
-    #[error(
-        "subcluster {subcluster} is pinned to {master}, which is unreachable; wait for it, or unpin the \
-         subcluster with `eccfg subcluster resume {subcluster} NODE`"
-    )]
     Pinned {
         /// The pinned subcluster.
         subcluster: String,
@@ -296,6 +233,105 @@ pub enum Rejection {
     /// An API token cannot be created.
     #[error(transparent)]
     ApiToken(crate::ApiTokenRejection),
+}
+
+impl ToMessage for Rejection {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Expired => Message::new(
+                "this server is too far behind the others, so the change may or may not have been \
+                 committed",
+            )
+            .hint("check before you retry"),
+            Self::CredentialEnded => {
+                Message::new("the password, token or key of this request is no longer valid")
+                    .note("nothing was changed")
+            }
+            Self::SupportingCredentialEnded => Message::new(
+                "an approval or a token that this request depends on is no longer valid",
+            )
+            .note("nothing was changed"),
+            Self::StaleRules => Message::new("global/ecconfigd.conf was changed concurrently")
+                .note("nothing was changed; try again"),
+            Self::TooFrequent { who, seconds } => {
+                Message::new(format!("too many audited requests by {who}"))
+                    .note(format!("nothing was changed; try again in {seconds} s"))
+            }
+            Self::NoSubcluster(name) => {
+                Message::new(format!("subcluster \"{name}\" does not exist"))
+            }
+            Self::SubclusterExists(name) => {
+                Message::new(format!("subcluster \"{name}\" already exists"))
+            }
+            Self::StaleDeletion(name) => {
+                Message::new(format!("deleted subcluster {name} was changed concurrently"))
+                    .note("nothing was changed; try again")
+            }
+            Self::RepeatedSubcluster(name) => Message::new(format!(
+                "internal error: one replication log entry changes subcluster {name} twice"
+            )),
+            Self::StaleRef { reference, .. } => {
+                Message::new(format!("{reference} was changed concurrently"))
+            }
+            Self::StaleRollouts(name) => Message::new(format!(
+                "the rollout state of subcluster {name} was changed concurrently"
+            )),
+            Self::StaleAccount(name) => {
+                Message::new(format!("account \"{name}\" was changed concurrently"))
+                    .note("nothing was changed; try again")
+            }
+            Self::LastAdministrator(name) => Message::new(format!(
+                "account \"{name}\" is the only administrator who can manage accounts"
+            ))
+            .note("nothing was changed")
+            .hint("to add another one first, run `eccfg account add --role administrator NAME`"),
+            Self::WrongParent => Message::new(
+                "internal error: the credential of this request cannot be the parent of what it \
+                 creates",
+            ),
+            Self::TooManyWaiting { account, subcluster } => Message::new(format!(
+                "{account} has reached its limit of {MAX_WAITING} proposals and scheduled changes \
+                 in {subcluster}"
+            ))
+            .hint("to find one to reject or cancel, run `eccfg changes`"),
+            Self::TooManyCancelled { account, subcluster } => Message::new(format!(
+                "{account} has reached its limit of {MAX_RETAINED} waiting and cancelled changes \
+                 in {subcluster}"
+            ))
+            .note("the servers are removing the oldest cancelled ones; try again in a minute"),
+            Self::ImmutableSchedule(name) => Message::new(format!(
+                "{name} is a scheduled change, which cannot be updated or deleted"
+            ))
+            .hint(format!("to cancel it, run `eccfg changes cancel {name}`")),
+            Self::JointProposal { name, other } => Message::new(format!(
+                "proposal {name} also changes {other}, so one half cannot be updated or deleted"
+            ))
+            .hint(format!("to delete both halves, run `eccfg reject {name}`")),
+            Self::PredecessorEnded(name) => Message::new(format!(
+                "the change builds on scheduled change {name}, which has just been deployed or \
+                 cancelled"
+            ))
+            .hint("pull, then schedule the change again"),
+            Self::TooManyContributions(name) => Message::new(format!(
+                "proposal {name} shares more than {MAX_CONTRIBUTIONS} commits with other pushes"
+            ))
+            .hint("squash its commits, and push them under a new name"),
+            Self::StaleSecretKeys(name) => Message::new(format!(
+                "the secret keys of subcluster {name} were changed concurrently"
+            ))
+            .note("nothing was changed; try again"),
+            Self::RefNameConflict { reference, other } => {
+                Message::new(format!("{reference} and {other} cannot both exist"))
+            }
+            Self::InConflict(name) => Message::new(format!("subcluster {name} is in CONFLICT")),
+            Self::Pinned { subcluster, master } => Message::new(format!(
+                "subcluster {subcluster} is pinned to {master}, which is unreachable; wait for \
+                 it, or unpin the subcluster with `eccfg subcluster resume {subcluster} NODE`"
+            )),
+            Self::NodeKey(rejection) => rejection.to_message(),
+            Self::ApiToken(rejection) => rejection.to_message(),
+        }
+    }
 }
 
 impl From<RefNameConflict> for Rejection {

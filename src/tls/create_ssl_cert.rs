@@ -9,6 +9,7 @@ use ecconfigd_base::audit::{self, AuditNotes};
 use ecconfigd_base::files::{Owner, OwnerError, become_user_by_name, is_controlled_by_root};
 use ecconfigd_base::help::{examples, exit_status};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::state_format::{self, StateFormatError};
 use ecconfigd_base::{print, process};
 use nix::unistd::geteuid;
@@ -83,7 +84,7 @@ pub fn main() -> ExitCode {
             0
         }
         Ok(Err(error)) => {
-            print::error(with_hint(&error));
+            print::error(message_for(&error));
             exit_code(&error)
         }
         Err(usage) => {
@@ -96,14 +97,14 @@ pub fn main() -> ExitCode {
 }
 
 /// Formats an error with a hint. If an option solves the problem, the hint names that option instead of a full command.
-fn with_hint(error: &Error) -> String {
+fn message_for(error: &Error) -> Message {
     match error {
         Error::NoKey(_) | Error::Issue(..) => {
-            format!("{error}\nhint: to generate a new key, add `--new-key`")
+            error.to_cause().hint("to generate a new key, add `--new-key`")
         }
-        Error::OperatorCertificate(_) => format!("{error}\nhint: to overwrite it, add `--force`"),
-        Error::Shared(_) => format!("{error}\nnote: pass the user who owns the directory as USER"),
-        _ => error.with_hint(),
+        Error::OperatorCertificate(_) => error.to_cause().hint("to overwrite it, add `--force`"),
+        Error::Shared(_) => error.to_cause().note("pass the user who owns the directory as USER"),
+        _ => error.to_message(),
     }
 }
 

@@ -4,8 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files::OwnerError;
+use ecconfigd_base::message::{Message, ToMessage};
 
-/// Why a key or certificate could not be read, created or written. The message includes the cause but no advice, so
+/// Why a key or certificate could not be read, created or written. `Display` includes the cause but no advice, so
 /// that it fits in a log entry.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -59,38 +60,39 @@ pub enum Error {
     Tls(rustls::Error),
 }
 
-impl Error {
-    /// The message, followed by `note:` and `hint:` lines for the server's administrator.
-    pub fn with_hint(&self) -> String {
-        let directory = |file: &Path| file.parent().unwrap_or(file).display().to_string();
-        let replace = |file: &Path, options: &str| {
-            format!(
-                "hint: restore the file, or to switch to a new self-signed certificate, \
-                 run `create_ssl_cert ecconfigd $(hostname) '{}' {options}`",
-                directory(file)
-            )
-        };
-        let advice = match self {
+/// The notes and hints are for the server's administrator.
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        let message = Message::new(self.to_string());
+        match self {
+            Self::Owner(error) => error.to_message(),
             Self::Missing(file) | Self::NoCertificate(file) | Self::BadCertificate(file, _) => {
-                replace(file, "--force")
+                message.hint(how_to_replace(file, "--force"))
             }
-            Self::NoKey(file) => replace(file, "--force --new-key"),
-            Self::Read(path, _) | Self::Write(path, _) => {
-                format!(
-                    "hint: to check the owners and modes along the path, run `namei -l '{}'`",
-                    path.display()
-                )
+            Self::NoKey(file) => message.hint(how_to_replace(file, "--force --new-key")),
+            Self::Read(path, _) | Self::Write(path, _) => message.hint(format!(
+                "to check the owners and modes along the path, run `namei -l '{}'`",
+                path.display()
+            )),
+            Self::Link(link) => {
+                message.hint(format!("to remove the link, run `rm '{}'`", link.display()))
             }
-            Self::Link(link) => format!("hint: to remove the link, run `rm '{}'`", link.display()),
-            Self::Mismatch(..) => {
-                "note: the server's own certificate must come first, before any CA certificates"
-                    .to_owned()
-            }
-            _ => return self.to_string(),
-        };
-        format!("{self}\n{advice}")
+            Self::Mismatch(..) => message
+                .note("the server's own certificate must come first, before any CA certificates"),
+            _ => message,
+        }
     }
+}
 
+fn how_to_replace(file: &Path, options: &str) -> String {
+    format!(
+        "restore the file, or to switch to a new self-signed certificate, run `create_ssl_cert \
+         ecconfigd $(hostname) '{}' {options}`",
+        file.parent().unwrap_or(file).display()
+    )
+}
+
+impl Error {
     /// Turns [`Error::Missing`] into `None`.
     ///
     /// # Errors

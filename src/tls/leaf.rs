@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::SystemTime;
 
+use ecconfigd_base::message::{Message, ToMessage};
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 use x509_parser::extensions::GeneralName;
@@ -24,10 +25,15 @@ pub struct Fingerprint([u8; 32]);
 
 /// The text is not a valid [`Fingerprint`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "invalid fingerprint {0:?}\nnote: expected SHA256: followed by 64 hexadecimal digits, with or without colons"
-)]
+#[error("{}", self.to_message())]
 pub struct FingerprintError(String);
+
+impl ToMessage for FingerprintError {
+    fn to_message(&self) -> Message {
+        Message::new(format!("invalid fingerprint {:?}", self.0))
+            .note("expected SHA256: followed by 64 hexadecimal digits, with or without colons")
+    }
+}
 
 const PREFIX: &str = "SHA256:";
 /// Maximum number of characters of invalid input to quote in the error.

@@ -8,6 +8,7 @@ use ecconfigd_api::{
     DiffNote, EffectiveDiff, FileList, Inspection, InspectionResult, ListedFile, UnusedPath,
     ValueOrigin,
 };
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_evaluate::options::similar;
 use ecconfigd_evaluate::{
@@ -38,46 +39,60 @@ pub enum SiteQuery {
 
 /// Why a query has no result.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum InspectionError {
     /// The scope or the option is invalid or unknown.
     #[error(transparent)]
     Query(#[from] QueryError),
     /// The node's name is malformed.
-    #[error("invalid node name {0:?}")]
     InvalidNode(String),
     /// The node has not reported, and no directory suggests it.
     #[error(transparent)]
     UnknownNode(#[from] UnknownNode),
     /// There are several nodes, and none is selected. Contains the name of one.
-    #[error("a node must be specified, such as {0}")]
     NodeRequired(String),
     /// A file cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
+impl ToMessage for InspectionError {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Query(error) => error.to_message(),
+            Self::InvalidNode(name) => Message::new(format!("invalid node name {name:?}")),
+            Self::UnknownNode(error) => error.to_message(),
+            Self::NodeRequired(name) => {
+                Message::new(format!("a node must be specified, such as {name}"))
+            }
+            Self::Io(source) => source.to_message(),
+        }
+    }
+}
+
 /// A name that matches no node.
 #[derive(Debug, thiserror::Error)]
-#[error("node {name:?} not found{details}")]
-pub struct UnknownNode {
-    name: String,
-    details: String,
+#[error("{0}")]
+pub struct UnknownNode(Message);
+
+impl ToMessage for UnknownNode {
+    fn to_message(&self) -> Message {
+        self.0.clone()
+    }
 }
 
 impl UnknownNode {
     fn new(name: &str, known: &BTreeSet<String>) -> Self {
-        let mut details = String::new();
+        let mut message = Message::new(format!("node {name:?} not found"));
         if !known.is_empty() {
             let names = Vec::from_iter(known.iter().map(|name| name.as_bytes().to_vec()));
-            details += &format!(
-                "\nnote: known nodes: {}",
-                printable_truncated_list(&names, MAX_LISTED_NODES)
-            );
+            let names = printable_truncated_list(&names, MAX_LISTED_NODES);
+            message = message.note(format!("known nodes: {names}"));
         }
         if let Some(similar) = similar(name, known.iter().map(String::as_str)) {
-            details += &format!("\nhint: did you mean {similar:?}?");
+            message = message.hint(format!("did you mean {similar:?}?"));
         }
-        Self { name: name.to_owned(), details }
+        Self(message)
     }
 }
 

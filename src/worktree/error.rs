@@ -3,92 +3,244 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{printable, printable_truncated_list};
-use ecconfigd_base::system_error::with_hint;
+use ecconfigd_base::system_error::explain;
 use git2::{ErrorClass, ErrorCode};
 use nix::errno::Errno;
 
 use crate::{TakeoverError, TreeRejection, disk};
 
+const START_OVER: &str = "to start over, move the working copy aside, run `eccfg bootstrap \
+                          SERVER`, and copy your local changes back";
+
 /// A failed operation on a working copy. Paths given as bytes are relative to `tree`, its root.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
+#[error("{}", self.to_cause().text())]
 pub enum Error {
-    #[error("{path}: {}", with_hint(&.source.to_string()))]
-    File { path: PathBuf, source: io::Error },
-    #[error("{}: {}", if lacks_object(.0) { "the working copy's repository is damaged" } else { "cannot access the working copy's repository" }, with_hint(.0.message()))]
+    File {
+        path: PathBuf,
+        source: io::Error,
+    },
     Git(#[from] git2::Error),
-    #[error(transparent)]
     Rejected(#[from] TreeRejection),
-    #[error(transparent)]
     Takeover(#[from] TakeoverError),
 
-    #[error("cannot use {0} as a working copy: it has no parent directory")]
     NoParent(PathBuf),
-    #[error("{0} is a broken symbolic link")]
     DanglingLink(PathBuf),
-    #[error("{0} is a git checkout that was not created by eccfg")]
     Foreign(PathBuf),
-    #[error("the working copy is damaged: {file} {problem}")]
-    Damaged { file: PathBuf, problem: &'static str },
-    #[error("the working copy has an invalid server URL: {0}")]
+    Damaged {
+        file: PathBuf,
+        problem: &'static str,
+    },
     InvalidOrigin(String),
 
-    #[error(
-        "cannot update the working copy: {path} is a mount point\n\
-         note: an update replaces the entire directory, which would detach the mount"
-    )]
-    MountInTree { path: PathBuf, tree: PathBuf },
-    #[error(
-        "cannot update the working copy: {0} is a mount point\n\
-         note: an update replaces this directory, so mount its parent directory instead"
-    )]
+    MountInTree {
+        path: PathBuf,
+        tree: PathBuf,
+    },
     TreeIsMounted(PathBuf),
     /// An overlay file system cannot rename directories in its lower layers (overlayfs, `redirect_dir`).
-    #[error(
-        "cannot update the working copy: {0} is part of a container image\n\
-         note: an overlay file system cannot replace directories in its lower layers"
-    )]
     LowerLayer(PathBuf),
-    #[error(
-        "cannot update {tree}: its file system cannot swap directories atomically ({})\n\
-         note: the working copy must be on a file system that supports RENAME_EXCHANGE, such as ext4 or XFS",
-        .errno.desc()
-    )]
-    NoExchange { tree: PathBuf, errno: Errno },
+    NoExchange {
+        tree: PathBuf,
+        errno: Errno,
+    },
 
-    #[error("unresolved conflicts in {}", printable_truncated_list(.0, usize::MAX))]
     Conflicts(Vec<Vec<u8>>),
-    #[error("cannot check out subcluster \"{subcluster}\": {root} is not a directory")]
-    RootIsNotDirectory { root: PathBuf, subcluster: String },
-    #[error("cannot restore {}: {} is {} directory", printable(.path), printable(.by), if .path == .by { "now a" } else { "no longer a" })]
-    Blocked { tree: PathBuf, path: Vec<u8>, by: Vec<u8> },
-    #[error("cannot update {}: it is not a regular file or symbolic link", printable(.path))]
-    SpecialFile { tree: PathBuf, path: Vec<u8> },
-    #[error("cannot merge {}: it is a directory on one side and a file on the other", printable(.path))]
-    FileOrDirectory { tree: PathBuf, path: Vec<u8> },
-    #[error("untracked file {} would be overwritten\nnote: nothing was changed", printable(.path))]
-    UntrackedFile { tree: PathBuf, path: Vec<u8> },
-    #[error("cannot back up local edits to {}: it already has {count} backups", printable(.path))]
-    TooManyEdits { tree: PathBuf, path: Vec<u8>, count: u32 },
-    #[error("cannot check out the latest revision of {subcluster}: {} {reason}", printable(.path))]
-    UnsafePath { subcluster: String, path: Vec<u8>, reason: &'static str },
-    #[error("refusing to write a file from the history: {} {reason}", printable(.path))]
-    UnsafeFile { path: Vec<u8>, reason: &'static str },
+    RootIsNotDirectory {
+        root: PathBuf,
+        subcluster: String,
+    },
+    Blocked {
+        tree: PathBuf,
+        path: Vec<u8>,
+        by: Vec<u8>,
+    },
+    SpecialFile {
+        tree: PathBuf,
+        path: Vec<u8>,
+    },
+    FileOrDirectory {
+        tree: PathBuf,
+        path: Vec<u8>,
+    },
+    UntrackedFile {
+        tree: PathBuf,
+        path: Vec<u8>,
+    },
+    TooManyEdits {
+        tree: PathBuf,
+        path: Vec<u8>,
+        count: u32,
+    },
+    UnsafePath {
+        subcluster: String,
+        path: Vec<u8>,
+        reason: &'static str,
+    },
+    UnsafeFile {
+        path: Vec<u8>,
+        reason: &'static str,
+    },
 
-    #[error(
-        "{} {}\nnote: only the secret's .age file can be committed",
-        printable(.path),
-        if .path == .secret { "is the plaintext of a secret".to_owned() } else { format!("has the content of the secret {}", printable(.secret)) }
-    )]
-    Plaintext { path: Vec<u8>, secret: Vec<u8> },
-    #[error("cannot use {} as the name of a secret", printable(.0))]
+    Plaintext {
+        path: Vec<u8>,
+        secret: Vec<u8>,
+    },
     InvalidSecretPath(Vec<u8>),
-    #[error(
-        "cannot read the history of {0}: permission denied\n\
-         note: it may contain private keys, so only the owner of the working copy and root can read it"
-    )]
     PrivateHistory(PathBuf),
+}
+
+/// The commands in the hints use absolute paths, so they work from any directory.
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::File { path, source } => {
+                Message::new(path.display().to_string()).because(explain(source))
+            }
+            Self::Git(error) if lacks_object(error) => {
+                Message::new("the working copy's repository is damaged")
+                    .because(explain(error.message()))
+                    .hint(START_OVER)
+            }
+            Self::Git(error) => Message::new("cannot access the working copy's repository")
+                .because(explain(error.message())),
+            Self::Rejected(rejection) => Message::new(rejection.to_string()),
+            Self::Takeover(error) => error.to_message(),
+            Self::NoParent(path) => Message::new(format!(
+                "cannot use {} as a working copy: it has no parent directory",
+                path.display()
+            )),
+            Self::DanglingLink(link) => {
+                Message::new(format!("{} is a broken symbolic link", link.display()))
+                    .hint(format!(
+                        "to create its target, run `mkdir -p \"$(realpath -m {})\"`",
+                        shell_quote(link)
+                    ))
+                    .hint(format!("to remove the link instead, run `rm {}`", shell_quote(link)))
+            }
+            Self::Foreign(tree) => Message::new(format!(
+                "{} is a git checkout that was not created by eccfg",
+                tree.display()
+            ))
+            .hint(move_aside(tree))
+            .hint("to check out a working copy in its place, run `eccfg bootstrap SERVER`"),
+            Self::Damaged { file, problem } => {
+                Message::new(format!("the working copy is damaged: {} {problem}", file.display()))
+                    .hint(START_OVER)
+            }
+            Self::InvalidOrigin(url) => {
+                Message::new(format!("the working copy has an invalid server URL: {url}"))
+                    .hint(START_OVER)
+            }
+            Self::MountInTree { path, tree } => Message::new(format!(
+                "cannot update the working copy: {} is a mount point",
+                path.display()
+            ))
+            .note("an update replaces the entire directory, which would detach the mount")
+            .hint(format!(
+                "run `umount {}`, mount it outside {}, and replace the mount point with a \
+                 symbolic link",
+                shell_quote(path),
+                tree.display()
+            )),
+            Self::TreeIsMounted(path) => Message::new(format!(
+                "cannot update the working copy: {} is a mount point",
+                path.display()
+            ))
+            .note("an update replaces this directory, so mount its parent directory instead"),
+            Self::LowerLayer(tree) => Message::new(format!(
+                "cannot update the working copy: {} is part of a container image",
+                tree.display()
+            ))
+            .note("an overlay file system cannot replace directories in its lower layers")
+            .hint(format!(
+                "to move it to the writable layer, run `cp -a {0} {0}.copy && rm -r {0} && mv \
+                 {0}.copy {0}`",
+                shell_quote(tree)
+            )),
+            Self::NoExchange { tree, errno } => Message::new(format!(
+                "cannot update {}: its file system cannot swap directories atomically ({})",
+                tree.display(),
+                errno.desc()
+            ))
+            .note(
+                "the working copy must be on a file system that supports RENAME_EXCHANGE, such as \
+                 ext4 or XFS",
+            ),
+            Self::Conflicts(paths) => Message::new(format!(
+                "unresolved conflicts in {}",
+                printable_truncated_list(paths, usize::MAX)
+            ))
+            .hint("after fixing the conflicts in an editor, run `eccfg resolve`")
+            .hint("to keep one side, run `eccfg resolve --mine` or `eccfg resolve --theirs`"),
+            Self::RootIsNotDirectory { root, subcluster } => Message::new(format!(
+                "cannot check out subcluster \"{subcluster}\": {} is not a directory",
+                root.display()
+            ))
+            .hint(move_aside(root))
+            .hint(format!("to restore the directory, run `eccfg revert {}`", shell_quote(root))),
+            Self::Blocked { tree, path, by } => Message::new(format!(
+                "cannot restore {}: {} is {} directory",
+                printable(path),
+                printable(by),
+                if path == by { "now a" } else { "no longer a" }
+            ))
+            .hint(move_aside(&disk::join(tree, by))),
+            Self::SpecialFile { tree, path } => Message::new(format!(
+                "cannot update {}: it is not a regular file or symbolic link",
+                printable(path)
+            ))
+            .hint(move_aside(&disk::join(tree, path))),
+            Self::FileOrDirectory { tree, path } => Message::new(format!(
+                "cannot merge {}: it is a directory on one side and a file on the other",
+                printable(path)
+            ))
+            .hint(move_aside(&disk::join(tree, path))),
+            Self::UntrackedFile { tree, path } => {
+                Message::new(format!("untracked file {} would be overwritten", printable(path)))
+                    .note("nothing was changed")
+                    .hint(move_aside(&disk::join(tree, path)))
+            }
+            Self::TooManyEdits { tree, path, count } => Message::new(format!(
+                "cannot back up local edits to {}: it already has {count} backups",
+                printable(path)
+            ))
+            .hint(format!(
+                "to list the backups, run `ls -l {}.mine*`, then delete the ones you no longer \
+                 need",
+                shell_quote(&disk::join(tree, path))
+            )),
+            Self::UnsafePath { subcluster, path, reason } => Message::new(format!(
+                "cannot check out the latest revision of {subcluster}: {} {reason}",
+                printable(path)
+            ))
+            .hint(format!(
+                "to remove it, run `git rm {}` in a git clone of {subcluster}, then commit and \
+                 push",
+                shell_quote(&disk::join("".as_ref(), path))
+            )),
+            Self::UnsafeFile { path, reason } => Message::new(format!(
+                "refusing to write a file from the history: {} {reason}",
+                printable(path)
+            )),
+            Self::Plaintext { path, secret } => plaintext(path, secret),
+            Self::InvalidSecretPath(path) => {
+                Message::new(format!("cannot use {} as the name of a secret", printable(path)))
+            }
+            Self::PrivateHistory(path) => Message::new(format!(
+                "cannot read the history of {}: permission denied",
+                path.display()
+            ))
+            .note(
+                "it may contain private keys, so only the owner of the working copy and root can \
+                 read it",
+            )
+            .hint("run the command again with sudo"),
+        }
+    }
 }
 
 impl Error {
@@ -101,80 +253,19 @@ impl Error {
     pub(crate) fn damaged(file: &Path, problem: &'static str) -> Self {
         Self::Damaged { file: file.to_owned(), problem }
     }
+}
 
-    /// Suggests at most two next steps. The commands use absolute paths, so they work from any directory.
-    pub fn hints(&self) -> Vec<String> {
-        const START_OVER: &str = "to start over, move the working copy aside, run `eccfg bootstrap SERVER`, \
-                                  and copy your local changes back";
-        let hint = match self {
-            Self::Git(error) if lacks_object(error) => START_OVER.to_owned(),
-            Self::Damaged { .. } | Self::InvalidOrigin(_) => START_OVER.to_owned(),
-            Self::File { .. }
-            | Self::Git(_)
-            | Self::Rejected(_)
-            | Self::NoParent(_)
-            | Self::TreeIsMounted(_)
-            | Self::InvalidSecretPath(_)
-            | Self::UnsafeFile { .. }
-            | Self::NoExchange { .. } => return Vec::new(),
-            Self::Takeover(error) => return error.hint().into_iter().collect(),
-            Self::DanglingLink(link) => {
-                let link = shell_quote(link);
-                return vec![
-                    format!("to create its target, run `mkdir -p \"$(realpath -m {link})\"`"),
-                    format!("to remove the link instead, run `rm {link}`"),
-                ];
-            }
-            Self::Foreign(tree) => {
-                let check_out =
-                    "to check out a working copy in its place, run `eccfg bootstrap SERVER`";
-                return vec![move_aside(tree), check_out.to_owned()];
-            }
-            Self::MountInTree { path, tree } => format!(
-                "run `umount {}`, mount it outside {}, and replace the mount point with a symbolic link",
-                shell_quote(path),
-                tree.display()
-            ),
-            Self::LowerLayer(tree) => format!(
-                "to move it to the writable layer, run `cp -a {0} {0}.copy && rm -r {0} && mv {0}.copy {0}`",
-                shell_quote(tree)
-            ),
-            Self::Conflicts(_) => {
-                return vec![
-                    "after fixing the conflicts in an editor, run `eccfg resolve`".to_owned(),
-                    "to keep one side, run `eccfg resolve --mine` or `eccfg resolve --theirs`"
-                        .to_owned(),
-                ];
-            }
-            Self::RootIsNotDirectory { root, .. } => {
-                let restore =
-                    format!("to restore the directory, run `eccfg revert {}`", shell_quote(root));
-                return vec![move_aside(root), restore];
-            }
-            Self::Blocked { tree, by: path, .. }
-            | Self::SpecialFile { tree, path }
-            | Self::FileOrDirectory { tree, path }
-            | Self::UntrackedFile { tree, path } => move_aside(&disk::join(tree, path)),
-            Self::TooManyEdits { tree, path, .. } => format!(
-                "to list the backups, run `ls -l {}.mine*`, then delete the ones you no longer need",
-                shell_quote(&disk::join(tree, path))
-            ),
-            Self::Plaintext { path, secret } => {
-                let argument = shell_quote(&disk::join("".as_ref(), path));
-                if path == secret {
-                    format!("to change the secret, run `eccfg secret edit {argument}`")
-                } else {
-                    format!("to store it encrypted, run `eccfg secret add {argument}`")
-                }
-            }
-            Self::PrivateHistory(_) => "run the command again with sudo".to_owned(),
-            Self::UnsafePath { subcluster, path, .. } => format!(
-                "to remove it, run `git rm {}` in a git clone of {subcluster}, then commit and push",
-                shell_quote(&disk::join("".as_ref(), path))
-            ),
-        };
-        vec![hint]
-    }
+fn plaintext(path: &[u8], secret: &[u8]) -> Message {
+    let name = printable(path);
+    let argument = shell_quote(&disk::join("".as_ref(), path));
+    let message = if path == secret {
+        Message::new(format!("{name} is the plaintext of a secret"))
+            .hint(format!("to change the secret, run `eccfg secret edit {argument}`"))
+    } else {
+        Message::new(format!("{name} has the content of the secret {}", printable(secret)))
+            .hint(format!("to store it encrypted, run `eccfg secret add {argument}`"))
+    };
+    message.note("only the secret's .age file can be committed")
 }
 
 fn move_aside(path: &Path) -> String {

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_client::{Credentials, Error, TransferProgress};
 use git2::Oid;
 
@@ -103,7 +104,7 @@ fn server_hints_are_sanitized_and_limited() {
         "application/problem+json",
         body,
     )));
-    let text = error.with_hints();
+    let text = error.to_message().text();
     let [summary, first, second] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
     assert!(summary.contains("(HTTP 500): no"), "{text}");
     assert_eq!(first, "hint: run `eccfg pull`");
@@ -141,7 +142,7 @@ fn hints_on_the_side_band_move_to_the_error_of_a_rejected_push() {
     assert_eq!(printed, ["a diagnostic"]);
     let expected =
         format!("{} rejected the commit to default: no\nhint: one\nhint: two", fake.address);
-    assert_eq!(error.with_hints(), expected);
+    assert_eq!(error.to_message().text(), expected);
 }
 
 #[test]

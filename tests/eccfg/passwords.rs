@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_client::trust::{ServerVerification, TrustStore};
 use ecconfigd_eccfg::password::{load_service_credentials, store_service_password};
 use headers::authorization::Credentials;
@@ -161,7 +162,7 @@ fn stored_service_password_is_private() {
     let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
-    let error = load_service_credentials(&layout).unwrap_err().with_hints();
+    let error = load_service_credentials(&layout).unwrap_err().to_message().text();
     assert!(error.contains("run `eccfg store-password`"), "{error}");
     for password in ["first", " second "] {
         store_service_password(&layout, password).unwrap();
@@ -179,7 +180,7 @@ fn symlinked_service_password_is_not_followed() {
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.eccfg()).unwrap();
     symlink("/etc/passwd", layout.eccfg().join("password")).unwrap();
-    let error = load_service_credentials(&layout).unwrap_err().with_hints();
+    let error = load_service_credentials(&layout).unwrap_err().to_message().text();
     assert!(error.contains(".eccfg/password"), "{error}");
     // Storing a password replaces the link, not its target.
     store_service_password(&layout, "s3cret").unwrap();

@@ -1,5 +1,6 @@
 //! Subcluster heads and generic API requests.
 
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_client::Error;
 use hyper::Method;
 use serde_json::{Value, json};
@@ -73,6 +74,6 @@ fn every_request_reports_a_subcluster_in_conflict() {
         remote.branch("default", "running").unwrap_err(),
     ] {
         assert!(matches!(&error, Error::Conflict(_)), "{error:?}");
-        assert!(error.with_hints().contains("eccfg subcluster resolve default"), "{error}");
+        assert!(error.to_message().text().contains("eccfg subcluster resolve default"), "{error}");
     }
 }

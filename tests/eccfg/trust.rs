@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_client::trust::{ServerVerification, TrustStore};
 use ecconfigd_client::{Error, Remote};
 use ecconfigd_momentum::Address;
@@ -113,7 +114,7 @@ fn untrusted_key_is_rejected_with_causes_and_hints() {
     let node = Node::of(&known);
     let error = node.try_connect(&untrusted).err().unwrap();
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
-    let error = error.with_hints();
+    let error = error.to_message().text();
     for part in [
         "was reinstalled",
         "intercepting the connection",
@@ -265,7 +266,7 @@ fn ca_accepts_only_valid_certificates_that_it_signed() {
     ] {
         let error = connect(&server.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{part}: {error}");
-        assert!(error.with_hints().contains(part), "{part}: {error}");
+        assert!(error.to_message().text().contains(part), "{part}: {error}");
         assert_eq!(server.requests(), [""; 0]);
     }
 }

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::assumptions::{
     CHECK_PASSED, CHECK_PROGRAM, CONSOLE_VARIABLE, DUMP_PROGRAM, DoctorCheck, MAIN_FILE_VARIABLE,
@@ -246,7 +247,7 @@ pub fn check_exchange(examination: &Examination<'_>) -> Result<DoctorResult, Err
             "no temporary directory is on the same type of file system",
         ),
         ExchangeSupport::Unsupported(obstacle) => {
-            let fix = obstacle.hints().pop().unwrap_or_else(|| {
+            let fix = obstacle.to_message().own_hints().pop().unwrap_or_else(|| {
                 format!(
                     "put {} on ext4 or XFS, with no mount point below it",
                     paths.parent().display()

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_api::{FailureStage, NodeFailure};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_momentum::assumptions::RELOAD_REQUEST;
 use ecconfigd_worktree::{TreeValidator, WorkingCopy, WorkingCopyPaths};
@@ -13,7 +14,6 @@ use super::restart;
 use super::shell::{ShellCommand, mail_server_command};
 use crate::assignment::checked_out;
 use crate::node::settings::node_settings;
-use crate::rejection::quote_details;
 use crate::state::AgentState;
 use crate::{AgentEvent, Context, Error};
 
@@ -25,18 +25,23 @@ pub const HOOK: &str = "ECCFG_HOOK";
 /// The files are up to date, but the mail server may not be using them.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant")]
+#[error("{}", self.to_cause().text())]
 pub enum ReloadError {
-    #[error(
-        "the mail server failed to reload{}\n\
-         note: the files are up to date, and the next pull retries the reload",
-        quote_details(.0)
-    )]
     Reload(Box<NodeFailure>),
-    #[error(
-        "{HOOK} failed{}\nnote: the files are up to date, and the next pull retries the hook",
-        quote_details(.0)
-    )]
     Hook(Box<NodeFailure>),
+}
+
+impl ToMessage for ReloadError {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Reload(failure) => Message::new("the mail server failed to reload")
+                .quote(failure.details())
+                .note("the files are up to date, and the next pull retries the reload"),
+            Self::Hook(failure) => Message::new(format!("{HOOK} failed"))
+                .quote(failure.details())
+                .note("the files are up to date, and the next pull retries the hook"),
+        }
+    }
 }
 
 impl ReloadError {

@@ -12,7 +12,7 @@ use std::{env, thread};
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::files::check_visible;
-use ecconfigd_base::message::quote;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::time::timed;
 use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use ecconfigd_momentum::answers::reports_failure;
@@ -72,8 +72,14 @@ pub struct ShellCommand<'a> {
 
 /// A command that failed, timed out or could not be started.
 #[derive(Debug, thiserror::Error)]
-#[error("`{}` {}{}", .0.command, .0.outcome(), quote(&.0.output.join("\n")))]
+#[error("{}", self.to_message().text())]
 pub struct CommandFailure(Box<NodeFailure>);
+
+impl ToMessage for CommandFailure {
+    fn to_message(&self) -> Message {
+        Message::new(format!("`{}` {}", self.0.command, self.0.outcome())).quote(&self.0.output)
+    }
+}
 
 impl CommandFailure {
     /// The text is redacted here, because it is stored, logged and shortened before it reaches a report.
@@ -175,7 +181,8 @@ fn with_sandbox_hint(command: &str, mut output: Output) -> Output {
         let words = shlex::split(command).unwrap_or_default();
         let mut paths = words.iter().map(Path::new).filter(|path| path.is_absolute());
         if let Some(hidden) = paths.find_map(|path| check_visible(path).err()) {
-            output.stderr = [format!("{hidden}\n").as_bytes(), &output.stderr].concat();
+            let explanation = hidden.to_message().text() + "\n";
+            output.stderr = [explanation.as_bytes(), &output.stderr].concat();
         }
     }
     output

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_client::state_directory::{self, file_owner};
 use ecconfigd_client::{Credentials, Remote};
 use ecconfigd_momentum::Address;
@@ -96,7 +97,8 @@ fn read(path: &Path) -> Result<Option<NodeIdentity>, Error> {
     let damaged = || Error::File {
         path: path.to_owned(),
         source: io::Error::other(
-            "not a valid node key\nhint: to create and register a new key, run `eccfg register --replace`",
+            Message::new("not a valid node key")
+                .hint("to create and register a new key, run `eccfg register --replace`"),
         ),
     };
     let (name, key) = identity.ok_or_else(damaged)?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{FailureStage, ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_base::files;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::timed;
 use ecconfigd_fleet::probe::parse_listeners;
 use ecconfigd_settings::{MAX_PROBE_ENDPOINTS, probe_endpoint};
@@ -44,10 +45,10 @@ impl NodeProbe {
         }
         Self::parse(&value).ok_or_else(|| {
             Error::refused(
-                format!(
-                    "invalid value {value:?} for {VARIABLE}\n\
-                     note: expected `off`, or up to {MAX_PROBE_ENDPOINTS} endpoints such as 127.0.0.1:25 or [::1]:587"
-                ),
+                Message::new(format!("invalid value {value:?} for {VARIABLE}")).note(format!(
+                    "expected `off`, or up to {MAX_PROBE_ENDPOINTS} endpoints such as \
+                     127.0.0.1:25 or [::1]:587"
+                )),
                 [],
             )
         })

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use ecconfigd_api::{ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_base::files;
-use ecconfigd_base::message::Message;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_fleet::probe::{MAX_REPLY_TIMEOUT, MIN_REPLY_TIMEOUT, ProbeBaseline, targets};
 use serde::{Deserialize, Serialize};
@@ -142,7 +142,7 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     if let Some(rules) = &rules {
         match listeners(context, &working_copy, release) {
             Ok(listeners) => examine(context, rules, &listeners, &mut status),
-            Err(error) => status.failures = Some(Message::new(&error).one_line()),
+            Err(error) => status.failures = Some(error.to_message().one_line()),
         }
     }
 

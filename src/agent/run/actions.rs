@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_api::{AssignmentKind, NodeFailure, ReleaseId};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_fleet::agent::{ActionResult, AgentAction, AgentMemory, NodeFiles};
 use ecconfigd_momentum::AutoUpdate;
@@ -21,7 +22,7 @@ use crate::mail_server::reload::may_load_node_files;
 use crate::mail_server::restart::{PendingRestart, RestartWarning};
 use crate::mail_server::{check, restart};
 use crate::node::moment::Moment;
-use crate::rejection::{IncomingRevisions, failure_of, quote_details, reject};
+use crate::rejection::{IncomingRevisions, failure_of, reject};
 use crate::report::node_name;
 use crate::state::ids;
 use crate::{AgentEvent, Error};
@@ -490,9 +491,10 @@ impl<'a> Execution<'a> {
             return Ok(());
         }
         context.emit(AgentEvent::Conflicts(&updated.conflicts));
-        let note = if context.is_node() { "\nnote: the mail server was not reloaded" } else { "" };
+        let note = context.is_node().then_some("the mail server was not reloaded");
         Err(Error::refused(
-            format!("merge conflict in {}{note}", conflicting_paths(&updated.conflicts)),
+            Message::new(format!("merge conflict in {}", conflicting_paths(&updated.conflicts)))
+                .notes(note),
             [
                 "after fixing the conflicts in an editor, run `eccfg resolve`",
                 "to keep one side, run `eccfg resolve --mine` or `eccfg resolve --theirs`",
@@ -518,11 +520,12 @@ impl<'a> Execution<'a> {
     fn block_on(&mut self, release: ReleaseId, conflicts: &[MergeConflict]) -> ActionResult {
         self.update.context.emit(AgentEvent::Conflicts(conflicts));
         self.events.obstacle = Some(Error::refused(
-            format!(
-                "pull aborted: local edits to {} conflict with {}\nnote: no files were changed",
+            Message::new(format!(
+                "pull aborted: local edits to {} conflict with {}",
                 conflicting_paths(conflicts),
                 IncomingRevisions::describe(&self.incoming(release))
-            ),
+            ))
+            .note("no files were changed"),
             [
                 "to resolve the conflicts by hand, run `eccfg pull --manual`",
                 "to keep one side of each conflict, run `eccfg pull --mine` or `eccfg pull --theirs`",
@@ -541,9 +544,8 @@ impl<'a> Execution<'a> {
             self.commands.check.as_ref().is_some_and(TreeCheck::has_failed_on_full_disk);
         if cause.by == RejectedBy::Check && self.events.uses_reserve && lacks_space {
             let tree = self.working_copy.paths.tree.display();
-            let details = quote_details(&failure_of(cause));
-            let message =
-                format!("the configuration check failed, and the disk of {tree} is full{details}");
+            let summary = format!("the configuration check failed, and the disk of {tree} is full");
+            let message = Message::new(summary).quote(failure_of(cause).details());
             self.events.obstacle =
                 Some(Error::refused(message, ["free some disk space and try again"]));
             return ActionResult::Blocked;

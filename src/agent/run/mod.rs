@@ -10,6 +10,7 @@ use std::env;
 use std::path::PathBuf;
 
 use ecconfigd_api::{Assignment, AssignmentKind, NodeFailure, NodeHealth, ReleaseId};
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, combine_small_packs};
 use ecconfigd_fleet::agent::{
     ActionResult, AgentAction, AgentMemory, AgentOutcome, AgentRequest, AgentRun, NodeFiles,
@@ -538,7 +539,7 @@ impl Execution<'_> {
         }
 
         Ok(RunEnd::Finished(match result {
-            Err(Error::Refused { .. }) if self.events.is_postponed => UpdateResult::Postponed,
+            Err(Error::Refused(_)) if self.events.is_postponed => UpdateResult::Postponed,
             Err(error) => return Err(error),
             Ok(()) if self.events.has_acted => UpdateResult::Updated,
             Ok(()) => UpdateResult::UpToDate,
@@ -705,10 +706,10 @@ fn older_error(remote: Option<&Remote>, subcluster: &str) -> Error {
 /// The error for `pull --now` during a stop.
 fn stopped_error(subcluster: &str) -> Error {
     Error::refused(
-        format!(
-            "cannot pull the latest revision, because the rollout of {subcluster} has stopped\n\
-             note: the mail server would load the stopped files at its next reload or restart"
-        ),
+        Message::new(format!(
+            "cannot pull the latest revision, because the rollout of {subcluster} has stopped"
+        ))
+        .note("the mail server would load the stopped files at its next reload or restart"),
         [
             &format!("to edit them in another directory, run `eccfg checkout {subcluster}`"),
             &format!("to see why it stopped, run `eccfg rollout status --subcluster {subcluster}`"),
@@ -717,7 +718,10 @@ fn stopped_error(subcluster: &str) -> Error {
 }
 
 fn needs_server() -> Error {
-    Error::refused("cannot revert without a server\nnote: the next pull tries again", [])
+    Error::refused(
+        Message::new("cannot revert without a server").note("the next pull tries again"),
+        [],
+    )
 }
 
 /// Ignores the other fields, because a report that has merely stored a scan must not make a run start over.

@@ -27,9 +27,9 @@ pub(super) fn fetch_secrets(run: &mut Execution<'_>, commits: &[Oid]) -> Result<
         return if needed.is_empty() { Ok(true) } else { Err(needs_server()) };
     };
     match fetch(context, remote, lock, working_copy, &needed) {
-        Err(Error::Refused { message, hints }) => {
-            let message = format!("{message}\nnote: no files were changed");
-            run.events.obstacle = Some(Error::Refused { message, hints });
+        Err(Error::Refused(message)) => {
+            let message = message.note("no files were changed");
+            run.events.obstacle = Some(Error::Refused(message));
             Ok(false)
         }
         fetched => fetched.map(|()| true),

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_client as client;
 use ecconfigd_client::{HeadsResponse, Remote, SubclusterHead};
 use ecconfigd_fleet::probe::ROUND_INTERVAL;
@@ -156,7 +157,7 @@ fn is_transient(error: &Error) -> bool {
         || !matches!(
             error,
             Error::File { .. }
-                | Error::Host(_)
+                | Error::Host { .. }
                 | Error::Worktree(worktree::Error::File { .. } | worktree::Error::Git(_))
                 | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
         )
@@ -166,9 +167,9 @@ struct Watch<'a> {
     context: Context<'a>,
     shutdown: Shutdown,
     /// The last error reported. Cleared when the server responds again.
-    current_error: Option<String>,
+    current_error: Option<Message>,
     /// The error of the last update, if that is retried quickly.
-    update_error: Option<String>,
+    update_error: Option<Message>,
     /// See [`announce_watch`].
     announcement: Option<File>,
     /// The working copy's server when the current connection was chosen.
@@ -345,7 +346,7 @@ impl Watch<'_> {
             Ok(UpdateResult::Postponed) => Ok(next_check.or(Some(UPDATE_RETRY))),
             Ok(_) => Ok(next_check),
             Err(error @ (Error::Deferred(_) | Error::InvalidEnvironment { .. })) => {
-                self.update_error = Some(error.with_hints());
+                self.update_error = Some(error.to_message());
                 if previous_error != self.update_error {
                     context.emit(AgentEvent::Failed(&error));
                 }
@@ -353,7 +354,7 @@ impl Watch<'_> {
             }
             // The user has to act, or the mail server has to recover. Either can happen at any time.
             Err(
-                error @ (Error::Refused { .. }
+                error @ (Error::Refused(_)
                 | Error::Worktree(_)
                 | Error::Reload(_)
                 | Error::StableRejected(_)),
@@ -374,7 +375,7 @@ impl Watch<'_> {
 
     /// Reports an error unless it is the same as the previous one.
     fn report_error_once(&mut self, error: &Error) {
-        let text = error.with_hints();
+        let text = error.to_message();
         if self.current_error.as_ref() != Some(&text) {
             self.context.emit(AgentEvent::Failed(error));
             self.current_error = Some(text);

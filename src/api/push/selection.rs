@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_git::protocol::Id;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -106,11 +107,14 @@ impl SelectedChanges {
         let undone =
             self.parts.iter().find(|part| part.subcluster != source && part.is_undone_half);
         let Some(SelectedPart { subcluster, .. }) = undone else { return Ok(()) };
-        let text = format!(
-            "cannot cherry-pick: the change also has a half in {subcluster}, which has been undone\n\
-             hint: first revert that undo; to find it, run `eccfg log --subcluster {subcluster}`"
-        );
-        Err(Problem::new(ErrorCode::Rejected, text))
+        let message = Message::new(format!(
+            "cannot cherry-pick: the change also has a half in {subcluster}, which has been \
+             undone"
+        ))
+        .hint(format!(
+            "first revert that undo; to find it, run `eccfg log --subcluster {subcluster}`"
+        ));
+        Err(Problem::new(ErrorCode::Rejected, message))
     }
 
     /// Whether a revision of a subcluster is selected.

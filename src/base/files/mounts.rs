@@ -8,6 +8,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
+use crate::message::{Message, ToMessage};
+
 /// The directories that `ProtectHome=true` hides (systemd.exec(5)).
 const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 /// The kernel's limit for symbolic links in one path (path_resolution(7)).
@@ -15,18 +17,29 @@ pub(super) const MAX_LINKS: usize = 40;
 
 /// Why a path that the administrator set up is not accessible.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum Unavailable {
     /// Anything created at the path now would be hidden by the mount later.
-    #[error(
-        "{0} is not mounted, although {1} lists it\nhint: run `mount {0}`, or remove the entry if it is obsolete"
-    )]
     NotMounted(String, String),
     /// The service's sandbox hides the path.
-    #[error(
-        "{0} is hidden from this service by ProtectHome=true\n\
-         hint: move it out of {1}, or set ProtectHome=no with `systemctl edit`"
-    )]
     ProtectHome(String, &'static str),
+}
+
+impl ToMessage for Unavailable {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::NotMounted(path, table) => {
+                Message::new(format!("{path} is not mounted, although {table} lists it"))
+                    .hint(format!("run `mount {path}`, or remove the entry if it is obsolete"))
+            }
+            Self::ProtectHome(path, home) => {
+                Message::new(format!("{path} is hidden from this service by ProtectHome=true"))
+                    .hint(format!(
+                        "move it out of {home}, or set ProtectHome=no with `systemctl edit`"
+                    ))
+            }
+        }
+    }
 }
 
 /// A line of `/proc/self/mountinfo` (proc_pid_mountinfo(5)).

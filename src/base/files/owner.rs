@@ -12,6 +12,8 @@ use nix::unistd::{
     setuid,
 };
 
+use crate::message::{Message, ToMessage};
+
 /// The user and group that own a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Owner {
@@ -21,21 +23,35 @@ pub struct Owner {
 
 /// Why files cannot be assigned to a user. The message includes the cause.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum OwnerError {
     /// The intended owner is unknown.
-    #[error("user {0} does not exist\nhint: create the user, or pass a different USER")]
     NoSuchUser(String),
     /// Only root may change a file's owner.
-    #[error(
-        "only root can create files owned by {0}\nhint: run this command as root, or pass your own user name as USER"
-    )]
     NotRoot(String),
     /// The user database lookup failed.
-    #[error("cannot look up user {0}: {1}\nhint: check the name service in /etc/nsswitch.conf")]
     Lookup(String, io::Error),
     /// Dropping privileges failed.
-    #[error("cannot switch to user {0}: {1}")]
     Become(String, io::Error),
+}
+
+impl ToMessage for OwnerError {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::NoSuchUser(user) => Message::new(format!("user {user} does not exist"))
+                .hint("create the user, or pass a different USER"),
+            Self::NotRoot(user) => {
+                Message::new(format!("only root can create files owned by {user}"))
+                    .hint("run this command as root, or pass your own user name as USER")
+            }
+            Self::Lookup(user, source) => Message::new(format!("cannot look up user {user}"))
+                .because(source)
+                .hint("check the name service in /etc/nsswitch.conf"),
+            Self::Become(user, source) => {
+                Message::new(format!("cannot switch to user {user}")).because(source)
+            }
+        }
+    }
 }
 
 /// Permanently switches to this user and its groups. Requires root, and must run before a second thread starts.

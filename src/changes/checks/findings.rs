@@ -1,6 +1,7 @@
 //! Formats validation results for the user.
 
 use ecconfigd_api::CommitDiagnostic;
+use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_momentum::config::{Position, decode};
 use ecconfigd_repository::{Error, Subcluster};
@@ -75,7 +76,8 @@ impl Findings {
         let name = subcluster.name();
         tracing::error!(subcluster = %name, "cannot validate a change to subcluster {name}: {error}");
         let summary = "cannot enforce `refuse_risks` because the files could not be validated";
-        let text = format!("error: {summary}\nnote: the server's log has the details\n");
+        let error = Message::new(summary).note("the server's log has the details");
+        let text = error.render(Label::Error, false) + "\n";
         Self { text, summary: summary.to_owned(), has_errors: true, ..Self::default() }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use ecconfigd_base::message::Label;
 use ecconfigd_base::time::WorkTimer;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -148,9 +149,8 @@ impl LiveChange<'_> {
 
         if findings.has_errors && self.is_exempt()? {
             findings.has_errors = false;
-            findings.text.push_str(
-                "note: the errors are ignored because this change restores an earlier revision\n",
-            );
+            let note = "the errors are ignored because this change restores an earlier revision\n";
+            findings.text.push_str(&Label::Note.line(note));
         }
         Ok(findings)
     }

@@ -100,9 +100,10 @@ impl<'a> SiteFiles<'a> {
                 }
             };
             if files.len() == MAX_FILES {
-                return Err(Error::BadRef(format!(
-                    "the subcluster and global together have more than {MAX_FILES} files"
-                )));
+                return Err(Error::Inapplicable(
+                    format!("the subcluster and global together have more than {MAX_FILES} files")
+                        .into(),
+                ));
             }
             files.push((path, File { repository, blob }));
         }

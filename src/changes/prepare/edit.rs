@@ -30,7 +30,7 @@ pub enum NewFiles<'a> {
 /// would change nothing. Blocks.
 ///
 /// # Errors
-/// [`Error::BadPack`] or [`Error::BadRef`] if an operation is malformed or impossible, or another error if an object
+/// [`Error::BadPack`] or [`Error::Inapplicable`] if an operation is malformed or impossible, or another error if an object
 /// cannot be read or written.
 pub fn commit(
     subcluster: &Subcluster,

@@ -21,7 +21,7 @@ type Version = Option<(Oid, FileMode)>;
 /// Returns the new tree. Each directory is written once, however many of its files change.
 ///
 /// # Errors
-/// [`Error::BadPack`] if an operation is malformed, and [`Error::BadRef`] if it does not fit the existing files.
+/// [`Error::BadPack`] if an operation is malformed, and [`Error::Inapplicable`] if it does not fit the existing files.
 pub(super) fn apply(
     repository: &Repository,
     base: &Tree<'_>,
@@ -74,14 +74,14 @@ impl<'a> TreeEdits<'a> {
             FileOperation::Rename { path, to } => {
                 let file = self.existing(path)?;
                 if self.get(to)?.is_some() {
-                    return Err(Error::BadRef(about(to, "already exists")));
+                    return Err(Error::Inapplicable(about(to, "already exists").into()));
                 }
                 self.changed.insert(path, None);
                 (to, Some(file))
             }
             FileOperation::Chmod { path, executable } => match self.existing(path)? {
                 (_, FileMode::Link) => {
-                    return Err(Error::BadRef(about(path, "is a symbolic link")));
+                    return Err(Error::Inapplicable(about(path, "is a symbolic link").into()));
                 }
                 (blob, _) => (path, Some((blob, mode(*executable)))),
             },
@@ -108,7 +108,9 @@ impl<'a> TreeEdits<'a> {
     }
 
     fn existing(&self, path: &str) -> Result<(Oid, FileMode), Error> {
-        self.get(path)?.ok_or_else(|| Error::BadRef(about(path, "does not exist or is not a file")))
+        self.get(path)?.ok_or_else(|| {
+            Error::Inapplicable(about(path, "does not exist or is not a file").into())
+        })
     }
 }
 
@@ -158,7 +160,9 @@ fn write(
             (None, Some(directory)) => (directory.id(), FileMode::Tree),
             (Some(_), Some(_)) => {
                 let path = format!("{prefix}{name}");
-                return Err(Error::BadRef(about(&path, "would be both a file and a directory")));
+                return Err(Error::Inapplicable(
+                    about(&path, "would be both a file and a directory").into(),
+                ));
             }
         };
         builder.insert(name, id, mode.into())?;

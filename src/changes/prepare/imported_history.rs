@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::PathBuf;
 
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_policy::authorize_import;
 use ecconfigd_repository::{Author, BOOT, Error, Quarantine, RefUpdate, Snapshot};
 use ecconfigd_state::{Operation, SubclusterChange};
@@ -35,7 +36,7 @@ impl ImportedHistory {
             return Ok(());
         }
         authorize_import(&*active_settings(store)?, &self.subcluster)
-            .map_err(|rejection| Error::BadRef(rejection.to_string()))
+            .map_err(|rejection| Error::Inapplicable(rejection.to_message()))
     }
 }
 

@@ -15,7 +15,7 @@ use crate::proposals::{MergedFiles, ProposalHalf};
 /// their sum, and the others must not enter the history. Blocks.
 ///
 /// # Errors
-/// [`Error::BadRef`] if the change conflicts with the head, or another error if an object cannot be read or written.
+/// [`Error::Inapplicable`] if the change conflicts with the head, or another error if an object cannot be read or written.
 pub fn merge(
     record: &WaitingChange,
     half: &ProposalHalf,
@@ -27,7 +27,7 @@ pub fn merge(
     let boot = |new: Oid| RefCommand { name: BOOT.into(), old: head.into(), new: new.into() };
     // Even a commit that is used as it is must pass the checks of its base.
     let live = MergedFiles::at(subcluster, head)?;
-    let files = live.merge(record, requires_signatures)?.map_err(Error::BadRef)?;
+    let files = live.merge(record, requires_signatures)?.map_err(Error::Inapplicable)?;
 
     let repository = &live.repository;
     let proposed = repository.find_commit(proposal.commit.into())?;

@@ -76,9 +76,9 @@ impl TreeOverlay<'_> {
             return Ok(merged);
         }
         let Some(depth) = depth.checked_sub(1) else {
-            return Err(Error::BadRef(format!(
-                "directories are nested more than {MAX_DEPTH} levels deep"
-            )));
+            return Err(Error::Inapplicable(
+                format!("directories are nested more than {MAX_DEPTH} levels deep").into(),
+            ));
         };
         let base = self.repository.find_tree(lower)?;
         let mut tree = self.repository.treebuilder(Some(&base))?;

@@ -115,7 +115,8 @@ fn changed_files(
     files: &TreeFiles,
 ) -> Result<Vec<MergedFile>, Error> {
     let text = |path: &[u8]| {
-        let invalid = |_| Error::BadRef(format!("{} is not valid UTF-8", printable(path)));
+        let invalid =
+            |_| Error::Inapplicable(format!("{} is not valid UTF-8", printable(path)).into());
         String::from_utf8(path.to_vec()).map_err(invalid)
     };
     let mut changes = Vec::new();
@@ -128,9 +129,9 @@ fn changed_files(
         bytes += odb.read_header(version.id)?.0;
         if bytes > MAX_BYTES {
             let limit = MAX_BYTES >> 20;
-            return Err(Error::BadRef(format!(
-                "the changed files exceed the limit of {limit} MiB"
-            )));
+            return Err(Error::Inapplicable(
+                format!("the changed files exceed the limit of {limit} MiB").into(),
+            ));
         }
         let content = repository.find_blob(version.id)?.content().to_vec();
         changes.push(MergedFile { path: text(path)?, content: Some((version.mode, content)) });

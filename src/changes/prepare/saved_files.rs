@@ -34,7 +34,7 @@ pub struct PreparedSave {
 /// is spooled to `spool_dir`.
 ///
 /// # Errors
-/// [`Error::InConflict`] if the subcluster is in CONFLICT, [`Error::BadRef`] if a file would replace a directory, or
+/// [`Error::InConflict`] if the subcluster is in CONFLICT, [`Error::Inapplicable`] if a file would replace a directory, or
 /// another error if an object cannot be read or written.
 pub fn saved_files(
     subcluster: &Subcluster,
@@ -80,7 +80,9 @@ fn write_commit(
     }
     let base = without_node_files(repository, &before, files)?;
     let tree = update.create_updated(repository, &base).map_err(|error| {
-        Error::BadRef(format!("cannot replace a directory with a file: {}", error.message()))
+        Error::Inapplicable(
+            format!("cannot replace a directory with a file: {}", error.message()).into(),
+        )
     })?;
     if tree == before.id() {
         return Ok(None);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{NumberedCommit, RolloutStop, SelectedChanges, SelectedPart, SelectedSpan};
+use ecconfigd_base::message::Message;
 use ecconfigd_fleet::rollout::{ChangePart, CommittedChange, reverted};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -60,7 +61,7 @@ impl ChangeHistory<'_> {
     /// All changes after this revision. Blocks.
     ///
     /// # Errors
-    /// Those of [`Self::revision`]. [`Error::BadRef`] if the revision is in the middle of a change, or if the changes
+    /// Those of [`Self::revision`]. [`Error::Inapplicable`] if the revision is in the middle of a change, or if the changes
     /// cannot be undone as one.
     pub fn after(&self, name: &str, revision: u64) -> Result<ChangeSelection, Error> {
         browse::commit_of(&*self.store.get(name)?, revision)?;
@@ -68,14 +69,18 @@ impl ChangeHistory<'_> {
         if let Some(FoundChange { span, .. }) = later.last()
             && span.first <= revision
         {
-            return Err(Error::BadRef(format!(
-                "cannot roll back to revision {revision}: revisions {} to {} of {name} are one change\n\
-                 hint: roll back to revision {} or {}",
-                span.first,
-                span.last,
-                span.first - 1,
-                span.last
-            )));
+            return Err(Error::Inapplicable(
+                Message::new(format!(
+                    "cannot roll back to revision {revision}: revisions {} to {} of {name} are \
+                     one change",
+                    span.first, span.last
+                ))
+                .hint(format!(
+                    "roll back to revision {} or {}",
+                    span.first - 1,
+                    span.last
+                )),
+            ));
         }
         let selection = self.select(&later, recorded_ids(&later), Settings::Keep)?;
         if selection.changes.parts.iter().any(|part| !part.spans.is_empty()) {
@@ -88,7 +93,7 @@ impl ChangeHistory<'_> {
     /// The changes that a stop holds back, except those that a later change has reverted. Blocks.
     ///
     /// # Errors
-    /// [`Error::BadRef`] if the changes cannot be undone as one, or another error if a repository cannot be read.
+    /// [`Error::Inapplicable`] if the changes cannot be undone as one, or another error if a repository cannot be read.
     pub fn stopped(&self, stop: &RolloutStop) -> Result<ChangeSelection, Error> {
         let own = stop.own_range().map(|range| (stop.subcluster.as_str(), range));
         let global = stop.global_range(&[]).map(|range| (GLOBAL, range));
@@ -162,10 +167,16 @@ impl ChangeHistory<'_> {
                     && change.record.as_ref().is_some_and(|record| record.parts.len() > 1)
             };
             let newest = changes.iter().find(is_joint).map_or(0, |change| change.span.last);
-            return Err(Error::BadRef(format!(
-                "these changes cannot be undone together, because they change several subclusters\n\
-                 hint: revert them one at a time, beginning with `eccfg revert-revision --global {newest}`"
-            )));
+            return Err(Error::Inapplicable(
+                Message::new(
+                    "these changes cannot be undone together, because they change several \
+                     subclusters",
+                )
+                .hint(format!(
+                    "revert them one at a time, beginning with `eccfg revert-revision --global \
+                     {newest}`"
+                )),
+            ));
         }
 
         let mut parts = Vec::new();

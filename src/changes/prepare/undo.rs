@@ -28,7 +28,7 @@ pub fn is_undone(subcluster: &Subcluster, part: &SelectedPart) -> Result<Option<
 /// Blocks.
 ///
 /// # Errors
-/// [`Error::BadRef`] if the revisions cannot be undone, or another error if an object cannot be read.
+/// [`Error::Inapplicable`] if the revisions cannot be undone, or another error if an object cannot be read.
 pub fn is_exact_undo(
     subcluster: &Subcluster,
     part: &SelectedPart,
@@ -47,11 +47,14 @@ pub fn is_exact_undo(
 pub(super) fn undone_tree(repository: &Repository, part: &SelectedPart) -> Result<Oid, Error> {
     let merged = merge(repository, part)?;
     if let Some(path) = conflicting_paths(&merged).first() {
-        return Err(Error::BadRef(format!(
-            "cannot undo: later revisions of {} changed the same lines of {}",
-            part.subcluster,
-            path.escape_debug()
-        )));
+        return Err(Error::Inapplicable(
+            format!(
+                "cannot undo: later revisions of {} changed the same lines of {}",
+                part.subcluster,
+                path.escape_debug()
+            )
+            .into(),
+        ));
     }
     Ok(write_tree(repository, &merged.files)?)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_git::tree_files::TreeFiles;
 use ecconfigd_repository::{BOOT, Error, Quarantine};
@@ -28,7 +29,7 @@ pub struct ForecastInput<'a> {
 
 /// The conflict of each waiting change that has one.
 #[derive(Debug, Default)]
-pub struct ConflictForecast(BTreeMap<u64, String>);
+pub struct ConflictForecast(BTreeMap<u64, Message>);
 
 /// The last forecast, which every list and the notifications request again and again.
 #[derive(Default)]
@@ -118,8 +119,8 @@ impl<'a> ForecastInput<'a> {
 
 impl ConflictForecast {
     /// Why the change will not apply, with a hint.
-    pub fn conflict(&self, record: &WaitingChange) -> Option<&str> {
-        self.0.get(&record.version).map(String::as_str)
+    pub fn conflict(&self, record: &WaitingChange) -> Option<&Message> {
+        self.0.get(&record.version)
     }
 }
 
@@ -132,7 +133,7 @@ struct Trial<'a> {
 
 impl Trial<'_> {
     /// Returns the conflict. Without one, a scheduled change becomes the base of the later ones.
-    fn try_change(&mut self, record: &WaitingChange) -> Result<Option<String>, Error> {
+    fn try_change(&mut self, record: &WaitingChange) -> Result<Option<Message>, Error> {
         let requires_signatures = self.key.requires_signatures;
         let mut results: Vec<(&str, TreeFiles)> = Vec::new();
         for part in &record.change.parts {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
 use ecconfigd_git::merge::merge_file;
 use ecconfigd_git::protocol::Id;
@@ -25,7 +26,7 @@ pub enum MergeOutcome {
     /// The files have all of its changes already.
     Unchanged,
     /// It cannot be committed. Holds the message, with a hint.
-    Conflict(String),
+    Conflict(Message),
 }
 
 /// Why a change does not apply.
@@ -100,7 +101,7 @@ impl MergedFiles {
         &self,
         record: &WaitingChange,
         requires_signatures: bool,
-    ) -> Result<Result<TreeFiles, String>, Error> {
+    ) -> Result<Result<TreeFiles, Message>, Error> {
         let name = self.subcluster.name().as_str();
         let tip = record.change.part(name).map_or(Id::ZERO, |part| part.commit);
         let base = base_of_change(&self.subcluster, &self.repository, self.head, record)?;
@@ -224,7 +225,7 @@ fn files_of(repository: &Repository, commit: Oid) -> Result<TreeFiles, Error> {
 }
 
 impl Conflict {
-    fn describe(&self, record: &WaitingChange) -> String {
+    fn describe(&self, record: &WaitingChange) -> Message {
         let name = &record.name;
         let shown = |path: &[u8]| String::from_utf8_lossy(path).escape_debug().to_string();
         let reason = match self {
@@ -243,11 +244,10 @@ impl Conflict {
             }
         };
         if record.conditions.at.is_none() {
-            return format!("proposal {name} {reason}\n{}", propose_again(name));
+            return Message::new(format!("proposal {name} {reason}")).hint(propose_again(name));
         }
-        format!(
-            "scheduled change {name} {reason}\n\
-             hint: run `eccfg changes cancel {name}`, then pull and schedule the change again"
-        )
+        Message::new(format!("scheduled change {name} {reason}")).hint(format!(
+            "run `eccfg changes cancel {name}`, then pull and schedule the change again"
+        ))
     }
 }

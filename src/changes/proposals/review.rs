@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::diff::{Audience, Diff, DiffBuilder};
 use ecconfigd_git::protocol::{BAKE, INCLUDE, NOW, RETRY, WAVES};
@@ -258,16 +259,15 @@ fn signatures_of(repository: &Repository, commits: &[Oid]) -> Vec<CommitSignatur
 
 /// The error for a proposal that does not exist.
 pub fn no_proposal(name: &str) -> Error {
-    Error::NotFound(format!(
-        "proposal {name:?} does not exist\nhint: to list proposals, run `eccfg changes`"
-    ))
+    Error::NotFound(
+        Message::new(format!("proposal {name:?} does not exist"))
+            .hint("to list proposals, run `eccfg changes`"),
+    )
 }
 
 /// The hint for a proposal that can never be committed.
 pub fn propose_again(name: &str) -> String {
-    format!(
-        "hint: run `eccfg reject {name}`, then ask its author to pull and propose the change again"
-    )
+    format!("run `eccfg reject {name}`, then ask its author to pull and propose the change again")
 }
 
 /// The revision that a proposal branched from, or zero if there is none. A merge base that is not itself a revision

@@ -147,8 +147,7 @@ impl Site {
     /// The first line of the change's conflict; empty if it has none.
     fn conflict(&self, name: &str) -> String {
         let forecast = ForecastInput::of(&self.state, 0).forecast(&self.store).unwrap();
-        let conflict = forecast.conflict(&self.record(name)).unwrap_or_default();
-        conflict.lines().next().unwrap_or_default().to_owned()
+        forecast.conflict(&self.record(name)).map(|conflict| conflict.summary()).unwrap_or_default()
     }
 
     fn cancel(&mut self, name: &str, is_deployed: bool) {

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Actor;
@@ -218,7 +219,7 @@ struct PushValidator<'a> {
     pusher: Pusher<'a>,
 }
 
-fn reject(reason: impl Into<String>) -> Result<Verdict, Error> {
+fn reject(reason: impl ToMessage) -> Result<Verdict, Error> {
     Ok(Verdict::Rejected(Problem::new(ErrorCode::Rejected, reason)))
 }
 
@@ -279,7 +280,7 @@ impl PushValidator<'_> {
             return Ok(Verdict::Rejected(rejection.into()));
         }
         if let Err(rejection) = self.pusher.rights.check_ref(name) {
-            return reject(rejection.to_string());
+            return reject(rejection);
         }
 
         if name.starts_with(CANCELLED) && !command.new.is_zero() {
@@ -298,10 +299,10 @@ impl PushValidator<'_> {
             return reject("reserved or ambiguous ref name");
         }
         if name.strip_prefix(PROPOSALS).is_some_and(|name| !is_proposal_name(name)) {
-            return reject(
-                "invalid proposal name\n\
-                 hint: use at most 100 letters, digits, '.', '-' and '_', starting with a letter or digit",
-            );
+            return reject(Message::new("invalid proposal name").hint(
+                "use at most 100 letters, digits, '.', '-' and '_', starting with a letter or \
+                 digit",
+            ));
         }
         // git cannot have both `proposals` and `proposals/NAME`, so this branch would block them all.
         if [CANCELLED, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
@@ -342,7 +343,7 @@ impl PushValidator<'_> {
         }
         // Before the list is truncated, or a forbidden path could hide behind allowed ones.
         if let Err(rejection) = self.pusher.rights.check_paths(&paths) {
-            return reject(rejection.to_string());
+            return reject(rejection);
         }
 
         let more = paths.len().saturating_sub(MAX_PATHS);

@@ -4,6 +4,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::sync::Arc;
 
 use ecconfigd_api::{ErrorCode, Problem, PushNotice};
+use ecconfigd_base::message::Label;
 use ecconfigd_git::protocol::{Band, Id, PushReport, RefCommand, SidebandReader, encode_push_head};
 use ecconfigd_momentum::Address;
 use git2::{Oid, Repository, Sort};
@@ -251,7 +252,7 @@ pub(super) struct ServerReport {
     pub(super) report: PushReport,
     /// The new revision number, if the server reported it.
     pub(super) revision: Option<u64>,
-    /// The `hint:` lines that came with a rejection.
+    /// The hints that came with a rejection.
     hints: Vec<String>,
 }
 
@@ -280,7 +281,7 @@ pub(super) fn read_report(
                     if let Some(notice) = PushNotice::parse(&line) {
                         revision = Some(notice.revision);
                     }
-                    if line.starts_with("error: ") || line.starts_with("hint: ") {
+                    if Label::Error.strip(&line).is_some() || Label::Hint.strip(&line).is_some() {
                         withheld.push(line)
                     } else {
                         progress(TransferProgress::Server(&line))
@@ -293,8 +294,8 @@ pub(super) fn read_report(
     if report.unpack.is_ok() && report.results.iter().all(|result| result.rejection.is_none()) {
         withheld.drain(..).for_each(|line| progress(TransferProgress::Server(&line)));
     }
-    withheld.retain(|line| line.starts_with("hint: "));
-    Ok(ServerReport { report, revision, hints: withheld })
+    let hints = withheld.iter().filter_map(|line| Label::Hint.strip(line)).map(str::to_owned);
+    Ok(ServerReport { report, revision, hints: hints.collect() })
 }
 
 impl BranchUpdate<'_> {

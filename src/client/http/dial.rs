@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::message::log_warning;
 use ecconfigd_momentum::{Address, DEFAULT_PORT};
 use ecconfigd_tls as tls;
 use ecconfigd_tls::NODE_PROTOCOL;
@@ -62,7 +63,7 @@ pub(crate) async fn dial_any<'a>(
 fn log_skipped(failures: &[Error]) {
     for error in failures {
         match error {
-            Error::Certificate(_) => tracing::warn!("{}", error.with_hints()),
+            Error::Certificate(_) => log_warning(error),
             _ => tracing::debug!("{error}"),
         }
     }

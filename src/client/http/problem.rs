@@ -3,6 +3,7 @@
 use std::fmt;
 
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_momentum::Address;
 use hyper::StatusCode;
 
@@ -135,6 +136,12 @@ impl fmt::Display for ServerRejection {
     }
 }
 
+impl ToMessage for ServerRejection {
+    fn to_message(&self) -> Message {
+        Message::new(self.to_string()).hints(self.advice())
+    }
+}
+
 impl ServerRejection {
     /// Attaches the server's hints. They are untrusted, so their number and length are limited.
     pub(crate) fn with_server_hints(mut self: Box<Self>, hints: &[String]) -> Box<Self> {
@@ -145,7 +152,7 @@ impl ServerRejection {
 
     /// The server's hints, or the client's own if it sent none. Only the client knows where a password came from, so
     /// its own hints always win for a failed login.
-    pub fn hints(&self) -> Vec<String> {
+    fn advice(&self) -> Vec<String> {
         let host = &self.server.host;
         let hint = match &self.kind {
             Kind::NoRevision { .. } => {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::time::{format_utc, unix_now};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, Fingerprint, UnknownKey, UnprovenKey};
@@ -14,114 +15,145 @@ use crate::sanitize;
 /// A server failed verification. No request was sent to it, and nothing was stored.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
+#[error("{}", self.to_cause().text())]
 pub enum TrustError {
     /// The certificate was rejected during the TLS handshake.
-    #[error("{}", describe_rejection(.server, .reason))]
-    Rejected { server: Address, reason: CertificateError },
+    Rejected {
+        server: Address,
+        reason: CertificateError,
+    },
     /// `file` is the local server's certificate, if the expected fingerprint came from there.
-    #[error(
-        "the certificate of {server} does not match {}\n\
-         expected:  {expected}\n\
-         presented: {presented}\n\
-         note: either the expected fingerprint is out of date, or {INTERCEPTED}",
-        .file.as_ref().map_or("the given fingerprint".into(), |file| file.display().to_string())
-    )]
     Mismatch {
         server: Address,
         presented: Fingerprint,
         expected: Fingerprint,
         file: Option<PathBuf>,
     },
-    #[error(
-        "the key of {server} is not the expected one\nexpected:  {expected}\npresented: {presented}\n\
-         note: either the expected key is out of date, or {INTERCEPTED}"
-    )]
-    KeyMismatch { server: Address, presented: tls::KeyId, expected: tls::KeyId },
-    #[error("the certificate of {0} was not accepted\nnote: nothing was changed")]
+    KeyMismatch {
+        server: Address,
+        presented: tls::KeyId,
+        expected: tls::KeyId,
+    },
     Declined(Address),
-    #[error(
-        "{0} is not trusted yet, and its fingerprint cannot be confirmed without a terminal\nfingerprint: {1}"
-    )]
     Unverified(Address, Fingerprint),
-    #[error("CA file {0} does not exist")]
     NoAuthorities(PathBuf),
-    #[error("{0}: {1}")]
     InvalidAuthorities(PathBuf, #[source] tls::Error),
-    #[error(transparent)]
     Tls(#[from] tls::Error),
+}
+
+impl TrustError {
+    /// The message, with hints that name this command.
+    pub fn message_for(&self, command: TrustCommand) -> Message {
+        match self {
+            Self::Rejected { server, reason } => rejected(server, reason, command),
+            Self::Mismatch { server, presented, expected, file } => Message::new(format!(
+                "the certificate of {server} does not match {}",
+                file.as_ref()
+                    .map_or("the given fingerprint".into(), |file| file.display().to_string())
+            ))
+            .detail(format!("expected:  {expected}"))
+            .detail(format!("presented: {presented}"))
+            .note(format!("either the expected fingerprint is out of date, or {INTERCEPTED}"))
+            .hint(how_to_verify(server)),
+            Self::KeyMismatch { server, presented, expected } => {
+                Message::new(format!("the key of {server} is not the expected one"))
+                    .detail(format!("expected:  {expected}"))
+                    .detail(format!("presented: {presented}"))
+                    .note(format!("either the expected key is out of date, or {INTERCEPTED}"))
+            }
+            Self::Declined(server) => {
+                Message::new(format!("the certificate of {server} was not accepted"))
+                    .note("nothing was changed")
+            }
+            Self::Unverified(server, fingerprint) => unverified(server, fingerprint, command),
+            Self::NoAuthorities(path) => {
+                Message::new(format!("CA file {} does not exist", path.display()))
+            }
+            Self::InvalidAuthorities(path, error) => {
+                Message::new(format!("{}: {error}", path.display()))
+            }
+            Self::Tls(error) => Message::new(error.to_string()),
+        }
+    }
 }
 
 const INTERCEPTED: &str = "someone is intercepting the connection";
 const TIME_FORMAT: &str = "%F %R UTC";
 
-impl TrustError {
-    pub(crate) fn hints(&self) -> Vec<String> {
-        let verify = |server: &Address| {
-            format!("to see the real fingerprint, run `{FINGERPRINT_COMMAND}` on {}", server.host)
-        };
-        let (server, reason) = match self {
-            Self::Rejected { server, reason } => (server, reason),
-            Self::Mismatch { server, .. } => return vec![verify(server)],
-            Self::Unverified(server, fingerprint) => {
-                let trust = format!(
-                    "only if it matches, run `eccfg trust --fingerprint {fingerprint} {server}`"
-                );
-                return vec![verify(server), trust];
-            }
-            _ => return Vec::new(),
-        };
-        let check_clock = || "to check this machine's clock, run `timedatectl`".to_owned();
-        match reason {
-            CertificateError::Other(other) if other.0.is::<UnknownKey>() => {
-                vec![verify(server), format!("only if it matches, run `eccfg trust {server}`")]
-            }
-            CertificateError::ExpiredContext { .. } => vec![
+/// The command with which the user can accept a server's key.
+#[derive(Clone, Copy, Debug)]
+pub enum TrustCommand {
+    /// On a node.
+    Trust,
+    /// Anywhere else.
+    Login,
+}
+
+impl ToMessage for TrustError {
+    fn to_message(&self) -> Message {
+        self.message_for(TrustCommand::Trust)
+    }
+}
+
+fn how_to_verify(server: &Address) -> String {
+    format!("to see the real fingerprint, run `{FINGERPRINT_COMMAND}` on {}", server.host)
+}
+
+fn unverified(server: &Address, fingerprint: &Fingerprint, command: TrustCommand) -> Message {
+    let accept = match command {
+        TrustCommand::Trust => format!("run `eccfg trust --fingerprint {fingerprint} {server}`"),
+        TrustCommand::Login => format!("run `eccfg login --fingerprint {fingerprint} {server}`"),
+    };
+    Message::new(format!(
+        "{server} is not trusted yet, and its fingerprint cannot be confirmed without a terminal"
+    ))
+    .detail(format!("fingerprint: {fingerprint}"))
+    .hint(how_to_verify(server))
+    .hint(format!("only if it matches, {accept}"))
+}
+
+fn unknown_key(server: &Address, key: &UnknownKey, command: TrustCommand) -> Message {
+    let message = if key.is_first {
+        Message::new(format!("{server} is not trusted yet"))
+    } else {
+        Message::new(format!("{server} presented an untrusted key"))
+            .note(format!("either the server was reinstalled or has a new key, or {INTERCEPTED}"))
+    };
+    let accept = match command {
+        TrustCommand::Trust => format!("run `eccfg trust {server}`"),
+        TrustCommand::Login => format!("run `eccfg login {server}`"),
+    };
+    message
+        .detail(format!("fingerprint: {}", key.certificate))
+        .hint(how_to_verify(server))
+        .hint(format!("only if it matches, {accept}"))
+}
+
+fn rejected(server: &Address, reason: &CertificateError, command: TrustCommand) -> Message {
+    if let CertificateError::Other(other) = reason
+        && let Some(key) = other.0.downcast_ref()
+    {
+        return unknown_key(server, key, command);
+    }
+
+    let certificate = format!("the certificate of {server}");
+    match reason {
+        CertificateError::Other(other) if other.0.is::<UnprovenKey>() => {
+            Message::new(format!("{server} cannot prove that it has the key for its certificate"))
+                .note(format!("either its key and certificate do not match, or {INTERCEPTED}"))
+                .note("no request was sent")
+        }
+        CertificateError::ExpiredContext { not_after, .. } => with_clock(
+            Message::new(format!("{certificate} expired on {}", format_time(not_after))).hint(
                 format!(
                     "install a new certificate on {}, then run `systemctl reload ecconfigd` there",
                     server.host
                 ),
-                check_clock(),
-            ],
-            CertificateError::NotValidYetContext { .. } => vec![check_clock()],
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                vec![format!("if the CA has changed, run `eccfg trust --ca-file FILE {server}`")]
-            }
-            _ => Vec::new(),
-        }
-    }
-}
-
-fn describe_rejection(server: &Address, reason: &CertificateError) -> String {
-    let time =
-        |time: &UnixTime| format_utc(TIME_FORMAT, time.as_secs().try_into().unwrap_or(i64::MAX));
-    let clock =
-        || format!("note: the time on this machine is {}", format_utc(TIME_FORMAT, unix_now()));
-    if let CertificateError::Other(other) = reason
-        && let Some(UnknownKey { is_first, certificate, .. }) = other.0.downcast_ref()
-    {
-        return if *is_first {
-            format!("{server} is not trusted yet\nfingerprint: {certificate}")
-        } else {
-            format!(
-                "{server} presented an untrusted key\n\
-                 fingerprint: {certificate}\n\
-                 note: either the server was reinstalled or has a new key, or {INTERCEPTED}"
-            )
-        };
-    }
-    let problem = match reason {
-        CertificateError::Other(other) if other.0.is::<UnprovenKey>() => {
-            return format!(
-                "{server} cannot prove that it has the key for its certificate\n\
-                 note: either its key and certificate do not match, or {INTERCEPTED}\n\
-                 note: no request was sent"
-            );
-        }
-        CertificateError::ExpiredContext { not_after, .. } => {
-            format!("expired on {}\n{}", time(not_after), clock())
-        }
+            ),
+        ),
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("is not valid until {}\n{}", time(not_before), clock())
+            let start = format_time(not_before);
+            with_clock(Message::new(format!("{certificate} is not valid until {start}")))
         }
         CertificateError::NotValidForNameContext { presented, .. } => {
             let names = if presented.is_empty() {
@@ -129,19 +161,27 @@ fn describe_rejection(server: &Address, reason: &CertificateError) -> String {
             } else {
                 sanitize(presented.join(", ").as_bytes())
             };
-            format!(
-                "is not valid for this host name\n\
-                 valid names: {names}\n\
-                 note: connect using a valid name, or reissue the certificate with this one"
-            )
+            Message::new(format!("{certificate} is not valid for this host name"))
+                .detail(format!("valid names: {names}"))
+                .note("connect using a valid name, or reissue the certificate with this one")
         }
         // rustls reports `BadSignature` if a different CA with the same name is trusted.
-        CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
-            "is not signed by a CA in etc/.eccfg/ca.pem\nnote: either the CA has changed, or {INTERCEPTED}"
-        ),
-        other => {
-            format!("is invalid ({other:?})\nnote: the certificate must be replaced on the server")
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            Message::new(format!("{certificate} is not signed by a CA in etc/.eccfg/ca.pem"))
+                .note(format!("either the CA has changed, or {INTERCEPTED}"))
+                .hint(format!("if the CA has changed, run `eccfg trust --ca-file FILE {server}`"))
         }
-    };
-    format!("the certificate of {server} {problem}")
+        other => Message::new(format!("{certificate} is invalid ({other:?})"))
+            .note("the certificate must be replaced on the server"),
+    }
+}
+
+fn format_time(time: &UnixTime) -> String {
+    format_utc(TIME_FORMAT, time.as_secs().try_into().unwrap_or(i64::MAX))
+}
+
+fn with_clock(message: Message) -> Message {
+    message
+        .note(format!("the time on this machine is {}", format_utc(TIME_FORMAT, unix_now())))
+        .hint("to check this machine's clock, run `timedatectl`")
 }

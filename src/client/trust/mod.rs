@@ -17,7 +17,7 @@ use rustls::ClientConfig;
 use crate::state_directory::{self, write_error};
 use crate::{Error, LocalError};
 
-pub use self::error::TrustError;
+pub use self::error::{TrustCommand, TrustError};
 pub use self::members::KnownMembers;
 pub use self::verification::ServerVerification;
 

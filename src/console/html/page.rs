@@ -1,7 +1,7 @@
 //! The layout and HTTP headers of every page.
 
 use askama::Template;
-use ecconfigd_base::message::Message;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_control::Error;
 use ecconfigd_http::response::{Body, full, new_response, redirect};
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY};
@@ -74,7 +74,7 @@ impl Page {
 
     pub(crate) fn of_error(error: &Error) -> Self {
         let mut page = Self::new(error.status().canonical_reason().unwrap_or("Failed"));
-        page.fail(error.status(), &error.public());
+        page.fail(error.status(), error.public());
         page
     }
 
@@ -93,10 +93,10 @@ impl Page {
         self.add(Card::new(heading).with(block));
     }
 
-    /// Sets an error status and shows the [`Message`], with its notes and hints on lines of their own.
-    pub(crate) fn fail(&mut self, status: StatusCode, message: &str) {
+    /// Sets an error status and shows the error, with its notes and hints on lines of their own.
+    pub(crate) fn fail(&mut self, status: StatusCode, error: impl ToMessage) {
         self.status = status;
-        self.add(Notice::new(Tone::Bad, Message::new(message).to_string()));
+        self.add(Notice::new(Tone::Bad, error.to_message().text()));
     }
 
     /// The size of the markup so far.

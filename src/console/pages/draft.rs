@@ -1,11 +1,11 @@
 //! Previews and commits the changes that administrators make. They follow the same rules as a push.
 
 use ecconfigd_api::{CommitOutcome, CommitResponse, ErrorCode, Problem, SelectedChanges};
+use ecconfigd_base::message::Message;
 use ecconfigd_control::Error;
 use ecconfigd_control::push::{DraftCommit, DraftContent, Push, select};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository as repository;
 use ecconfigd_repository::Subcluster;
 use hyper::Response;
 
@@ -71,7 +71,7 @@ impl ConsoleDraft<'_> {
             (CommitOutcome::Committed, _, Some(revision)) => {
                 Ok(see_other(&url("revision", &[("s", &name), ("r", &revision)])))
             }
-            _ => Err(repository::Error::BadRef("no changes to commit".into()).into()),
+            _ => Err(Error::Rejected("no changes to commit".into())),
         }
     }
 
@@ -130,9 +130,9 @@ pub(super) fn add_failure(page: &mut Page, error: &Error) {
     // Do not report this as rejected, because the outcome may be unknown. The error message explains that.
     if error.status().is_server_error() {
         tracing::error!("cannot commit a change from the console: {}", error.chain());
-        return page.fail(error.status(), &error.public());
+        return page.fail(error.status(), error.public());
     }
-    page.fail(error.status(), &format!("Change rejected: {}", error.public()));
+    page.fail(error.status(), Message::new("Change rejected").because(error.public()));
 }
 
 /// Returns the result of a confirmation. After a failure, shows a current preview that starts with the error.
@@ -159,8 +159,8 @@ pub(super) fn may_change(visit: &Visit, subcluster: &str) -> bool {
 }
 
 fn outdated() -> Error {
-    let text = "a newer revision has just been committed\n\
-                note: nothing was changed\n\
-                hint: review the change again before you confirm it";
-    Problem::new(ErrorCode::Stale, text).into()
+    let message = Message::new("a newer revision has just been committed")
+        .note("nothing was changed")
+        .hint("review the change again before you confirm it");
+    Problem::new(ErrorCode::Stale, message).into()
 }

@@ -68,7 +68,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
         Ok(inspection) => {
             Exploration { visit, subcluster: name, inspection: &inspection }.add_to(&mut page)
         }
-        Err(error) => page.fail(StatusCode::BAD_REQUEST, &error.to_string()),
+        Err(error) => page.fail(StatusCode::BAD_REQUEST, error),
     }
     Ok(page)
 }

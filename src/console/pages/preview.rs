@@ -4,6 +4,7 @@ use ecconfigd_api::{
     CommitDiagnostic, CommitOutcome, CommitResponse, ComparedValue, DiffNote, EffectiveDiff,
     PatchWarning, PreviewedSubcluster, StanzaChange, ValueChange,
 };
+use ecconfigd_base::message::Label;
 use ecconfigd_changes as changes;
 use ecconfigd_control::Error;
 use ecconfigd_momentum::GLOBAL;
@@ -75,7 +76,9 @@ pub(super) fn add_diagnostics(page: &mut Page, diagnostics: &[CommitDiagnostic],
     }
     // Compares text: remarks about the validation itself exist only there. The rest quotes files, and is not shown.
     let remarks = messages.lines().filter(|line| {
-        ["error: ", "warning: ", "note: ", "and "].iter().any(|start| line.starts_with(start))
+        let labels = [Label::Error, Label::Warning, Label::Note];
+        let has_label = labels.iter().any(|label| label.strip(line).is_some());
+        (has_label || line.starts_with("and "))
             && !diagnostics.iter().any(|diagnostic| line.contains(&diagnostic.message))
     });
     let remarks = Vec::from_iter(remarks).join("\n");

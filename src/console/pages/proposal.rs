@@ -111,7 +111,7 @@ fn add_state(visit: &Visit, page: &mut Page, status: &ProposalStatus) {
         let text = format!("This change will not be deployed: {}", mask(&end.reason));
         page.add(Notice::new(Tone::Neutral, text));
     } else if let Some(problem) = &status.problem {
-        page.add(Notice::new(Tone::Bad, Message::new(problem).to_string()));
+        page.add(Notice::new(Tone::Bad, problem.clone()));
     } else if status.approved_by.contains(&visit.visitor.caller.account.name) {
         page.add(Notice::new(Tone::Good, "You have approved this change."));
     }
@@ -144,9 +144,7 @@ fn with_decision(mut card: Card, visit: &Visit, details: &ProposalDetails) -> Ca
     let status = &details.status;
     if awaits_approval_by(status, &visit.visitor.caller.account.name) {
         card = match obstacle(visit, details) {
-            Some(reason) => {
-                card.with(Notice::new(Tone::Neutral, Message::new(&reason).to_string()))
-            }
+            Some(reason) => card.with(Notice::new(Tone::Neutral, reason.text())),
             None => with_approval_form(card, visit, status),
         };
     }
@@ -181,15 +179,14 @@ fn awaits_approval_by(status: &ProposalStatus, account: &str) -> bool {
 }
 
 /// Why the visitor cannot approve the change here.
-fn obstacle(visit: &Visit, details: &ProposalDetails) -> Option<String> {
+fn obstacle(visit: &Visit, details: &ProposalDetails) -> Option<Message> {
     let status = &details.status;
     if !visit.visitor.caller.may(&visit.app, Action::ReviewProposal) {
-        return Some("Only administrators can approve or reject a change.".to_owned());
+        return Some("Only administrators can approve or reject a change.".into());
     }
     let invalid = (details.findings.has_errors && next_approval_commits(status)).then(|| {
-        "this change cannot be committed, because validation found errors\n\
-         hint: ask its author to fix them and propose the change again"
-            .to_owned()
+        Message::new("this change cannot be committed, because validation found errors")
+            .hint("ask its author to fix them and propose the change again")
     });
     details
         .rejection
@@ -246,16 +243,16 @@ fn form(visit: &Visit, status: &ProposalStatus) -> HtmlForm {
 }
 
 /// Why a patch with these warnings cannot be approved in the console.
-fn hidden_content(subcluster: &str, name: &str, warnings: &[PatchWarning]) -> Option<String> {
+fn hidden_content(subcluster: &str, name: &str, warnings: &[PatchWarning]) -> Option<Message> {
     let is_harmless = |warning: &PatchWarning| {
         warning.code.parse().is_ok_and(PatchNoteCode::allows_console_approval)
     };
     let is_blocked = !warnings.iter().all(is_harmless);
     is_blocked.then(|| {
-        format!(
-            "this change cannot be approved here, because the console masks or omits part of it\n\
-             hint: to review and approve it, run `eccfg approve {subcluster}/{name}`"
+        Message::new(
+            "this change cannot be approved here, because the console masks or omits part of it",
         )
+        .hint(format!("to review and approve it, run `eccfg approve {subcluster}/{name}`"))
     })
 }
 
@@ -270,12 +267,10 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let commit = Id::from_hex(parameters.get("commit").as_bytes()).ok_or(Error::BadUrl)?;
     let digest = parameters.get("digest");
     if review.facts.commits[0] != commit || review.facts.digest.to_string() != digest {
-        let text = format!(
-            "proposal {name} has changed since you opened it\n\
-             note: nothing was changed\n\
-             hint: go back, reload the page and review it again"
-        );
-        return Err(Problem::new(ErrorCode::Stale, text).into());
+        let message = Message::new(format!("proposal {name} has changed since you opened it"))
+            .note("nothing was changed")
+            .hint("go back, reload the page and review it again");
+        return Err(Problem::new(ErrorCode::Stale, message).into());
     }
     match parameters.get("do") {
         "reject" => {

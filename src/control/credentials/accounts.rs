@@ -1,6 +1,5 @@
 //! Listing, creating, changing and removing accounts.
 
-use std::io;
 use std::sync::Arc;
 
 use ecconfigd_accounts::{
@@ -11,6 +10,7 @@ use ecconfigd_api::{
     AccountRoleRequest, AccountStatus, AccountUpdate, AuditAction, ErrorCode, NewAccountRequest,
     PasswordResetRequest, Problem, RevocationImpact,
 };
+use ecconfigd_base::message::{Message, io_error};
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{authorize_account_change, password_known_to};
 use ecconfigd_repository as repository;
@@ -199,15 +199,18 @@ fn authorize(
     if name == SERVICE && is_limited {
         let text =
             format!("cannot limit account {SERVICE} to subclusters, because all nodes share it");
-        return Err(Error::BadRequest(text));
+        return Err(Error::BadRequest(text.into()));
     }
     if change.sets_password()
         && change.planned().is_some_and(|account| account.ancestors().count() > MAX_ANCESTORS)
     {
-        return Err(Error::BadRequest(format!(
-            "your password derives from more than {MAX_ANCESTORS} other accounts, so it cannot set another\n\
-             hint: as root on a server, run `ecconfigd passwd NAME` for your account"
-        )));
+        return Err(Error::BadRequest(
+            Message::new(format!(
+                "your password derives from more than {MAX_ANCESTORS} other accounts, so it \
+                 cannot set another"
+            ))
+            .hint("as root on a server, run `ecconfigd passwd NAME` for your account"),
+        ));
     }
     Ok(change)
 }
@@ -283,8 +286,8 @@ pub(super) fn public(error: accounts::Error) -> Error {
         Exists(_) => ErrorCode::AlreadyExists,
         NoAccount(_) => ErrorCode::NotFound,
         File { .. } | BadLine { .. } | Hash(_) => {
-            return repository::Error::Io(io::Error::other(error)).into();
+            return repository::Error::Io(io_error(error)).into();
         }
     };
-    Problem::new(code, error.to_string()).into()
+    Problem::new(code, error).into()
 }

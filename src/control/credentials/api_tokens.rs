@@ -10,11 +10,11 @@ use ecconfigd_api::{
     CreatedToken, MAX_TOKEN_DAYS, MAX_TOKEN_NAME, OWN_TOKEN, RevocationImpact, TokenPermission,
     TokenRequest, TokenRevocation, TokenStatus,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::API_TOKEN_PREFIX;
 use ecconfigd_policy::PolicyRejection;
 use ecconfigd_policy::access::{Action, Actor};
-use ecconfigd_repository as repository;
 use ecconfigd_state::{ApiToken, ApiTokenChange, Command, Credential};
 
 use super::accounts::public;
@@ -51,9 +51,9 @@ pub fn create(
         && rights.role != Role::Administrator
     {
         let role = rights.role;
-        return Err(Error::BadRequest(format!(
-            "a token with the {role} role cannot have the permission {permission}"
-        )));
+        return Err(Error::BadRequest(
+            format!("a token with the {role} role cannot have the permission {permission}").into(),
+        ));
     }
 
     let secret = format!("{API_TOKEN_PREFIX}{}", generate_secret()?);
@@ -86,10 +86,12 @@ fn owner<'a>(
 ) -> Result<(&'a str, &'a StoredAccount), Error> {
     let Some(name) = request.account.as_deref().or(planner.account()) else {
         return Err(Error::BadRequest(
-            "an API token needs an account, and root has none\n\
-             hint: to name the account that the token acts for, add `--account NAME`\n\
-             hint: to create one for a program, run `eccfg account add --no-password --role administrator ci`"
-                .into(),
+            Message::new("an API token needs an account, and root has none")
+                .hint("to name the account that the token acts for, add `--account NAME`")
+                .hint(
+                    "to create one for a program, run `eccfg account add --no-password --role \
+                     administrator ci`",
+                ),
         ));
     };
 
@@ -105,11 +107,11 @@ fn owner<'a>(
     }
     // The token would let one person act as another.
     if !is_own && account.password.is_some() && planner.actor != Actor::Root {
-        let text = format!(
-            "account {name} has a password, so only it can create its tokens\n\
-             hint: to log in with it, replace `--account {name}` with `--username {name}`"
-        );
-        return Err(Error::Forbidden(text.into()));
+        let message = Message::new(format!(
+            "account {name} has a password, so only it can create its tokens"
+        ))
+        .hint(format!("to log in with it, replace `--account {name}` with `--username {name}`"));
+        return Err(Error::Forbidden(message));
     }
     if account.rights.role == Role::Service {
         return Err(PolicyRejection::ServiceTokens { account: name.to_owned() }.into());
@@ -128,20 +130,26 @@ fn requested_rights(
         rights.role = parse_role(role)?;
     }
     if !of_account.includes(&rights) {
-        return Err(Error::BadRequest(format!(
-            "cannot create a token with the {} role ({account} has the {} role)",
-            rights.role, of_account.role
-        )));
+        return Err(Error::BadRequest(
+            format!(
+                "cannot create a token with the {} role ({account} has the {} role)",
+                rights.role, of_account.role
+            )
+            .into(),
+        ));
     }
 
     if !request.subclusters.is_empty() {
         rights.subclusters = planner.scope(request.subclusters.clone())?;
     }
     if !of_account.includes(&rights) {
-        return Err(Error::BadRequest(format!(
-            "cannot create a token for {} ({account} is limited to {})",
-            rights.subclusters, of_account.subclusters
-        )));
+        return Err(Error::BadRequest(
+            format!(
+                "cannot create a token for {} ({account} is limited to {})",
+                rights.subclusters, of_account.subclusters
+            )
+            .into(),
+        ));
     }
     Ok(rights)
 }
@@ -154,10 +162,13 @@ fn check_name(name: &str) -> Result<(), Error> {
     if is_valid {
         return Ok(());
     }
-    Err(Error::BadRequest(format!(
-        "invalid token name: use up to {MAX_TOKEN_NAME} letters, digits, ., -, _ and @, starting with a \
-             letter or digit"
-    )))
+    Err(Error::BadRequest(
+        format!(
+            "invalid token name: use up to {MAX_TOKEN_NAME} letters, digits, ., -, _ and @, \
+             starting with a letter or digit"
+        )
+        .into(),
+    ))
 }
 
 /// `rights` are those that the token has now.
@@ -238,8 +249,9 @@ pub async fn look_up(app: &Arc<App>, caller: &Caller, id: String) -> Result<Toke
 fn find(planner: &CredentialPlanner<'_>, id: &str) -> Result<TokenStatus, Error> {
     let id = own_id(planner).filter(|_| id == OWN_TOKEN).unwrap_or(id);
     let found = list(planner).into_iter().find(|token| token.id == id);
-    let missing = "no such API token\nhint: to list the tokens, run `eccfg token list`";
-    found.ok_or_else(|| repository::Error::NotFound(missing.into()).into())
+    let missing =
+        Message::new("no such API token").hint("to list the tokens, run `eccfg token list`");
+    found.ok_or_else(|| Error::NotFound(missing))
 }
 
 /// What [`revoke`] would end.

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use ecconfigd_api::{
     AuditAction, CreatedJoinToken, Done, JoinTokenRequest, JoinTokenStatus, MAX_JOIN_TOKEN_DAYS,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Submission;
-use ecconfigd_repository as repository;
 use ecconfigd_state::{
     AuditEvent, Authority, Command, Credential, JoinToken, JoinTokenChange, NodeKeyChange,
 };
@@ -28,7 +28,7 @@ const DEFAULT_LIFETIME: u64 = 60 * 60;
 /// The name under which the servers know a node.
 fn node_name(name: &str) -> Result<String, Error> {
     if !is_node_name(name) {
-        return Err(Error::BadRequest(format!("invalid node name {name:?}")));
+        return Err(Error::BadRequest(format!("invalid node name {name:?}").into()));
     }
     Ok(name.to_ascii_lowercase())
 }
@@ -127,8 +127,8 @@ pub fn revoke(planner: &CredentialPlanner<'_>, name: &str) -> Result<CredentialP
         } else {
             "to list the tokens, run `eccfg token list --nodes`".to_owned()
         };
-        let text = format!("node {name} has no unused token\nhint: {hint}");
-        return Err(repository::Error::NotFound(text).into());
+        let message = Message::new(format!("node {name} has no unused token")).hint(hint);
+        return Err(Error::NotFound(message));
     }
     tokens.iter().try_for_each(|token| planner.authorize(Action::EvictNode(&token.subcluster)))?;
     Ok(CredentialPlan::new(
@@ -169,12 +169,16 @@ pub async fn register(
     let bound = &token.subcluster;
     let requested = registration.own_subcluster();
     if bound != requested {
-        let message = format!(
-            "the node token is for subcluster {bound}, not {requested}\n\
-             hint: to join {bound}, add `--clustername {bound}` to the bootstrap command\n\
-             hint: to join {requested}, run `ecconfigd token --node {node} --subcluster {requested}` on a server"
-        );
-        return Err(Error::Forbidden(message.into()));
+        let message =
+            Message::new(format!("the node token is for subcluster {bound}, not {requested}"))
+                .hint(format!(
+                    "to join {bound}, add `--clustername {bound}` to the bootstrap command"
+                ))
+                .hint(format!(
+                    "to join {requested}, run `ecconfigd token --node {node} --subcluster \
+                     {requested}` on a server"
+                ));
+        return Err(Error::Forbidden(message));
     }
 
     let authority =

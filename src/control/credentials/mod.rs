@@ -100,7 +100,7 @@ impl CredentialPlanner<'_> {
             let text = format!(
                 "an account or a token can be limited to at most {MAX_SUBCLUSTERS} subclusters"
             );
-            return Err(Error::BadRequest(text));
+            return Err(Error::BadRequest(text.into()));
         }
         names.iter().try_for_each(|name| self.require_subcluster(name))?;
         Ok(SubclusterScope::from_list(names))
@@ -187,12 +187,15 @@ fn lifetime(seconds: u64, max_days: u64) -> Result<i64, Error> {
     if !(1..=max_days * DAY).contains(&seconds) {
         let text =
             format!("the lifetime of this token must be between 1 second and {max_days} days");
-        return Err(Error::BadRequest(text));
+        return Err(Error::BadRequest(text.into()));
     }
     Ok(seconds.cast_signed())
 }
 
 fn parse_role(text: &str) -> Result<Role, Error> {
     // The error quotes the text, where a line break could add a hint.
-    text.escape_default().to_string().parse().map_err(Error::BadRequest)
+    text.escape_default()
+        .to_string()
+        .parse()
+        .map_err(|reason: String| Error::BadRequest(reason.into()))
 }

@@ -44,7 +44,7 @@ pub(super) fn detect(observer: &Observer) -> Vec<OutboxChange> {
         && let Ok(forecast) = ForecastInput::of(&state, app.now()).forecast(&app.store)
     {
         let blocked = records.iter().filter_map(|record| {
-            let conflict = forecast.conflict(record)?.lines().next()?;
+            let conflict = forecast.conflict(record)?.summary();
             let text = format!("{} is blocked: {conflict}. {}", title(record), to_see(record));
             Some(Finding { record, value: record.version.to_string(), text })
         });

@@ -7,6 +7,7 @@ use ecconfigd_api::{
     ChangeSelector, CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem, SelectedPart,
     is_held_back,
 };
+use ecconfigd_base::message::Message;
 
 use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
 use ecconfigd_git::merge::revision::with_origin;
@@ -57,9 +58,9 @@ impl DraftCommit<'_> {
             |character: char| character.is_control() && !matches!(character, '\n' | '\t');
         match self.message.replace("\r\n", "\n").replace(is_unwanted, " ").trim() {
             "" => Err(Error::BadRequest("a commit message is required".into())),
-            message if message.len() > MAX_COMMIT_MESSAGE => Err(Error::BadRequest(format!(
-                "the commit message is longer than {MAX_COMMIT_MESSAGE} bytes"
-            ))),
+            message if message.len() > MAX_COMMIT_MESSAGE => Err(Error::BadRequest(
+                format!("the commit message is longer than {MAX_COMMIT_MESSAGE} bytes").into(),
+            )),
             message => Ok(format!("{message}\n")),
         }
     }
@@ -174,7 +175,7 @@ impl Administrator {
         if let Some(path) = merged.conflicts.first() {
             let text =
                 format!("cannot cherry-pick: {} is different in {target}", path.escape_debug());
-            return Err(repository::Error::BadRef(text).into());
+            return Err(Error::Rejected(text.into()));
         }
         // A commit has arrived since the check above, so the files were merged with another parent.
         if merged.parent != draft.parent {
@@ -203,9 +204,10 @@ impl Push<'_> {
         let name = subcluster.name().as_str();
         let prepared = match draft.content {
             DraftContent::Files(NewFiles::Edited(all)) if all.len() > MAX_FILE_OPERATIONS => {
-                return Err(Error::BadRequest(format!(
-                    "too many changes in one request (the limit is {MAX_FILE_OPERATIONS})"
-                )));
+                return Err(Error::BadRequest(
+                    format!("too many changes in one request (the limit is {MAX_FILE_OPERATIONS})")
+                        .into(),
+                ));
             }
             DraftContent::Files(files) => {
                 self.prepare_half(name, draft.parent, files, &message).map(Vec::from_iter)
@@ -284,13 +286,13 @@ impl Push<'_> {
     fn outdated(&self, draft: &DraftCommit<'_>) -> Error {
         let name = self.subcluster.name();
         let newest = self.newest();
-        let text = format!(
-            "subcluster {name} is at revision {newest}, not at the expected revision {}\n\
-             note: nothing was changed\n\
-             hint: review revision {newest}, then base the change on it",
-            draft.parent,
-        );
-        Problem::new(ErrorCode::Stale, text).into()
+        let message = Message::new(format!(
+            "subcluster {name} is at revision {newest}, not at the expected revision {}",
+            draft.parent
+        ))
+        .note("nothing was changed")
+        .hint(format!("review revision {newest}, then base the change on it"));
+        Problem::new(ErrorCode::Stale, message).into()
     }
 }
 

@@ -131,5 +131,5 @@ impl<'a> ReceivedHalf<'a> {
 }
 
 fn malformed(reason: &str) -> Error {
-    Error::BadRequest(format!("invalid joint push: {reason}"))
+    Error::BadRequest(format!("invalid joint push: {reason}").into())
 }

@@ -214,7 +214,6 @@ impl Push<'_> {
         is_atomic: bool,
         validation: &mut PushValidation,
     ) -> Vec<CommandOutcome> {
-        use repository::Error::{BadRef, Locked, Stale};
         let count = part.commands.len();
         if count == 0 {
             return Vec::new();
@@ -227,8 +226,7 @@ impl Push<'_> {
                     return vec![Ok(accepted.applied[0]); count];
                 }
                 // One ref can cause these, and must not fail the others.
-                Err(Error::Repository(Stale { .. } | BadRef(_) | Locked(_)) | Error::Secret(_))
-                    if !is_atomic && count > 1 => {}
+                Err(error) if !is_atomic && count > 1 && error.may_concern_one_ref() => {}
                 Err(error) => return vec![Err(self.report_failure(&error)); count],
             }
         }

@@ -7,6 +7,7 @@ use ecconfigd_api::{
     HELD_BACK_NOTICE, IncludedRevision, NumberedCommit, ROLLOUT_NOTICE, Release, RolloutOutcome,
     RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
 };
+use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_changes::is_settings_only;
 use ecconfigd_fleet::rollout::{MAX_RESTARTS, add_window, is_frozen, reverted};
@@ -164,10 +165,12 @@ impl RolloutNotice {
         // The commit has restored some of the stopped files, and so has nothing to roll out.
         if deliveries == [Delivery::Immediate] && status.stop.is_some() {
             let name = &self.subcluster;
-            return Some(format!(
-                "{ROLLOUT_NOTICE}The rollout of {name} is still stopped, because of other changes.\n\
-                 hint: to see them, run `eccfg rollout --subcluster {name}`\n"
-            ));
+            let notice = Message::new(format!(
+                "{ROLLOUT_NOTICE}The rollout of {name} is still stopped, because of other \
+                 changes."
+            ))
+            .hint(format!("to see them, run `eccfg rollout --subcluster {name}`"));
+            return Some(notice.text() + "\n");
         }
 
         let includes = match &deliveries[..] {
@@ -202,8 +205,9 @@ impl RolloutNotice {
             && matches!(deliveries[..], [Delivery::HeldBack(_)])
             && state_of(app, GLOBAL).own_stops().next().is_none()
         {
-            let note = "note: other subclusters are not stopped, and get its half in global\n";
-            text.insert_str(text.find('\n').map_or(0, |end| end + 1), note);
+            let note =
+                Label::Note.line("other subclusters are not stopped, and get its half in global\n");
+            text.insert_str(text.find('\n').map_or(0, |end| end + 1), &note);
         }
         Some(text).filter(|text| !text.is_empty())
     }
@@ -410,33 +414,60 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
                 format!("The change waits for the maintenance window of {name}, which {summary}.")
             }
             Delivery::Waves(window) => {
-                let note = |WindowNote { name, summary }: &WindowNote| format!("note: the maintenance window of {name} {summary}");
+                let note = |WindowNote { name, summary }: &WindowNote| {
+                    Label::Note.line(format!("the maintenance window of {name} {summary}"))
+                };
                 details.extend(window.iter().map(note));
-                format!("The change will roll out in waves. To follow it, {}.", command("", subcluster))
+                format!(
+                    "The change will roll out in waves. To follow it, {}.",
+                    command("", subcluster)
+                )
             }
             Delivery::Restarted { name, times } => {
                 details.push(format!(
-                    "warning: newer changes have restarted the first wave of {name} {times} times, so none has got past it"
+                    "warning: newer changes have restarted the first wave of {name} {times} \
+                     times, so none has got past it"
                 ));
-                hints.push("to let this rollout finish, stop committing or set `freeze = yes` in global/ecconfigd.conf".into());
-                hints.push(format!("to release it to all nodes now, {}", command("promote ", name)));
-                format!("The change will roll out in waves. To follow it, {}.", command("", subcluster))
+                hints.push(
+                    "to let this rollout finish, stop committing or set `freeze = yes` in \
+                     global/ecconfigd.conf"
+                        .into(),
+                );
+                hints
+                    .push(format!("to release it to all nodes now, {}", command("promote ", name)));
+                format!(
+                    "The change will roll out in waves. To follow it, {}.",
+                    command("", subcluster)
+                )
             }
             Delivery::Frozen { name } => format!(
-                "Rollouts of {name} are frozen. Other nodes will get the change when the freeze is lifted."
+                "Rollouts of {name} are frozen. Other nodes will get the change when the freeze \
+                 is lifted."
             ),
             Delivery::Paused { name, reason } => {
                 hints.push(format!("to continue the rollout, {}", command("resume ", name)));
-                format!("The rollout of {name} is {reason}. Other nodes will get the change when it resumes.")
+                format!(
+                    "The rollout of {name} is {reason}. Other nodes will get the change when it \
+                     resumes."
+                )
             }
             Delivery::HeldBack(stop) => {
                 let RolloutStop { subcluster: name, release, change, .. } = stop;
-                details.push(format!("warning: the rollout of {release} in {name} has stopped ({})", stop.reason()));
                 details.push(format!(
-                    "note: it waits until somebody reverts or retries change {change:.7}"
+                    "warning: the rollout of {release} in {name} has stopped ({})",
+                    stop.reason()
                 ));
-                hints.push(format!("to see the stopped change and how to revert it, {}", command("", name)));
-                hints.push(format!("if this commit fixes it, or to roll out both as they are, {}", command("retry ", name)));
+                details.push(Label::Note.line(format!(
+                    "it waits until somebody reverts or retries change {change:.7}"
+                )));
+                hints.push(format!(
+                    "to see the stopped change and how to revert it, {}",
+                    command("", name)
+                ));
+                hints.push(format!(
+                    "if this commit fixes it, or to roll out both as they are, {}",
+                    command("retry ", name)
+                ));
                 HELD_BACK_NOTICE.to_owned()
             }
             Delivery::Stopped(stop) => {
@@ -445,7 +476,10 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
                 format!("The rollout of the change has stopped in {}.", stop.subcluster)
             }
             Delivery::Unplanned => {
-                format!("The rollout has not started yet. To follow it, {}.", command("", subcluster))
+                format!(
+                    "The rollout has not started yet. To follow it, {}.",
+                    command("", subcluster)
+                )
             }
         });
     }
@@ -458,7 +492,7 @@ fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Str
             .push(format!("{label}: this also rolls out earlier revisions that were not stable"));
     }
     let lines = lines.into_iter().map(|line| format!("{ROLLOUT_NOTICE}{line}"));
-    let hints = hints.into_iter().take(2).map(|hint| format!("hint: {hint}"));
+    let hints = hints.into_iter().take(2).map(|hint| Label::Hint.line(hint));
     // Reasons come from nodes and subjects from commits, so a line break in either could inject a hint.
     lines
         .chain(details)

@@ -2,6 +2,7 @@
 //! `-o retry=…` and `-o at=…`.
 
 use ecconfigd_api::ChangeSelector;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::{parse_duration, parse_exact};
 use ecconfigd_changes::proposals::option_list;
 use ecconfigd_fleet::rollout::PlanRequest;
@@ -53,7 +54,7 @@ impl PushOptions {
     ///
     /// # Errors
     /// A message for the user if a value is missing or invalid.
-    pub fn read(options: &[String]) -> Result<Self, String> {
+    pub fn read(options: &[String]) -> Result<Self, Message> {
         let mut read = Self::default();
         for option in options {
             match option.split_once('=').unwrap_or((option, "")) {
@@ -75,19 +76,20 @@ impl PushOptions {
 
         // It would also override errors that appear later, and that nobody has seen.
         if read.at.is_some() && read.force_invalid.is_some() {
-            return Err(format!("{AT} cannot be combined with {FORCE_INVALID}"));
+            return Err(format!("{AT} cannot be combined with {FORCE_INVALID}").into());
         }
         // Only a person who is there can end a stop.
         if read.at.is_some() && read.retry.is_some() {
-            return Err(format!("{AT} cannot be combined with {RETRY}"));
+            return Err(format!("{AT} cannot be combined with {RETRY}").into());
         }
         if read.now && read.retry.is_some() {
             return Err(format!(
                 "{NOW} cannot be combined with {RETRY}, because a retry starts at the first wave"
-            ));
+            )
+            .into());
         }
         if read.now && read.plan.is_some() {
-            Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}"))
+            Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}").into())
         } else {
             Ok(read)
         }
@@ -95,19 +97,19 @@ impl PushOptions {
 
     /// Parses the options of an API request, and rejects unknown ones. Unlike git, a program shows no warning, and
     /// would deploy without the option that it has misspelled.
-    pub(crate) fn read_strictly(options: &[String]) -> Result<Self, String> {
+    pub(crate) fn read_strictly(options: &[String]) -> Result<Self, Message> {
         for option in options {
             let read = Self::read(std::slice::from_ref(option))?;
             if !read.unknown.is_empty() || read.undo.is_some() {
                 let option: String = option.chars().take(MAX_QUOTED).collect();
-                return Err(format!("unknown push option {option:?}"));
+                return Err(format!("unknown push option {option:?}").into());
             }
         }
         Self::read(options)
     }
 
     /// Ensures that a push with `at` only creates one proposal.
-    pub(crate) fn check_commands(&self, commands: &[RefCommand]) -> Result<(), String> {
+    pub(crate) fn check_commands(&self, commands: &[RefCommand]) -> Result<(), Message> {
         let Some(at) = self.at else { return Ok(()) };
         match commands {
             [RefCommand { name, old, new }]
@@ -122,14 +124,12 @@ impl PushOptions {
                     let options: String = options.map(|option| format!(" -o {option}")).collect();
                     let at = ecconfigd_base::time::format_utc("%FT%TZ", at);
                     format!(
-                        "\nhint: to schedule it, run `git push -o {AT}={at}{options} origin \
+                        "to schedule it, run `git push -o {AT}={at}{options} origin \
                          {commit:.12}:{PROPOSALS}{commit:.7}`"
                     )
                 });
-                let hint = hint.unwrap_or_default();
-                Err(format!(
-                    "a scheduled change must be pushed to one new branch proposals/NAME{hint}"
-                ))
+                let summary = "a scheduled change must be pushed to one new branch proposals/NAME";
+                Err(Message::new(summary).hints(hint))
             }
         }
     }
@@ -156,62 +156,64 @@ fn split_stop_time(text: &str) -> (&str, Option<u64>) {
 }
 
 /// The server does not know the client's time zone, so the offset is required.
-fn time(text: &str) -> Result<i64, String> {
+fn time(text: &str) -> Result<i64, Message> {
     parse_exact(text).map(|time| time.as_second()).ok_or_else(|| {
-        format!(
-            "{AT} requires a date and time with an offset, in the form {AT}=YYYY-MM-DDTHH:MM:SS+HH:MM\n\
-             hint: to print one, run `date -Iseconds -d 'tomorrow 02:00'`"
-        )
+        Message::new(format!(
+            "{AT} requires a date and time with an offset, in the form \
+             {AT}=YYYY-MM-DDTHH:MM:SS+HH:MM"
+        ))
+        .hint("to print one, run `date -Iseconds -d 'tomorrow 02:00'`")
     })
 }
 
-fn change_id(option: &str, text: &str) -> Result<String, String> {
+fn change_id(option: &str, text: &str) -> Result<String, Message> {
     let is_hexadecimal = text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_hexadecimal && (MIN_ID_LENGTH..=40).contains(&text.len()) {
         return Ok(text.to_ascii_lowercase());
     }
-    Err(format!(
-        "{option} requires the ID of a change, such as {option}=3f2a91c\n\
-         hint: to see the IDs, run `eccfg rollout`"
-    ))
+    Err(Message::new(format!("{option} requires the ID of a change, such as {option}=3f2a91c"))
+        .hint("to see the IDs, run `eccfg rollout`"))
 }
 
-fn undo_claim(text: &str) -> Result<UndoClaim, String> {
+fn undo_claim(text: &str) -> Result<UndoClaim, Message> {
     let claim = text.split_once(':').and_then(|(subcluster, selector)| {
         let subcluster = SubclusterName::new(subcluster)?.to_string();
         Some(UndoClaim { subcluster, selector: ChangeSelector::parse(selector)? })
     });
-    claim.ok_or_else(|| format!("{UNDO} must name changes, such as {UNDO}=default:revision=14"))
+    claim.ok_or_else(|| {
+        format!("{UNDO} must name changes, such as {UNDO}=default:revision=14").into()
+    })
 }
 
-fn force_reason(text: &str) -> Result<String, String> {
+fn force_reason(text: &str) -> Result<String, Message> {
     checked_reason(text)?
-        .ok_or_else(|| format!("{FORCE_INVALID} requires a reason: {FORCE_INVALID}=REASON"))
+        .ok_or_else(|| format!("{FORCE_INVALID} requires a reason: {FORCE_INVALID}=REASON").into())
 }
 
 /// A reason as it is stored, on one line; `None` if it is blank.
-pub(crate) fn checked_reason(text: &str) -> Result<Option<String>, String> {
+pub(crate) fn checked_reason(text: &str) -> Result<Option<String>, Message> {
     let reason = text.replace(char::is_control, " ").trim().to_owned();
     match reason.chars().count() {
         0 => Ok(None),
         1..=MAX_REASON => Ok(Some(reason)),
-        _ => Err(format!("the reason is longer than {MAX_REASON} characters")),
+        _ => Err(format!("the reason is longer than {MAX_REASON} characters").into()),
     }
 }
 
-fn waves(text: &str) -> Result<Vec<String>, String> {
+fn waves(text: &str) -> Result<Vec<String>, Message> {
     // Errors quote these names, so they must not contain line breaks.
     let words = text.split([',', ' ', '\n']).filter(|word| !word.is_empty());
     let waves: Vec<String> = words.map(str::to_owned).collect();
     match waves.len() {
         1..=MAX_WAVES => Ok(waves),
         _ => {
-            Err(format!("{WAVES} must list 1 to {MAX_WAVES} waves, such as {WAVES}=canary,10%,50%"))
+            Err(format!("{WAVES} must list 1 to {MAX_WAVES} waves, such as {WAVES}=canary,10%,50%")
+                .into())
         }
     }
 }
 
-fn bake(text: &str) -> Result<u32, String> {
+fn bake(text: &str) -> Result<u32, Message> {
     let seconds = parse_duration(text, 0..=MAX_BAKE.into());
     let seconds = seconds.map_err(|problem| format!("invalid value for {BAKE}: {problem}"))?;
     Ok(u32::try_from(seconds).unwrap_or(MAX_BAKE))
@@ -232,7 +234,7 @@ mod tests {
 
     use super::*;
 
-    fn read(option: &str) -> Result<PushOptions, String> {
+    fn read(option: &str) -> Result<PushOptions, Message> {
         PushOptions::read(&[option.to_owned()])
     }
 
@@ -246,7 +248,7 @@ mod tests {
         for option in ["force-invalid", "force-invalid=", "force-invalid= \t"] {
             assert_eq!(
                 read(option).unwrap_err(),
-                "force-invalid requires a reason: force-invalid=REASON"
+                "force-invalid requires a reason: force-invalid=REASON".into()
             );
         }
         assert!(read(&format!("force-invalid={}", "ü".repeat(200))).is_ok());

@@ -1,6 +1,7 @@
 //! The status report for a push, including the lines that git prints after `remote:`.
 
 use ecconfigd_api::{Problem, PushNotice, SCHEDULED_NOTICE};
+use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print::for_terminal;
 use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_changes::{OtherAuthorRevisions, PushValidation, Verdict};
@@ -112,10 +113,10 @@ fn undeployed(
         let branch =
             name.strip_prefix("refs/heads/").filter(|branch| USUAL_BRANCHES.contains(branch))?;
         (outcome.is_ok() && !new.is_zero() && subcluster.revision_of(*new).is_none()).then(|| {
-            format!(
-                "note: {branch} was stored, but only the branch boot is deployed\n\
-                 hint: to deploy it, run `git push origin {new:.12}:{BOOT}`\n"
-            )
+            let note =
+                Message::new(format!("{branch} was stored, but only the branch boot is deployed"))
+                    .hint(format!("to deploy it, run `git push origin {new:.12}:{BOOT}`"));
+            note.render(Label::Note, false) + "\n"
         })
     };
     commands.iter().zip(outcomes).find_map(note).unwrap_or_default()
@@ -174,15 +175,16 @@ fn findings_text(PushValidation { findings, forced, .. }: &PushValidation) -> St
         Some(reason) => {
             format!("warning: validation errors are overridden by {FORCE_INVALID}: {reason}\n")
         }
-        None if findings.is_fatal => format!(
-            "note: nothing was changed, and {FORCE_INVALID} does not override errors in the settings\n"
-        ),
-        None if findings.has_errors => format!(
-            "note: nothing was changed\n\
-             hint: to commit anyway, add `--force-invalid REASON` to the eccfg command, or run `git push -o \
-             {FORCE_INVALID}=REASON`\n\
-             "
-        ),
+        None if findings.is_fatal => Label::Note.line(format!(
+            "nothing was changed, and {FORCE_INVALID} does not override errors in the settings\n"
+        )),
+        None if findings.has_errors => {
+            let note = Message::new("nothing was changed").hint(format!(
+                "to commit anyway, add `--force-invalid REASON` to the eccfg command, or run `git \
+                 push -o {FORCE_INVALID}=REASON`"
+            ));
+            note.render(Label::Note, false) + "\n"
+        }
         None => String::new(),
     };
     format!("{}{end}", findings.text)

@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use ecconfigd_api::AuditAction;
+use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::secret_path;
 use ecconfigd_changes as changes;
@@ -67,7 +68,7 @@ pub(crate) struct AcceptedChange {
     /// One result for each part.
     pub applied: Vec<Applied>,
     /// A message for each waiting change that can no longer be committed because of this one.
-    pub blocked: Vec<String>,
+    pub blocked: Vec<Message>,
 }
 
 impl AcceptedChange {
@@ -392,8 +393,8 @@ fn describe_options(options: &ChangeOptions, subcluster: &str) -> Vec<AuditEvent
     actions.into_iter().flatten().map(event).collect()
 }
 
-fn warning_lines(messages: &[String]) -> String {
-    messages.iter().map(|message| format!("warning: {message}\n")).collect()
+fn warning_lines(messages: &[Message]) -> String {
+    messages.iter().map(|message| message.render(Label::Warning, false) + "\n").collect()
 }
 
 fn count_invalid_secret(error: &Error) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, RolloutStop, SelectedPart};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
 use ecconfigd_changes::PushValidation;
 use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, is_exact_undo, is_undone};
@@ -94,11 +95,9 @@ fn find_stop(app: &App, caller: &Caller, name: &str, id: &str) -> Result<Rollout
     let others = names.iter().map(SubclusterName::as_str).filter(|other| caller.sees(other));
     let stop_in = |name| local_status(app, name).stop.filter(is_named);
     [name].into_iter().chain(others).find_map(stop_in).ok_or_else(|| {
-        let text = format!(
-            "no stop with this ID is in effect in {name}\n\
-             hint: to see the rollout, run `eccfg rollout --subcluster {name}`"
-        );
-        Problem::new(ErrorCode::NotFound, text).into()
+        let message = Message::new(format!("no stop with this ID is in effect in {name}"))
+            .hint(format!("to see the rollout, run `eccfg rollout --subcluster {name}`"));
+        Problem::new(ErrorCode::NotFound, message).into()
     })
 }
 
@@ -153,7 +152,11 @@ fn pushed_half<'a>(
 }
 
 fn false_claim(subcluster: &str) -> Error {
-    Error::BadRequest(format!(
-        "the push does not undo the changes that it names in the newest revision of {subcluster}"
-    ))
+    Error::BadRequest(
+        format!(
+            "the push does not undo the changes that it names in the newest revision of \
+             {subcluster}"
+        )
+        .into(),
+    )
 }

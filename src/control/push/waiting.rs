@@ -1,6 +1,7 @@
 //! What a change means for proposals and scheduled changes: the records that it creates, and those that it blocks.
 
 use ecconfigd_api::{AuditAction, BLOCKED_WARNING, BLOCKS_WARNING};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::time::utc;
 use ecconfigd_changes::proposals::{ForecastInput, ProposalAncestry};
 use ecconfigd_changes::{active_settings, is_signed_payload_stored};
@@ -10,7 +11,7 @@ use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::check_time;
 use ecconfigd_replication::Submission;
-use ecconfigd_repository::Error::BadRef;
+
 use ecconfigd_state::{
     AuditEvent, CANCELLED, ChangeTransition, ProposalPush, State, TransitionStep, WaitingChange,
 };
@@ -38,7 +39,7 @@ pub(super) fn add_transitions(
         {
             if record.change.parts.len() > 1 {
                 let text = format!("cannot delete cancelled/{name}: the change has another half");
-                return Err(BadRef(text).into());
+                return Err(Error::Rejected(text.into()));
             }
             submission.transitions.push(record.transition(TransitionStep::Expire));
         }
@@ -48,7 +49,7 @@ pub(super) fn add_transitions(
         let existing = existing.filter(|record| record.is_open() && !command.old.is_zero());
         if let Some(record) = existing {
             let is_movable = record.check_is_movable(first.name());
-            is_movable.map_err(|rejection| BadRef(rejection.to_string()))?;
+            is_movable.map_err(|rejection| Error::Rejected(rejection.to_message()))?;
         }
         if !command.new.is_zero() {
             let push = describe_push(change, &state, name, submission)?;
@@ -128,30 +129,33 @@ fn check_schedule(
     push: &ProposalPush,
     at: i64,
 ) -> Result<(), Error> {
-    let reject = |reason: String| {
-        Error::from(BadRef(format!("cannot schedule a change for {}: {reason}", utc(at))))
+    let reject = |reason: Message| {
+        let summary = format!("cannot schedule a change for {}", utc(at));
+        Error::Rejected(Message::new(summary).because(reason))
     };
-    check_time(at, change.app.now()).map_err(|error| reject(error.to_string()))?;
+    check_time(at, change.app.now()).map_err(|error| reject(error.to_string().into()))?;
 
     // A change ends with its token, so it would only be cancelled when it is due.
     let deadline = change.caller.token.as_ref().and_then(|token| token.deadline());
     if let Some(expires) = deadline.filter(|deadline| *deadline <= at) {
-        return Err(reject(format!(
-            "the token expires earlier, at {}\nhint: use a token that is valid for longer",
-            utc(expires)
-        )));
+        return Err(reject(
+            Message::new(format!("the token expires earlier, at {}", utc(expires)))
+                .hint("use a token that is valid for longer"),
+        ));
     }
 
     // A change cannot be deployed before the one that it builds on.
     for earlier in &push.builds_on {
         let record = state.changes.named(&earlier.subcluster, &earlier.name);
         if let Some(due) = record.and_then(|record| record.conditions.at).filter(|due| *due > at) {
-            return Err(reject(format!(
-                "it builds on change {}, which is scheduled for {}\n\
-                 hint: choose a later time, or base the change on the newest revision",
-                earlier.name,
-                utc(due)
-            )));
+            return Err(reject(
+                Message::new(format!(
+                    "it builds on change {}, which is scheduled for {}",
+                    earlier.name,
+                    utc(due)
+                ))
+                .hint("choose a later time, or base the change on the newest revision"),
+            ));
         }
     }
     Ok(())
@@ -176,14 +180,14 @@ fn check_signature_is_new(
             && record.change.part(part.name()).is_some_and(|stored| stored.commit == commit)
     });
     if !is_retry && is_signed_payload_stored(store, part.subcluster, part.quarantine, commit)? {
-        return Err(BadRef(PolicyRejection::ReusedSignature { commit }.to_string()).into());
+        return Err(Error::Rejected(PolicyRejection::ReusedSignature { commit }.to_message()));
     }
     Ok(())
 }
 
 /// A message for each waiting change that has a conflict because of `change`. `before` is the state before it was
 /// applied, and `None` in a dry run. These are only warnings, so a failure omits them. Blocks.
-pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> Vec<String> {
+pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> Vec<Message> {
     let NewChange { app, caller, .. } = *change;
     let is_relevant = |part: &&PartUpdates<'_>| {
         part.boot().is_some() || part.commands.iter().any(|moved| moved.name.starts_with(PROPOSALS))
@@ -221,15 +225,15 @@ pub(super) fn newly_blocked(change: &NewChange<'_>, before: Option<&State>) -> V
         let known = before.changes.named(record.subcluster(), &record.name);
         // This push has created the record, so it is the blocked change and not the cause.
         if known.is_none_or(|known| known.version != record.version) {
-            return Some(format!("{BLOCKED_WARNING}\n  {conflict}"));
+            return Some(Message::new(BLOCKED_WARNING).detail(conflict));
         }
         let name = &record.name;
         let authors = record.proposed_by().join(" and ");
-        Some(format!(
-            "{BLOCKS_WARNING} {name} by {authors}\n  {}\n\
-             hint: to see it, run `eccfg changes {name}`",
-            conflict.lines().next().unwrap_or_default()
-        ))
+        Some(
+            Message::new(format!("{BLOCKS_WARNING} {name} by {authors}"))
+                .detail(conflict.summary())
+                .hint(format!("to see it, run `eccfg changes {name}`")),
+        )
     };
     affected.iter().filter_map(message).take(MAX_WARNINGS).collect()
 }

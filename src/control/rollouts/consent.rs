@@ -4,6 +4,7 @@
 //! covered. These checks are there to refuse a commit while its author can still decide otherwise.
 
 use ecconfigd_api::{ErrorCode, Problem, RolloutStop};
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
     ChangeOptions, CommandError, CommittedChange, PlannerCommand, RolloutStates, StopId,
@@ -13,7 +14,6 @@ use ecconfigd_git::protocol::{INCLUDE, Id, RETRY};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Submission;
-use ecconfigd_repository as repository;
 
 use super::change_log::RecordedChanges;
 use super::view::{self, SubclusterRollout};
@@ -55,14 +55,10 @@ pub(crate) fn change_options(
 }
 
 /// Ensures that the requested waves fit the subcluster.
-fn check_plan(
-    app: &App,
-    subcluster: &str,
-    options: &ChangeOptions,
-) -> Result<(), repository::Error> {
+fn check_plan(app: &App, subcluster: &str, options: &ChangeOptions) -> Result<(), Error> {
     let Some(plan) = &options.plan else { return Ok(()) };
     let checked = plan.validate(&active_settings(&app.store)?.settings, subcluster);
-    checked.map_err(|error| repository::Error::BadRef(error.to_string()))
+    checked.map_err(|error| Error::Rejected(error.to_string().into()))
 }
 
 /// The first release that the planner sees is stable without a rollout, so it has to see the one before this commit.
@@ -85,16 +81,17 @@ fn stop_to_retry(
     let others = states.keys().map(String::as_str).filter(|name| caller.sees(name));
     let named_stop = |name: &str| stop_ids(&states, name).find(|stop| has_id(stop.change, id));
     let Some(stop) = [subcluster, GLOBAL].into_iter().chain(others).find_map(named_stop) else {
-        let mut text = format!(
-            "cannot retry change {id}: it is not what has stopped\nnote: nothing was committed\n"
-        );
-        match stop_of(&states, subcluster) {
-            Some(RolloutStop { change, .. }) => text.push_str(&format!(
-                "hint: to see the stop of change {change:.7}, run `eccfg rollout --subcluster {subcluster}`"
-            )),
-            None => text.push_str(&format!("hint: no rollout of {subcluster} is stopped, so commit without {RETRY}")),
-        }
-        return Err(Problem::new(ErrorCode::Rejected, text).into());
+        let hint = match stop_of(&states, subcluster) {
+            Some(RolloutStop { change, .. }) => format!(
+                "to see the stop of change {change:.7}, run `eccfg rollout --subcluster \
+                 {subcluster}`"
+            ),
+            None => format!("no rollout of {subcluster} is stopped, so commit without {RETRY}"),
+        };
+        let message = Message::new(format!("cannot retry change {id}: it is not what has stopped"))
+            .note("nothing was committed")
+            .hint(hint);
+        return Err(Problem::new(ErrorCode::Rejected, message).into());
     };
     let mut stops = states[&stop.subcluster].own_stops();
     if time.is_some_and(|time| !stops.any(|stop| stop.time == time)) {
@@ -149,22 +146,25 @@ fn included_change(
 }
 
 fn unconfirmed(app: &App, subcluster: &str, waiting: &[CommittedChange], newest: Id) -> Problem {
-    let mut text = "this commit would take along changes that you have not confirmed\n".to_owned();
+    let mut listed = Vec::new();
     for change in waiting.iter().rev().take(MAX_LISTED) {
         // A joint change is described by its part in this subcluster, which the caller may read.
         let part =
             change.parts.iter().find(|part| [subcluster, GLOBAL].contains(&&*part.subcluster));
         let summary = part.and_then(|part| included::summary(app, &part.subcluster, part.commit));
-        text.push_str(&format!("  {:.7} {}\n", change.id(), summary.unwrap_or_default()));
+        listed.push(format!("{:.7} {}", change.id(), summary.unwrap_or_default()));
     }
     if waiting.len() > MAX_LISTED {
-        text.push_str(&format!("  and {} more\n", waiting.len() - MAX_LISTED));
+        listed.push(format!("and {} more", waiting.len() - MAX_LISTED));
     }
-    text.push_str(&format!(
-        "note: nothing was committed\n\
-         hint: to deploy them too, add `--{INCLUDE} {newest:.7}`, or with git `-o {INCLUDE}={newest:.7}`"
-    ));
-    Problem::new(ErrorCode::Rejected, text)
+    let message = Message::new("this commit would take along changes that you have not confirmed")
+        .quote(listed)
+        .note("nothing was committed")
+        .hint(format!(
+            "to deploy them too, add `--{INCLUDE} {newest:.7}`, or with git `-o \
+             {INCLUDE}={newest:.7}`"
+        ));
+    Problem::new(ErrorCode::Rejected, message)
 }
 
 /// The changes that a commit to a subcluster would take along, oldest first. Blocks.

@@ -26,6 +26,7 @@ use ecconfigd_api::{
     AuditAction, ErrorCode, NodeHold, Problem, RolloutAction, RolloutPhase, RolloutRequest,
     RolloutStatus, RolloutStop,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::duration;
 use ecconfigd_fleet::rollout::{CommandError, PlannerCommand, retried_subclusters, stop_to_retry};
 use ecconfigd_momentum::GLOBAL;
@@ -126,7 +127,8 @@ async fn prepare(
     request: RolloutRequest,
 ) -> Result<(String, PlannerCommand), Error> {
     let RolloutRequest { command: action, release, stop_time, node, reason, expires_in } = request;
-    let missing = |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)));
+    let missing =
+        |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)).into());
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
     let by = caller.label();
     match action {
@@ -148,9 +150,9 @@ async fn prepare(
             if let Some(seconds) = expires_in {
                 let limit = NodeHold::MAX_DAYS * 24 * 60 * 60;
                 if !(1..=limit).contains(&seconds) {
-                    return Err(Error::BadRequest(format!(
-                        "expires_in must be between 1 and {limit}"
-                    )));
+                    return Err(Error::BadRequest(
+                        format!("expires_in must be between 1 and {limit}").into(),
+                    ));
                 }
                 record = format!("{record} for {}", duration(seconds));
             }
@@ -264,9 +266,8 @@ fn run(app: &App, submission: Submission, command: PlannerCommand) -> Result<(),
             ErrorCode::DiskFull => repository::Error::DiskFull.into(),
             ErrorCode::DiskReadOnly => repository::Error::DiskReadOnly.into(),
             _ => Error::Unavailable(
-                "the leader cannot store the rollout state, so nothing was changed\n\
-                 hint: to see the cause, run `journalctl -u ecconfigd` on the leader"
-                    .into(),
+                Message::new("the leader cannot store the rollout state, so nothing was changed")
+                    .hint("to see the cause, run `journalctl -u ecconfigd` on the leader"),
             ),
         }),
         _ => Err(unavailable(LeaderCallError::NotHandled).into()),
@@ -275,21 +276,26 @@ fn run(app: &App, submission: Submission, command: PlannerCommand) -> Result<(),
 
 fn unavailable(error: LeaderCallError) -> replication::Error {
     let problem = match error {
-        LeaderCallError::Unsupported => {
-            "the leader does not support this request, and may run another version of ecconfigd\n\
-             note: nothing was changed"
-        }
-        _ => "no quorum: cannot reach a majority of the cluster's servers, so nothing was changed",
+        LeaderCallError::Unsupported => Message::new(
+            "the leader does not support this request, and may run another version of ecconfigd",
+        )
+        .note("nothing was changed"),
+        _ => Message::new(
+            "no quorum: cannot reach a majority of the cluster's servers, so nothing was changed",
+        ),
     };
-    let hint = "hint: to see the state of the servers, run `ecconfigd members` on one of them";
-    replication::Error::Unreplicated(format!("{problem}\n{hint}"))
+    let hint = "to see the state of the servers, run `ecconfigd members` on one of them";
+    replication::Error::Unreplicated(problem.hint(hint))
 }
 
 fn unknown_outcome(subcluster: &str) -> Error {
-    Error::OutcomeUnknown(format!(
-        "the leader changed or did not respond, so the command may or may not have been executed\n\
-         hint: to check, run `eccfg rollout status --subcluster {subcluster}`"
-    ))
+    Error::OutcomeUnknown(
+        Message::new(
+            "the leader changed or did not respond, so the command may or may not have been \
+             executed",
+        )
+        .hint(format!("to check, run `eccfg rollout status --subcluster {subcluster}`")),
+    )
 }
 
 fn rejection(error: CommandError, subcluster: &str) -> Error {
@@ -312,7 +318,7 @@ fn rejection(error: CommandError, subcluster: &str) -> Error {
         _ => format!("to see its state, run `eccfg rollout status --subcluster {subcluster}`"),
     };
     let error = Error::from(error);
-    Error::Problem(Problem::new(error.problem().code, format!("{}\nhint: {hint}", error.public())))
+    Error::Problem(Problem::new(error.problem().code, error.public().hint(hint)))
 }
 
 /// The subcluster in which to hold a node. Its key decides, because a report is only a claim.
@@ -331,13 +337,16 @@ async fn own_subcluster(app: &App, requested: &str, node: &str) -> Result<String
     match known.first() {
         Some(own) if requested == GLOBAL => Ok(own.clone()),
         Some(_) if known.iter().any(|own| own == requested) => Ok(requested.to_owned()),
-        Some(own) => Err(Error::BadRequest(format!(
-            "node {node} is in subcluster {own}, not {requested}\n\
-             hint: to hold it, run `eccfg nodes hold {node}`"
-        ))),
-        None => Err(Error::BadRequest(format!(
-            "node {} has not reported a revision of {requested}\nhint: to list the nodes, run `eccfg nodes`",
-            node.escape_debug()
-        ))),
+        Some(own) => Err(Error::BadRequest(
+            Message::new(format!("node {node} is in subcluster {own}, not {requested}"))
+                .hint(format!("to hold it, run `eccfg nodes hold {node}`")),
+        )),
+        None => Err(Error::BadRequest(
+            Message::new(format!(
+                "node {} has not reported a revision of {requested}",
+                node.escape_debug()
+            ))
+            .hint("to list the nodes, run `eccfg nodes`"),
+        )),
     }
 }

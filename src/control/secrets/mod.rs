@@ -8,6 +8,7 @@ use std::sync::Arc;
 use ecconfigd_api::{
     AuditAction, ErrorCode, Problem, SecretComparisonRequest, SecretKeyStatus, SecretsRequest,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_changes::prepare::OverlaidSecrets;
 use ecconfigd_changes::proposals::Review;
@@ -67,10 +68,9 @@ fn keys_of(app: &App, subcluster: &Subcluster) -> Vec<(String, SecretKeyRecord)>
 
 fn no_key(subcluster: &Subcluster) -> Error {
     let name = subcluster.name();
-    let text = format!(
-        "subcluster {name} has no key for secrets\nhint: to create one, run `eccfg secret add FILE`"
-    );
-    Problem::new(ErrorCode::NoSecretKey, text).into()
+    let message = Message::new(format!("subcluster {name} has no key for secrets"))
+        .hint("to create one, run `eccfg secret add FILE`");
+    Problem::new(ErrorCode::NoSecretKey, message).into()
 }
 
 /// The recipient of a subcluster's current key.
@@ -135,11 +135,11 @@ pub async fn create_key(
             return Err(Error::RejectedCommand(Rejection::StaleSecretKeys(name.into())));
         }
         if keys.len() >= MAX_SECRET_KEYS {
-            let text = format!(
-                "subcluster {name} has reached the limit of {MAX_SECRET_KEYS} keys for secrets\n\
-                 hint: to find an old key that can be destroyed, run `eccfg secret keys`"
-            );
-            return Err(Problem::new(ErrorCode::Rejected, text).into());
+            let message = Message::new(format!(
+                "subcluster {name} has reached the limit of {MAX_SECRET_KEYS} keys for secrets"
+            ))
+            .hint("to find an old key that can be destroyed, run `eccfg secret keys`");
+            return Err(Problem::new(ErrorCode::Rejected, message).into());
         }
         if keys.is_empty() {
             check_first_key(&worker, &subcluster)?;
@@ -158,12 +158,13 @@ fn check_first_key(app: &App, subcluster: &Subcluster) -> Result<(), Error> {
     else {
         return Ok(());
     };
-    let text = format!(
-        "cannot create the first key of subcluster {}: {location} would become an unreadable secret\n\
-         hint: rename or remove all files named *.age, and let the change reach all nodes",
+    let message = Message::new(format!(
+        "cannot create the first key of subcluster {}: {location} would become an unreadable \
+         secret",
         subcluster.name()
-    );
-    Err(Problem::new(ErrorCode::InvalidSecret, text).into())
+    ))
+    .hint("rename or remove all files named *.age, and let the change reach all nodes");
+    Err(Problem::new(ErrorCode::InvalidSecret, message).into())
 }
 
 /// Destroys an old key, which makes the secrets that were encrypted to it unreadable.
@@ -201,16 +202,15 @@ fn try_destroy(
 ) -> Result<(), Error> {
     let name = subcluster.name().as_str();
     let in_use = |reason: &str, hint: &str| {
-        let text = format!("cannot destroy key {recipient}: {reason}\nhint: {hint}");
-        Err(Problem::new(ErrorCode::SecretKeyInUse, text).into())
+        let message = Message::new(format!("cannot destroy key {recipient}: {reason}")).hint(hint);
+        Err(Problem::new(ErrorCode::SecretKeyInUse, message).into())
     };
     match keys_of(app, subcluster).iter().position(|(known, _)| known == recipient) {
         None => {
             let recipient = printable(recipient.as_bytes());
-            let text = format!(
-                "subcluster {name} has no key {recipient}\nhint: to list its keys, run `eccfg secret keys`"
-            );
-            return Err(repository::Error::NotFound(text).into());
+            let message = Message::new(format!("subcluster {name} has no key {recipient}"))
+                .hint("to list its keys, run `eccfg secret keys`");
+            return Err(Error::NotFound(message));
         }
         Some(0) => {
             return in_use("it is the current key", "to replace it, run `eccfg secret rotate-key`");
@@ -319,9 +319,8 @@ pub async fn read(
 
 fn not_current() -> Error {
     Error::Unavailable(
-        "this server cannot provide the secrets, because it is behind the cluster\n\
-         hint: to see the state of each server, run `ecconfigd members` on one of them"
-            .into(),
+        Message::new("this server cannot provide the secrets, because it is behind the cluster")
+            .hint("to see the state of each server, run `ecconfigd members` on one of them"),
     )
 }
 
@@ -554,12 +553,13 @@ pub(crate) fn to_copy(
         None => {}
         Some(_) if has_keys(from) => authorize(administrator, Action::ReadSecrets(from))?,
         Some(path) => {
-            let text = format!(
-                "cannot copy subcluster {from}: \"{}.age\" would become an unreadable secret in {target}\n\
-                 hint: rename or remove all files named *.age in {from}",
+            let message = Message::new(format!(
+                "cannot copy subcluster {from}: \"{}.age\" would become an unreadable secret in \
+                 {target}",
                 printable(path.as_bytes())
-            );
-            return Err(Problem::new(ErrorCode::InvalidSecret, text).into());
+            ))
+            .hint(format!("rename or remove all files named *.age in {from}"));
+            return Err(Problem::new(ErrorCode::InvalidSecret, message).into());
         }
     }
     Ok(paths)

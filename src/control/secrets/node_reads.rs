@@ -149,7 +149,7 @@ impl SecretReads {
         self.notes.append(&note).map_err(|error| {
             Error::Unavailable(format!(
                 "this server cannot provide the secrets, because it cannot write its file audit-notes\n  {error}"
-            ))
+            ).into())
         })?;
         // Only now, because a concurrent request must not rely on a note that may still fail.
         if let Some(history) = self.readers.lock().get_mut(&reader) {

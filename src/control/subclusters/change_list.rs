@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::{ChangeList, ListedChange, ProposalStatus, RevisionSpan, RolloutStatus};
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::is_settings_only;
 use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
 use ecconfigd_fleet::rollout::{CommittedChange, reverted};
@@ -106,7 +107,11 @@ pub fn collect(
         list.changes.retain_mut(|change| {
             let result = add_patch(app, caller, change);
             if let Err(error) = &result {
-                list.warnings.push(format!("cannot show change {}: {}", change.id, error.public()));
+                list.warnings.push(
+                    Message::new(format!("cannot show change {}", change.id))
+                        .because(error.public())
+                        .text(),
+                );
             }
             result.is_ok()
         });
@@ -135,9 +140,11 @@ impl Collector<'_> {
     }
 
     fn warn(&mut self, subcluster: &str, error: &Error) {
-        self.list
-            .warnings
-            .push(format!("cannot list the changes of {subcluster}: {}", error.public()));
+        self.list.warnings.push(
+            Message::new(format!("cannot list the changes of {subcluster}"))
+                .because(error.public())
+                .text(),
+        );
     }
 
     fn unstable_ranges<'r>(&self, rollouts: &'r [RolloutStatus]) -> BTreeSet<UnstableRange<'r>> {

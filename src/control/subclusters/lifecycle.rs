@@ -1,6 +1,7 @@
 //! Creating, copying, deleting and undeleting subclusters.
 
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_changes as changes;
@@ -183,12 +184,14 @@ fn with_history(
         tracing::warn!(
             "cannot encrypt the secrets of {from} for the new subcluster {name}: {error}"
         );
-        let text = format!(
-            "created subcluster {name}, but its secrets are still encrypted for {from}\n\
-             note: its nodes cannot install a revision until they are replaced\n\
-             hint: to try again and see the reason, run `eccfg subcluster copy {from} {name}`"
-        );
-        Problem::new(ErrorCode::InvalidSecret, text).into()
+        let message = Message::new(format!(
+            "created subcluster {name}, but its secrets are still encrypted for {from}"
+        ))
+        .note("its nodes cannot install a revision until they are replaced")
+        .hint(format!(
+            "to try again and see the reason, run `eccfg subcluster copy {from} {name}`"
+        ));
+        Problem::new(ErrorCode::InvalidSecret, message).into()
     })
 }
 
@@ -207,15 +210,18 @@ fn require_unprotected_secrets(
             || approval::required(settings, name.as_str(), &format!("{path}{SUFFIX}")) > 0
     };
     let Some(path) = paths.iter().find(is_protected) else { return Ok(()) };
-    let text = format!(
-        "cannot copy subcluster {from} with its history: encrypting \"{}\" for {name} would need {}\n\
-         note: nothing was changed\n\
-         hint: run `eccfg subcluster create {name}`, copy the files in a checkout, and add each secret with \
-         `eccfg secret add FILE`",
+    let message = Message::new(format!(
+        "cannot copy subcluster {from} with its history: encrypting \"{}\" for {name} would need \
+         {}",
         printable(path.as_bytes()),
-        if needs_signature { "a signature" } else { "approval" },
-    );
-    Err(Problem::new(ErrorCode::InvalidSecret, text).into())
+        if needs_signature { "a signature" } else { "approval" }
+    ))
+    .note("nothing was changed")
+    .hint(format!(
+        "run `eccfg subcluster create {name}`, copy the files in a checkout, and add each secret \
+         with `eccfg secret add FILE`"
+    ));
+    Err(Problem::new(ErrorCode::InvalidSecret, message).into())
 }
 
 fn overlay(administrator: &Administrator, source: &str, destination: &str) -> Result<(), Error> {
@@ -291,9 +297,9 @@ const DEFAULT: &str = "default";
 pub async fn delete(administrator: Administrator, name: String) -> Result<(), Error> {
     let name = new_name(&name)?;
     if [GLOBAL, DEFAULT].contains(&name.as_str()) {
-        return Err(Error::BadRequest(format!(
-            "cannot delete subcluster {name}: every cluster requires it"
-        )));
+        return Err(Error::BadRequest(
+            format!("cannot delete subcluster {name}: every cluster requires it").into(),
+        ));
     }
     administrator.run(move |administrator| remove(administrator, &name)).await
 }
@@ -329,16 +335,19 @@ pub async fn undelete(administrator: Administrator, name: String) -> Result<(), 
 fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
     let Administrator { app, caller, .. } = administrator;
     let deleted = app.log.state().deleted.get(name.as_str()).cloned().ok_or_else(|| {
-        repository::Error::NotFound(format!(
-            "no subcluster \"{name}\" was deleted in the last {RETENTION_DAYS} days"
-        ))
+        repository::Error::NotFound(
+            format!("no subcluster \"{name}\" was deleted in the last {RETENTION_DAYS} days")
+                .into(),
+        )
     })?;
     let removed = app.log.deleted_repository(name.as_str(), &deleted).ok_or_else(|| {
-        Error::Unavailable(format!(
-            "no reachable server has a complete copy of deleted subcluster {name}\n\
-             note: nothing was changed\n\
-             hint: to see which servers are down, run `ecconfigd members` on one of them"
-        ))
+        Error::Unavailable(
+            Message::new(format!(
+                "no reachable server has a complete copy of deleted subcluster {name}"
+            ))
+            .note("nothing was changed")
+            .hint("to see which servers are down, run `ecconfigd members` on one of them"),
+        )
     })?;
     let removed = removed.open(&app.store)?;
     let who = &caller.label();

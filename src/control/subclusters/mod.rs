@@ -23,10 +23,13 @@ pub use self::promotion::{PickPurpose, cherry_pick};
 /// [`Error::BadRequest`] if the name is invalid.
 pub(crate) fn new_name(text: &str) -> Result<SubclusterName, Error> {
     SubclusterName::new(text).ok_or_else(|| {
-        Error::BadRequest(format!(
-            "invalid subcluster name \"{}\": use up to 64 lower-case letters, digits, - and _, starting \
-             with a letter",
-            text.escape_default(),
-        ))
+        Error::BadRequest(
+            format!(
+                "invalid subcluster name \"{}\": use up to 64 lower-case letters, digits, - and \
+                 _, starting with a letter",
+                text.escape_default(),
+            )
+            .into(),
+        )
     })
 }

@@ -67,12 +67,7 @@ fn still_in_conflict(subcluster: &Subcluster, error: replication::Error) -> Erro
     let replication::Error::Repository(RepositoryError::Corrupt(what)) = error else {
         return error.into();
     };
-    let name = subcluster.name();
-    RepositoryError::Corrupt(format!(
-        "subcluster {name} is still in CONFLICT: {what}\n\
-         hint: repair its repository on the server, then run `eccfg subcluster resolve {name}` again"
-    ))
-    .into()
+    Error::StillInConflict { name: subcluster.name().to_string(), damage: what }
 }
 
 /// Pins or unpins the leader. `change` builds [`Operation::Pin`] or [`Operation::Resume`] from the member's name.

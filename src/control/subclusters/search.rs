@@ -38,7 +38,7 @@ pub struct SearchQuery {
 pub fn search(app: &App, caller: &Caller, query: &SearchQuery) -> Result<SearchResults, Error> {
     let deadline = Instant::now() + SEARCH_TIMEOUT;
     let pattern = SearchPattern::new(&query.pattern, query.options)
-        .map_err(|error| Error::BadRequest(error.to_string()))?;
+        .map_err(|error| Error::BadRequest(error.to_string().into()))?;
     let mut search = FileSearch::new(pattern, &query.paths, query.mode, deadline);
     let mut results = SearchResults::default();
     if let Some(name) = &query.subcluster {
@@ -54,7 +54,7 @@ pub fn search(app: &App, caller: &Caller, query: &SearchQuery) -> Result<SearchR
     if has_seen_all_paths && let Some(path) = search.unmatched_paths.first() {
         let names = results.subclusters.join(", ");
         let message = format!("path {path:?} matches no committed file in {names}");
-        return Err(repository::Error::NotFound(message).into());
+        return Err(repository::Error::NotFound(message.into()).into());
     }
     results.warnings.extend(limit_warnings(&search));
     results.matches = search.hits.into_iter().map(to_match).collect();

@@ -8,6 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_momentum::Environment;
 
 use crate::daemon::failure::Failure;
@@ -47,8 +48,8 @@ impl ExtraArgs {
             Ok(environment) => environment,
             Err(error) => {
                 let cause = match ecconfigd_base::files::check_visible(path) {
-                    Ok(()) => format!("{error}\nhint: make it readable for the service user"),
-                    Err(hidden) => hidden.to_string(),
+                    Ok(()) => error.to_message().hint("make it readable for the service user"),
+                    Err(hidden) => hidden.to_message(),
                 };
                 let warning = format!(
                     "ignoring the arguments in {}, because the file cannot be read: {cause}",

@@ -14,6 +14,7 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use ecconfigd_base::help::{COMMON_OPTIONS, examples, exit_status, usage_error};
 use ecconfigd_base::json;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_eccfg::Printer;
 
 use self::extra::ExtraArgs;
@@ -134,9 +135,10 @@ impl Args {
         };
         // A non-root user who can write the file must not be able to choose where root writes.
         if let Some(ExtraArgs { origin, .. }) = from_file.iter().find(names_root) {
-            return Err(Failure::usage(format!(
-                "{origin}: --root is not allowed in this file\nhint: remove it from the file"
-            )));
+            return Err(Failure::usage(
+                Message::new(format!("{origin}: --root is not allowed in this file"))
+                    .hint("remove it from the file"),
+            ));
         }
         // Arguments from the environment come last, so they take precedence.
         let extra = from_file.into_iter().chain(ExtraArgs::from_environment()?);
@@ -151,7 +153,9 @@ impl Args {
             words.extend(extra_words);
             warnings.extend(found);
             self = Self::try_parse_from(&words).map_err(|error| {
-                Failure::usage(format!("{origin}: {}", usage_error("ecconfigd", &error)))
+                Failure::usage(
+                    Message::new(origin.clone()).because(usage_error("ecconfigd", &error)),
+                )
             })?;
         }
         Ok(Self { warnings, ..self })

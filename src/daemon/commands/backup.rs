@@ -9,6 +9,7 @@ use ecconfigd_api::output::{BackupResult, IntactSubcluster, RestoreResult, Verif
 use ecconfigd_backup::{self as backup, CheckReport, Error, RestoreMode, SubclusterSummary};
 use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_momentum::GLOBAL;
@@ -33,15 +34,17 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
     system_limits::set_umask();
     if file == Path::new(STREAM) && wants_json {
         return Err(Failure::usage(
-            "cannot write both a backup and JSON to standard output\nhint: give a file name",
+            Message::new("cannot write both a backup and JSON to standard output")
+                .hint("give a file name"),
         ));
     }
     let state = layout.state();
     let no_state = |e| {
         let state = state.display();
-        Failure::config(format!(
-            "cannot back up {state}: {e}\nhint: if the server's files are elsewhere, add `--root DIR`"
-        ))
+        Failure::config(
+            Message::new(format!("cannot back up {state}: {e}"))
+                .hint("if the server's files are elsewhere, add `--root DIR`"),
+        )
     };
     let cannot_back_up = |error: Error| match error {
         Error::Write(cause) if file != Path::new(STREAM) => Failure::cannot_write(file, &cause),
@@ -55,13 +58,18 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
         match check_key_file(&layout.secret_keys()) {
             Ok(()) => {}
             Err(problem) if replaces => {
-                return Err(Failure::data(format!(
-                    "cannot replace {}, which may have the only copy of a key for secrets\n{problem}\n\
-                     hint: to back up everything else, choose a different file name",
-                    file.display()
-                )));
+                return Err(Failure::data(
+                    Message::new(format!(
+                        "cannot replace {}, which may have the only copy of a key for secrets",
+                        file.display()
+                    ))
+                    .detail(problem)
+                    .hint("to back up everything else, choose a different file name"),
+                ));
             }
-            Err(problem) => print::warning(format!("keep your earlier backups: {problem}")),
+            Err(problem) => {
+                print::warning(Message::new("keep your earlier backups").because(problem))
+            }
         }
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
         let report = backup::create(layout, &cut, &mut buffered).map_err(cannot_back_up)?;
@@ -91,7 +99,7 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
     Ok(BackupResult {
         changed: true,
         file: file.to_string_lossy().into_owned(),
-        skipped: [report.skipped, report.losses].concat(),
+        skipped: report.skipped.iter().map(Message::text).chain(report.losses).collect(),
     })
 }
 
@@ -167,20 +175,32 @@ fn warn_of_pending_changes(layout: &Layout) {
     let rollout = |name: &str| state.overrides_of(name).rollout.unwrap_or_default();
     for name in state.subcluster_names() {
         if name != GLOBAL && rollout(name).has_pending_changes(&rollout(GLOBAL)) {
-            print::warning(format!(
-                "the rollout of {name} will be paused, because it may have stopped after the backup\n\
-                 hint: to resume or abort it, start the server and run `eccfg rollout --subcluster {name}`"
-            ));
+            print::warning(
+                Message::new(format!(
+                    "the rollout of {name} will be paused, because it may have stopped after the \
+                     backup"
+                ))
+                .hint(format!(
+                    "to resume or abort it, start the server and run `eccfg rollout --subcluster \
+                     {name}`"
+                )),
+            );
         }
     }
     let records = state.waiting_changes().into_iter();
     for record in records.filter(|record| record.is_open() && record.conditions.at.is_some()) {
         let name = &record.name;
         let subcluster = record.subcluster();
-        print::warning(format!(
-            "change {name} to {subcluster} is scheduled again, even if it was cancelled after the backup\n\
-             hint: to cancel it, start the server and run `eccfg changes cancel {name} --subcluster {subcluster}`"
-        ));
+        print::warning(
+            Message::new(format!(
+                "change {name} to {subcluster} is scheduled again, even if it was cancelled after \
+                 the backup"
+            ))
+            .hint(format!(
+                "to cancel it, start the server and run `eccfg changes cancel {name} --subcluster \
+                 {subcluster}`"
+            )),
+        );
     }
 }
 
@@ -202,13 +222,15 @@ pub(crate) fn verify(
         let mut report = backup::check_directory(target)?;
         if target == state {
             let cut = local_server::cut(args)?;
-            report.problems.extend(backup::find_losses(&args.layout(), &cut)?);
+            let losses = backup::find_losses(&args.layout(), &cut)?;
+            report.problems.extend(losses.into_iter().map(Message::new));
         }
         // An unpacked backup has the files one level down.
-        report.problems.extend(backup::damaged_audit_files(&target.join("ecconfigd")));
+        let damaged = backup::damaged_audit_files(&target.join("ecconfigd"));
+        report.problems.extend(damaged.into_iter().map(Message::new));
         for file in ["secret-keys", "ecconfigd/secret-keys"] {
             let problem = check_key_file(&target.join(file)).err();
-            report.problems.extend(problem.map(|problem| problem.to_string()));
+            report.problems.extend(problem.map(|problem| problem.to_message()));
         }
         report
     } else {
@@ -223,7 +245,7 @@ pub(crate) fn verify(
     *result = Some(VerifyResult {
         created: format.as_ref().map(|format| format.made),
         subclusters: intact_subclusters(&intact),
-        problems: problems.clone(),
+        problems: problems.iter().map(Message::text).collect(),
     });
     if let Some(format) = format {
         print::line(format_args!(
@@ -279,7 +301,8 @@ impl BackupTarget {
         if path == Path::new(STREAM) {
             return if stdout().is_terminal() {
                 Err(Failure::usage(
-                    "cannot write a backup to a terminal\nhint: give a file name, or redirect standard output",
+                    Message::new("cannot write a backup to a terminal")
+                        .hint("give a file name, or redirect standard output"),
                 ))
             } else {
                 Ok(Self::Stream(stdout()))
@@ -287,10 +310,10 @@ impl BackupTarget {
         }
         // A rename would replace a device.
         if fs::symlink_metadata(path).is_ok_and(|existing| !existing.is_file()) {
-            return Err(Failure::usage(format!(
-                "{} is not a regular file\nhint: give another file name, or - for standard output",
-                path.display(),
-            )));
+            return Err(Failure::usage(
+                Message::new(format!("{} is not a regular file", path.display()))
+                    .hint("give another file name, or - for standard output"),
+            ));
         }
         let new = AtomicFile::create(path, 0o600).map_err(|e| Failure::cannot_write(path, &e))?;
         Ok(Self::File { new, path: path.to_owned() })

@@ -31,7 +31,7 @@ pub(crate) fn check(
         error => Failure::repositories(&dir, error),
     })?;
     if let Some(problem) = &checked.settings_problem {
-        print::error(problem);
+        print::error(problem.to_string());
     }
     let is_clean = checked.report.diagnostics.is_empty() && checked.settings_problem.is_none();
     if is_clean && format == ReportFormat::Human {

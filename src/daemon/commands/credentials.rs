@@ -14,6 +14,7 @@ use ecconfigd_api::{
 use ecconfigd_base::audit::operator_name;
 use ecconfigd_base::files::{ActingAsOwner, act_as_owner_of};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::settings_on_disk;
@@ -95,17 +96,20 @@ impl CredentialStore {
 }
 
 fn write_accounts(layout: &Layout, before: &State, command: &Command) -> Result<(), Failure> {
-    const HINT: &str = "hint: first run `systemctl start ecconfigd`";
+    const HINT: &str = "first run `systemctl start ecconfigd`";
     let Command::ChangeAccount(change) = command else {
-        return Err(Failure::unavailable(format!(
-            "cannot create a token before the server's first start\n{HINT}"
-        )));
+        return Err(Failure::unavailable(
+            Message::new("cannot create a token before the server's first start").hint(HINT),
+        ));
     };
     let name = change.name.as_str();
     if matches!(change.edit, AccountEdit::Delete { .. }) && [ADMIN, SERVICE].contains(&name) {
-        return Err(Failure::usage(format!(
-            "cannot delete account {name} before the first start, which would create it again\n{HINT}"
-        )));
+        return Err(Failure::usage(
+            Message::new(format!(
+                "cannot delete account {name} before the first start, which would create it again"
+            ))
+            .hint(HINT),
+        ));
     }
     let (after, outcome, _) = apply_command(before, 0, command);
     if let Outcome::Rejected(rejection) = outcome {
@@ -170,7 +174,8 @@ impl CredentialService for HostService<'_> {
     }
 
     fn server(&self) -> Result<ServerIdentity, Failure> {
-        let pair = Pair::load(&self.0.layout().certificates()).map_err(Failure::unavailable)?;
+        let pair = Pair::load(&self.0.layout().certificates())
+            .map_err(|error| Failure::unavailable(error.to_string()))?;
         let key = pair.chain().first().and_then(|certificate| KeyId::of(certificate).ok());
         Ok(ServerIdentity {
             address: local_server::public_address(self.0),
@@ -285,10 +290,9 @@ pub(crate) fn passwd(
     let PasswordOptions { role, force, name } = options;
     // A new installation has no account whose name could have been mistyped.
     if !accounts.is_empty() && !may_create && !confirm_creation(&name)? {
-        return Err(Failure::usage(format!(
-            "{}\nhint: to create it, run `ecconfigd users add {name}`",
-            accounts::Error::NoAccount(name.clone())
-        )));
+        let missing = accounts::Error::NoAccount(name.clone()).to_message();
+        let hint = format!("to create it, run `ecconfigd users add {name}`");
+        return Err(Failure::usage(missing.hint(hint)));
     }
     let options = NewAccountOptions { role, force, name, ..Default::default() };
     AccountCommand::Add(options).run(&mut service, false, printer)
@@ -307,12 +311,11 @@ fn check_state(dir: &Path) -> Result<(), Failure> {
     match fs::metadata(dir) {
         Ok(_) => Ok(()),
         Err(e) if e.kind() == ErrorKind::PermissionDenied => Err(Failure::cannot_write(dir, &e)),
-        Err(_) => Err(Failure::config(format!(
-            "directory {} does not exist\n\
-             hint: to create it, run `systemctl start ecconfigd`\n\
-             hint: if the server's files are elsewhere, add `--root DIR`",
-            dir.display(),
-        ))),
+        Err(_) => Err(Failure::config(
+            Message::new(format!("directory {} does not exist", dir.display()))
+                .hint("to create it, run `systemctl start ecconfigd`")
+                .hint("if the server's files are elsewhere, add `--root DIR`"),
+        )),
     }
 }
 

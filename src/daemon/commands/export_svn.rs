@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::{files, print};
 use ecconfigd_replication::stored_secret_keys;
 use ecconfigd_repository::SubclusterName;
@@ -31,7 +32,8 @@ pub(super) fn run(
     }
     if stdout().is_terminal() {
         return Err(Failure::usage(
-            "cannot write a dump to a terminal\nhint: redirect it to a file, or pipe it to `svnadmin load`",
+            Message::new("cannot write a dump to a terminal")
+                .hint("redirect it to a file, or pipe it to `svnadmin load`"),
         ));
     }
     let export = prepare(layout, name.as_str(), after, secrets)?;
@@ -61,13 +63,15 @@ fn ensure_same_action(
         .map_err(|error| Failure::system(format!("cannot read {}: {error}", path.display())))?;
     match recorded {
         Some(earlier) if earlier == word => Ok(()),
-        Some(earlier) => Err(Failure::usage(format!(
-            "cannot export subcluster {name} with `--secrets {word}`\n  \
-             earlier revisions were exported with `--secrets {earlier}`\n\
-             hint: to continue, add `--secrets {earlier}` instead\n\
-             hint: if Subversion has loaded none of those dumps, run `rm {}`",
-            path.display()
-        ))),
+        Some(earlier) => Err(Failure::usage(
+            Message::new(format!("cannot export subcluster {name} with `--secrets {word}`"))
+                .detail(format!("earlier revisions were exported with `--secrets {earlier}`"))
+                .hint(format!("to continue, add `--secrets {earlier}` instead"))
+                .hint(format!(
+                    "if Subversion has loaded none of those dumps, run `rm {}`",
+                    path.display()
+                )),
+        )),
         None => files::replace_private(&path, word)
             .map_err(|error| Failure::cannot_write(&path, &error)),
     }
@@ -91,17 +95,20 @@ pub(super) fn prepare(
     };
     let prepared = SvnExport::prepare(&layout.repositories().join(name), after, handling);
     prepared.map_err(|error| match error {
-        import::Error::HasSecrets(_) => Failure::usage(format!(
-            "cannot export subcluster {name}, because it has secrets\n  \
-             {error}\n\
-             hint: to store them unencrypted in Subversion, add `--secrets decrypt`\n\
-             hint: to leave them out and copy them to those nodes yourself, add `--secrets omit`"
-        )),
-        import::Error::Undecryptable(_) => Failure::data(format!(
-            "cannot export subcluster {name}\n  \
-             {error}\n\
-             hint: to restore the key, see \"Keys for secrets\" in backup.md"
-        )),
+        import::Error::HasSecrets(_) => Failure::usage(
+            Message::new(format!("cannot export subcluster {name}, because it has secrets"))
+                .detail(error)
+                .hint("to store them unencrypted in Subversion, add `--secrets decrypt`")
+                .hint(
+                    "to leave them out and copy them to those nodes yourself, add `--secrets \
+                     omit`",
+                ),
+        ),
+        import::Error::Undecryptable(_) => Failure::data(
+            Message::new(format!("cannot export subcluster {name}"))
+                .detail(error)
+                .hint("to restore the key, see \"Keys for secrets\" in backup.md"),
+        ),
         other => other.into(),
     })
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use ecconfigd_api::output::ImportResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::{files, print};
 use ecconfigd_changes::ImportedHistory;
 use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
@@ -27,12 +28,11 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<ImportResul
     let name = options.name.as_str();
     let belongs_to_original = is_original_in_place(&layout);
     if belongs_to_original && !options.dry_run {
-        return Err(Failure::usage(format!(
-            "{} belongs to the original ecconfigd\n\
-             hint: to see how to migrate this host, run `ecconfigd takeover --dry-run`\n\
-             hint: to import into another directory, add `--root DIR`",
-            layout.state().display()
-        )));
+        return Err(Failure::usage(
+            Message::new(format!("{} belongs to the original ecconfigd", layout.state().display()))
+                .hint("to see how to migrate this host, run `ecconfigd takeover --dry-run`")
+                .hint("to import into another directory, add `--root DIR`"),
+        ));
     }
     let authors = authors(&options.conversion)?;
     let source = DumpSource::open(&options.source, &options.svn_option)?;
@@ -66,10 +66,9 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<ImportResul
     if let Some((target, history)) = target.as_ref().zip(history_of(name, &conversion)) {
         target.client.import(history).map_err(|reason| {
             let mut failure = Failure::from(reason);
-            failure.message = format!(
-                "the import failed: {}\nhint: it is safe to run the same command again",
-                failure.message
-            );
+            failure.message = Message::new("the import failed")
+                .because(failure.message)
+                .hint("it is safe to run the same command again");
             failure
         })?;
         changed = true;
@@ -109,12 +108,17 @@ pub(crate) fn convert(
         .with_message(settings.subcluster.to_owned());
     Conversion::of(source.dump, settings, &|revision| bar.set_position(revision)).map_err(|error| {
         let hint = match error {
-            import::Error::NoLiveDirectory { .. } => format!("\nhint: to specify the directory that nodes check out, add `{live_option}` (/ is the root)"),
-            _ => String::new(),
+            import::Error::NoLiveDirectory { .. } => Some(format!(
+                "to specify the directory that nodes check out, add `{live_option}` (/ is the \
+                 root)"
+            )),
+            _ => None,
         };
         let mut failure = Failure::from(error);
-        failure.message =
-            format!("cannot import {}: {}\nnote: nothing was imported{hint}", settings.subcluster, failure.message);
+        failure.message = Message::new(format!("cannot import {}", settings.subcluster))
+            .because(failure.message)
+            .note("nothing was imported")
+            .hints(hint);
         failure
     })
 }

@@ -6,6 +6,7 @@ use std::sync::Once;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::message::Message;
 use ecconfigd_replication::{Cut, HostClient, is_clustered};
 
 use crate::daemon::args::{Args, PORT};
@@ -36,9 +37,11 @@ impl LocalLog {
         let Some(lock) = lock else { return Ok(Self { client: client(args), opened: None }) };
         if is_clustered(&args.layout()) {
             return Err(Failure::unavailable(
-                "this cluster member is not running\n\
-                 note: nothing was changed\n\
-                 hint: run `systemctl start ecconfigd`, or repeat the command on another member",
+                Message::new("this cluster member is not running")
+                    .note("nothing was changed")
+                    .hint(
+                        "run `systemctl start ecconfigd`, or repeat the command on another member",
+                    ),
             ));
         }
         // Opening the log can repair it, and only this process can report that.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use ecconfigd_api::output::{ChangeFlag, RecoverResult};
 use ecconfigd_api::{Impairment, MemberList, MemberStatus};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::{self, OutputFormat};
 use ecconfigd_eccfg::Printer;
 use ecconfigd_momentum::is_node_name;
@@ -151,12 +152,14 @@ fn recovery_failure(layout: &Layout, error: &RecoveryError) -> Failure {
         RecoveryError::Entry { is_undone: true, .. } => "nothing was changed",
         _ => "nothing was lost, and this server is still a member",
     };
-    Failure::system(format!(
-        "cannot recover {}: {error}\n\
-         note: {outcome}\n\
-         hint: fix the cause, then run `ecconfigd recover --force-new-cluster` again\n\
-         hint: to give up a damaged repository or pack, first move it out of {}",
-        layout.cluster().display(),
-        layout.repositories().display()
-    ))
+    Failure::system(
+        Message::new(format!("cannot recover {}", layout.cluster().display()))
+            .because(error)
+            .note(outcome)
+            .hint("fix the cause, then run `ecconfigd recover --force-new-cluster` again")
+            .hint(format!(
+                "to give up a damaged repository or pack, first move it out of {}",
+                layout.repositories().display()
+            )),
+    )
 }

@@ -4,7 +4,8 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use ecconfigd_api::MemberRole;
-use ecconfigd_base::{message::Message, print};
+use ecconfigd_base::message::Message;
+use ecconfigd_base::print;
 
 use super::local_server;
 use super::ping::readiness;
@@ -26,11 +27,14 @@ type Checked = Result<(ServiceState, String), Failure>;
 
 /// Prints the result of a check. An unreachable server is critical.
 pub(crate) fn run(args: &Args, check: fn(&Args) -> Checked) -> ExitCode {
-    let (state, text) = match Failure::check_readable(&args.layout()) {
-        Ok(()) => check(args).unwrap_or_else(|failure| (ServiceState::Critical, failure.message)),
+    let (state, message) = match Failure::check_readable(&args.layout()) {
+        Ok(()) => match check(args) {
+            Ok((state, text)) => (state, Message::new(text)),
+            Err(failure) => (ServiceState::Critical, failure.message),
+        },
         Err(failure) => (ServiceState::Unknown, failure.message),
     };
-    print::line(format_args!("ECCONFIGD {state} - {}", Message::new(text).one_line()));
+    print::line(format_args!("ECCONFIGD {state} - {}", message.one_line()));
     ExitCode::from(state as u8)
 }
 

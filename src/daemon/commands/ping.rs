@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use ecconfigd_api::output::ServerReadiness;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
 use ecconfigd_client::{self as client, ConnectionError, HEALTH_TIMEOUT, Health, TrustError};
 use ecconfigd_eccfg::Printer;
@@ -76,13 +77,15 @@ fn get(args: &Args, address: SocketAddr, path: &str) -> Result<Health, Failure> 
 /// The fingerprint of the certificate that the server created at its first start.
 fn known_certificate(prefix: &Path) -> Result<Fingerprint, Failure> {
     if !prefix.join("server.crt").exists() {
-        return Err(Failure::unavailable(format!(
-            "the server has never run on this host (no certificate in {})\n\
-             hint: to start it, run `systemctl start ecconfigd`",
-            prefix.display(),
-        )));
+        return Err(Failure::unavailable(
+            Message::new(format!(
+                "the server has never run on this host (no certificate in {})",
+                prefix.display()
+            ))
+            .hint("to start it, run `systemctl start ecconfigd`"),
+        ));
     }
-    tls::fingerprint(prefix).map_err(Failure::unavailable)
+    tls::fingerprint(prefix).map_err(|error| Failure::unavailable(error.to_string()))
 }
 
 /// Reports only the cause, because the client's own messages repeat the address and give advice for nodes.
@@ -92,26 +95,28 @@ fn unreachable_server(address: SocketAddr, error: client::Error) -> Failure {
             ConnectionError::ConnectTimeout(_)
             | ConnectionError::HandshakeTimeout(_)
             | ConnectionError::ResponseTimeout { .. } => return unresponsive_server(address),
-            ConnectionError::NotListening(_) => Errno::ECONNREFUSED.into(),
-            ConnectionError::Network(_, cause) => cause,
-            other => io::Error::other(other),
+            ConnectionError::NotListening(_) => io::Error::from(Errno::ECONNREFUSED).to_message(),
+            ConnectionError::Network(_, cause) => cause.to_message(),
+            other => other.to_cause(),
         },
         client::Error::Certificate(error) => match *error {
             TrustError::Rejected { reason, .. } => {
-                io::Error::other(format!("invalid peer certificate: {reason}"))
+                Message::new(format!("invalid peer certificate: {reason}"))
             }
-            other => io::Error::other(other),
+            other => other.to_cause(),
         },
-        other => io::Error::other(other),
+        other => other.to_cause(),
     };
-    HostError::Unreachable { address: address.to_string(), cause: cause.to_string() }.into()
+    HostError::Unreachable { address: address.to_string(), cause }.into()
 }
 
 fn unresponsive_server(address: SocketAddr) -> Failure {
-    Failure::unavailable(format!(
-        "ecconfigd at {address} did not respond within {} s\n\
-         note: it may be waiting for a slow or failed disk\n\
-         hint: to see its state and recent log, run `systemctl status ecconfigd`",
-        HEALTH_TIMEOUT.as_secs(),
-    ))
+    Failure::unavailable(
+        Message::new(format!(
+            "ecconfigd at {address} did not respond within {} s",
+            HEALTH_TIMEOUT.as_secs()
+        ))
+        .note("it may be waiting for a slow or failed disk")
+        .hint("to see its state and recent log, run `systemctl status ecconfigd`"),
+    )
 }

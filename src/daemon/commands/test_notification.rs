@@ -1,6 +1,7 @@
 //! `ecconfigd notify test NAME`. It uses this server's files and network, even if another member is the leader.
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::{audit, print};
 use ecconfigd_changes::settings_on_disk;
 use ecconfigd_notify::new_event;
@@ -18,17 +19,19 @@ pub(crate) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
     let active = settings_on_disk(&repositories)
         .map_err(|error| Failure::repositories(&repositories, error))?;
     if let Some(problem) = &active.problem {
-        print::warning(problem);
+        print::warning(problem.to_string());
     }
     let receivers = active.settings.receivers;
     let receiver = receivers.iter().find(|receiver| receiver.name == name).ok_or_else(|| {
         let names: Vec<String> =
             receivers.iter().map(|receiver| format!("{:?}", receiver.name)).collect();
         let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        Failure::usage(format!(
-            "no webhook or mail stanza named {name:?} in the committed {SETTINGS_FILE}\n\
-             note: configured receivers: {names}"
-        ))
+        Failure::usage(
+            Message::new(format!(
+                "no webhook or mail stanza named {name:?} in the committed {SETTINGS_FILE}"
+            ))
+            .note(format!("configured receivers: {names}")),
+        )
     })?;
     let server = cluster_name(layout);
     let event = new_event(

@@ -79,13 +79,12 @@ pub(super) fn start(level: u8) -> io::Result<()> {
     Ok(())
 }
 
-/// Joins a multi-line error, including its hints, into one line, so that `grep` and `journalctl` show all of it.
+/// Joins the lines of a text, so that `grep` and `journalctl` show all of it.
 pub(super) fn single_line(text: String) -> String {
     if !text.contains('\n') {
         return without_numbers(&text);
     }
-    let message = Message::new(text);
-    message.hints.iter().fold(message.one_line(), |line, hint| line + "; " + hint)
+    Message::new(text).one_line()
 }
 
 /// Blocks for up to a second, until the queued messages are written.
@@ -180,9 +179,12 @@ mod tests {
 
     #[test]
     fn multi_line_error_is_joined_with_its_notes_and_hints() {
-        let text = "cannot write /a\n  disk full\nhint: free some space\nnote: nothing was changed";
+        let message = Message::new("cannot write /a\n  disk full")
+            .hint("free some space")
+            .note("nothing was changed");
         let expected = "cannot write /a: disk full (nothing was changed); free some space";
-        assert_eq!(single_line(text.into()), expected);
+        assert_eq!(single_line(message.to_string()), expected);
+        assert_eq!(single_line("a\n  b".into()), "a: b");
         assert_eq!(single_line("hint: unchanged ".into()), "hint: unchanged ");
     }
 }

@@ -10,6 +10,7 @@ use ecconfigd_api::CertificateNotice;
 use ecconfigd_base::events;
 use ecconfigd_base::files::{self, FileStamp};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_replication::certificate_dates;
 use ecconfigd_tls::{self as tls, Maintenance, Names, Pair, ServerTls};
@@ -113,7 +114,7 @@ impl Certificate {
                 tracing::error!(
                     "still serving the previous certificate, because the one in {} is unusable: {}",
                     self.dir.display(),
-                    hidden.map_or(error.with_hint(), |hidden| hidden.to_string()),
+                    hidden.map_or(error.to_message(), |hidden| hidden.to_message()),
                 );
             }
         }
@@ -148,7 +149,7 @@ impl Certificate {
             Err(error) => tracing::error!(
                 "cannot check or renew the certificate in {}: {}",
                 self.dir.display(),
-                error.with_hint(),
+                error.to_message(),
             ),
         }
     }

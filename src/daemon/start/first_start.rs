@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::{PreparedChange, prepare};
 use ecconfigd_momentum::GLOBAL;
@@ -57,11 +58,10 @@ fn create_directory(path: &Path, mode: u32, with_parents: bool) -> Result<(), Fa
 }
 
 fn cannot_create_directory(path: &Path, error: std::io::Error) -> Failure {
-    Failure::cannot_create(format!(
-        "cannot create directory {}: {error}\n\
-         hint: create it for the service user, or choose another location with `--root DIR`",
-        path.display(),
-    ))
+    Failure::cannot_create(
+        Message::new(format!("cannot create directory {}: {error}", path.display()))
+            .hint("create it for the service user, or choose another location with `--root DIR`"),
+    )
 }
 
 /// Removes the files that a killed server or import left in the spool directory.

@@ -10,6 +10,7 @@ use ecconfigd_accounts::{
 };
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_replication::is_new_installation;
 
 use crate::daemon::failure::Failure;
@@ -108,8 +109,9 @@ fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
     }
     let text = fs::read_to_string(&path).map_err(failed)?;
     let password = text.trim_end_matches(['\n', '\r']);
-    accounts::check_password(password)
-        .map_err(|e| Failure::config(format!("invalid credential {}: {e}", path.display())))?;
+    accounts::check_password(password).map_err(|e| {
+        Failure::config(Message::new(format!("invalid credential {}", path.display())).because(e))
+    })?;
     Ok(Some(password.to_owned()))
 }
 

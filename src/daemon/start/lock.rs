@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, F_UNLCK, F_WRLCK, O_NOFOLLOW, SEEK_SET};
@@ -59,10 +60,13 @@ pub(crate) fn acquire(layout: &Layout) -> Result<ServerLock, Failure> {
             } else {
                 "stop it first, or choose another directory with `--root DIR`"
             };
-            return Err(Failure::temporary(format!(
-                "another ecconfigd (process {holder}) is already using {}\nhint: {hint}",
-                layout.state().display(),
-            )));
+            return Err(Failure::temporary(
+                Message::new(format!(
+                    "another ecconfigd (process {holder}) is already using {}",
+                    layout.state().display()
+                ))
+                .hint(hint),
+            ));
         }
     }
     // The PID is informational only, because it may be stale.

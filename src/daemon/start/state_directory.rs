@@ -5,6 +5,7 @@ use std::{fs, process};
 
 use ecconfigd_base::files::{self, Unavailable};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 
 use crate::daemon::failure::Failure;
 use crate::daemon::logging;
@@ -31,21 +32,27 @@ pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
     let state = layout.state();
     let marker = layout.runtime().join("state-replaced");
     if marker.exists() && !layout.accounts().exists() {
-        return Err(Failure::temporary(format!(
-            "{} was replaced while the server was running, and now contains no data\n\
-             hint: mount or restore it\n\
-             hint: to start with a new, empty installation, run `rm {}`",
-            state.display(),
-            marker.display(),
-        )));
+        return Err(Failure::temporary(
+            Message::new(format!(
+                "{} was replaced while the server was running, and now contains no data",
+                state.display()
+            ))
+            .hint("mount or restore it")
+            .hint(format!(
+                "to start with a new, empty installation, run `rm {}`",
+                marker.display()
+            )),
+        ));
     }
     let _ = fs::remove_file(&marker);
-    let failure = Failure::temporary(format!(
-        "{0} was moved, unmounted or covered by a mount while the server was running\n\
-         note: exiting without writing to it\n\
-         hint: to check it, run `findmnt --target {0}`",
-        state.display(),
-    ));
+    let failure = Failure::temporary(
+        Message::new(format!(
+            "{} was moved, unmounted or covered by a mount while the server was running",
+            state.display()
+        ))
+        .note("exiting without writing to it")
+        .hint(format!("to check it, run `findmnt --target {}`", state.display())),
+    );
     // A graceful shutdown would save this server's state into the other directory.
     let exit = move || {
         // If the runtime directory is missing, systemd is not in use and will not restart the server.

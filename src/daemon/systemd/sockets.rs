@@ -6,6 +6,7 @@ use std::os::fd::AsRawFd;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::message::Message;
 use ecconfigd_http::Listener;
 use listenfd::ListenFd;
 use nix::sys::socket::sockopt::{AcceptConn, Ipv6V6Only, ReuseAddr};
@@ -40,11 +41,13 @@ impl PassedSockets {
         for index in 0..passed.len() {
             let socket = passed.take_tcp_listener(index).ok().flatten();
             let socket = socket.filter(is_listening).ok_or_else(|| {
-                Failure::config(format!(
-                    "file descriptor {} (from LISTEN_FDS) is not a listening TCP socket\n\
-                     hint: check ListenStream= and Accept= in ecconfigd.socket",
-                    index + 3,
-                ))
+                Failure::config(
+                    Message::new(format!(
+                        "file descriptor {} (from LISTEN_FDS) is not a listening TCP socket",
+                        index + 3
+                    ))
+                    .hint("check ListenStream= and Accept= in ecconfigd.socket"),
+                )
             })?;
             sockets.push(socket);
         }
@@ -118,28 +121,32 @@ fn bind_first(addresses: &[SocketAddr]) -> Result<TcpListener, Failure> {
 
 fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
     bind_dual_stack(address).map_err(|error| {
-        let is_held_by_unit = |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
-        if error.kind() == ErrorKind::AddrInUse && socket_unit::address().is_some_and(is_held_by_unit) {
-            return Failure::unavailable(format!(
-                "cannot listen on {address}, because systemd holds the port for ecconfigd.socket\nhint: {}",
-                socket_unit::STOP_HINT
-            ));
+        let is_held_by_unit =
+            |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
+        if error.kind() == ErrorKind::AddrInUse
+            && socket_unit::address().is_some_and(is_held_by_unit)
+        {
+            return Failure::unavailable(
+                Message::new(format!(
+                    "cannot listen on {address}, because systemd holds the port for \
+                     ecconfigd.socket"
+                ))
+                .hint(socket_unit::STOP_HINT),
+            );
         }
-        let advice = match error.kind() {
-            ErrorKind::AddrInUse => {
-                "\n\
-                 hint: to see which program is using the port, run `ss -ltnp`\n\
-                 hint: to use another port, add `--listen ADDR`"
-            }
+        let message = Message::new(format!("cannot listen on {address}")).because(&error);
+        Failure::unavailable(match error.kind() {
+            ErrorKind::AddrInUse => message
+                .hint("to see which program is using the port, run `ss -ltnp`")
+                .hint("to use another port, add `--listen ADDR`"),
             ErrorKind::AddrNotAvailable => {
-                "\nhint: pass one of this host's own addresses to `--listen`"
+                message.hint("pass one of this host's own addresses to `--listen`")
             }
-            ErrorKind::PermissionDenied => {
-                "\nhint: ports below 1024 require root, or socket activation through ecconfigd.socket"
-            }
-            _ => "",
-        };
-        Failure::unavailable(format!("cannot listen on {address}: {error}{advice}"))
+            ErrorKind::PermissionDenied => message.hint(
+                "ports below 1024 require root, or socket activation through ecconfigd.socket",
+            ),
+            _ => message,
+        })
     })
 }
 

@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 use std::{env, fs};
 
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
@@ -60,10 +61,11 @@ pub fn resolve_unambiguous(working_copy: &WorkingCopy, argument: &Path) -> Resul
     let target = paths.tree.join(OsStr::from_bytes(&path));
     if is_ambiguous && target.canonicalize().ok() != argument.canonicalize().ok() {
         Err(Error::usage(
-            format!(
-                "{} is ambiguous: it also exists in the current directory\nnote: nothing was changed",
+            Message::new(format!(
+                "{} is ambiguous: it also exists in the current directory",
                 argument.display()
-            ),
+            ))
+            .note("nothing was changed"),
             [&format!(
                 "to select the file in the working copy, use its full path: {}",
                 target.display()
@@ -170,24 +172,25 @@ pub fn warn_about_current_directory(session: &Session) {
         && session.user.is_none()
         && WorkingCopy::exists_at(&paths).unwrap_or(false)
     {
-        session.output.warn(format_args!(
-            "using the working copy {}, not the one that you are in\nhint: to use that one, add `--wc {}`",
-            paths.tree.display(),
-            other.display()
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "using the working copy {}, not the one that you are in",
+                paths.tree.display()
+            ))
+            .hint(format!("to use that one, add `--wc {}`", other.display())),
+        );
     }
 }
 
-fn stale_directory_warning(directory: &Path, tree: &Path) -> String {
+fn stale_directory_warning(directory: &Path, tree: &Path) -> Message {
     if directory.is_dir() {
-        "an update replaced the current directory, so your shell no longer sees its files\n\
-             hint: to enter the new directory, run `cd .`"
-            .to_owned()
-    } else {
-        format!(
-            "an update deleted the current directory\nhint: to return to the working copy, run `cd {}`",
-            tree.display()
+        Message::new(
+            "an update replaced the current directory, so your shell no longer sees its files",
         )
+        .hint("to enter the new directory, run `cd .`")
+    } else {
+        Message::new("an update deleted the current directory")
+            .hint(format!("to return to the working copy, run `cd {}`", tree.display()))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::process::{Child, Command, Stdio};
 
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 
 use crate::Error;
@@ -52,7 +53,7 @@ impl SecretEditor {
     pub fn edit(self, name: &str, content: &[u8]) -> Result<Vec<u8>, Error> {
         self.exchange(name, content).map_err(|reason| {
             Error::refused(
-                format!("the editor failed: {reason}\nnote: nothing was changed"),
+                Message::new(format!("the editor failed: {reason}")).note("nothing was changed"),
                 ["to use another editor, set EDITOR"],
             )
         })

@@ -112,7 +112,7 @@ impl CommandReport for AuditReport {
         }
         all.warnings.dedup();
         for warning in &all.warnings {
-            print::warning(printable(warning.as_bytes()));
+            print::warning(printable(warning.as_bytes()).to_string());
         }
         Ok(())
     }

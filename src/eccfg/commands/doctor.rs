@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use ecconfigd_agent::doctor::{Diagnosis, DoctorResult, DoctorStatus, diagnose};
 use ecconfigd_api::output::{DoctorFinding, DoctorFindings, ProtectionOff};
-use ecconfigd_base::message::Message;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::time::{duration, unix_now, utc};
 use ecconfigd_client::{check_health, sanitize};
 use ecconfigd_momentum::Address;
@@ -76,8 +76,8 @@ fn unknown_servers(reason: &str) -> [DoctorResult; 2] {
 
 /// A failure whose fix is the error's own hint.
 fn failure(check: DoctorCheck, summary: &str, error: &Error) -> DoctorResult {
-    let mut message = Message::new(error.with_hints());
-    let fix = message.hints.drain(..).next();
+    let message = error.to_message();
+    let fix = message.all_hints().into_iter().next();
     let fix = fix.unwrap_or_else(|| "correct the error above".to_owned());
     DoctorResult::failed(check, summary, fix).with_output(&message.one_line())
 }
@@ -103,7 +103,7 @@ fn check_servers(session: &Session, working_copy: &WorkingCopy) -> [DoctorResult
         return [DoctorResult::passed(check, format!("this node can read from {total}")), clock];
     };
     let summary = format!("this node cannot read from {} of {total}", errors.len());
-    let others = others.iter().map(|error| Message::new(error).one_line());
+    let others = others.iter().map(|error| error.to_message().one_line());
     [failure(check, &summary, first).with_details(others), clock]
 }
 

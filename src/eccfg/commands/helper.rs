@@ -5,7 +5,7 @@ use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use ecconfigd_base::message::quote;
+use ecconfigd_base::message::Message;
 
 use crate::Error;
 use crate::session::Session;
@@ -40,8 +40,8 @@ pub fn run(session: &Session, action: &str) -> Result<(), Error> {
     if status == 0 {
         return session.output.print_bytes(&output);
     }
-    let output = quote(&String::from_utf8_lossy(&output));
-    Err(Error::refused(format!("helper action {action:?} exited with status {status}{output}"), []))
+    let summary = format!("helper action {action:?} exited with status {status}");
+    Err(Error::Refused(Message::new(summary).quote([String::from_utf8_lossy(&output)])))
 }
 
 /// Sends the request, and returns the helper's exit status and output.

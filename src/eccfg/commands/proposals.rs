@@ -2,6 +2,7 @@
 
 use ecconfigd_api::output::{ChangeFlag, CommitResult, PendingProposal};
 use ecconfigd_api::{ApprovalRequest, Done, LapsedApproval, PatchWarning, ProposalStatus};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
@@ -111,9 +112,8 @@ pub fn approve(
     messages.print_next_steps(session.output);
     if approved.revision.is_none() && options.wait.wait {
         return Err(Error::refused(
-            format!(
-                "cannot wait for change {name}: it is not committed yet\nnote: your approval was recorded"
-            ),
+            Message::new(format!("cannot wait for change {name}: it is not committed yet"))
+                .note("your approval was recorded"),
             [&format!("to see what it waits for, run `eccfg changes {name}`")],
         ));
     }
@@ -134,20 +134,19 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
     let has_conditions = proposal.schedule.is_some() || !proposal.options.is_empty();
     let is_ambiguous = proposal.base_moved || proposal.global_commit.is_some() || has_conditions;
     let problem = if differs(&options.commit, &commit, 7) {
-        format!("the proposal does not match --commit\nit is now at commit {commit}")
+        Message::new("the proposal does not match --commit")
+            .detail(format!("it is now at commit {commit}"))
     } else if differs(
         &options.digest,
         proposal.digest.as_deref().unwrap_or_default(),
         SHORTEST_DIGEST,
     ) {
-        format!(
-            "the proposal does not match --digest\nnote: give at least {SHORTEST_DIGEST} characters"
-        )
+        Message::new("the proposal does not match --digest")
+            .note(format!("give at least {SHORTEST_DIGEST} characters"))
     } else if is_ambiguous && options.commit.is_some() && options.digest.is_none() {
-        "--commit does not identify the changes of this proposal\n\
-         it also changes global, has a time or options, or its base has moved\n\
-         note: use --digest instead"
-            .to_owned()
+        Message::new("--commit does not identify the changes of this proposal")
+            .detail("it also changes global, has a time or options, or its base has moved")
+            .note("use --digest instead")
     } else {
         return Ok(());
     };
@@ -290,10 +289,14 @@ pub(super) fn print_warnings(proposal: &ProposalStatus) {
     let has_only_secrets = !warnings.is_empty() && warnings.iter().all(is_secret);
     if proposal.patch_is_whole == Some(false) && !has_only_secrets {
         let name = sanitize(proposal.name.as_bytes());
-        print::warning(format_args!(
-            "this diff is incomplete, or does not show all content as it is\n\
-             hint: to see all of it, run `git diff --text origin/boot...origin/proposals/{name}` in a clone"
-        ));
+        print::warning(
+            Message::new("this diff is incomplete, or does not show all content as it is").hint(
+                format!(
+                    "to see all of it, run `git diff --text \
+                     origin/boot...origin/proposals/{name}` in a clone"
+                ),
+            ),
+        );
     }
     if let Some(problem) = &proposal.problem {
         print_warning(problem);
@@ -302,5 +305,5 @@ pub(super) fn print_warnings(proposal: &ProposalStatus) {
 
 fn print_warning(message: &str) {
     let lines: Vec<_> = message.lines().map(|line| sanitize(line.as_bytes())).collect();
-    print::warning(lines.join("\n"));
+    print::warning(Message::decode(&lines.join("\n")));
 }

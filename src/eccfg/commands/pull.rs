@@ -2,6 +2,7 @@
 
 use ecconfigd_agent::{UpdateMode, preview_pull, pull};
 use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_worktree::{FileStatus, MergeStrategy};
 
@@ -71,10 +72,13 @@ fn warn_about_missing_files(session: &Session) -> Result<(), Error> {
     missing.retain(|change| change.status == FileStatus::Missing);
     let paths: Vec<Vec<u8>> = missing.iter().map(|change| working_copy.path_of(change)).collect();
     if !paths.is_empty() {
-        session.output.warn(format_args!(
-            "missing from the working copy: {}\nhint: to restore a file, run `eccfg revert FILE`",
-            printable_truncated_list(&paths, MAX_LISTED)
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "missing from the working copy: {}",
+                printable_truncated_list(&paths, MAX_LISTED)
+            ))
+            .hint("to restore a file, run `eccfg revert FILE`"),
+        );
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use ecconfigd_api::output::{ChangeFlag, FollowerList, LeaderName, ListedSubclust
 use ecconfigd_api::{
     Done, ErrorCode, Followers, Leader, NodeState, OverrideRequest, SubclusterDeletion,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 use serde::Serialize;
@@ -168,7 +169,7 @@ fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Resul
     let question = format_args!("{used}.\nType the name of the subcluster to delete it: ");
     match session.output.prompt(question) {
         Some(answer) if answer.trim() == name => Ok(()),
-        Some(_) => Err(Error::refused("canceled\nnote: nothing was deleted", [])),
+        Some(_) => Err(Error::refused(Message::new("canceled").note("nothing was deleted"), [])),
         None => Err(Error::Unconfirmed("nothing was deleted")),
     }
 }

@@ -3,6 +3,7 @@
 use std::{io, process};
 
 use ecconfigd_agent::{Shutdown, watch};
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::{files, print};
 
 use crate::Error;
@@ -20,7 +21,7 @@ fn exit_on_replacement(session: &Session) -> Result<(), Error> {
     let directory = session.layout.etc();
     let cause = "moved, unmounted or covered by a mount while eccfg watch was running";
     let error = Error::file(&directory)(io::Error::other(cause));
-    let message = error.to_string();
+    let message = error.to_message();
     let code = error.exit_code();
     let exit = move || {
         print::error(message);

@@ -1,6 +1,7 @@
 //! Applies a command's edits to the newest files on the server.
 
 use ecconfigd_agent::{fetch_commit, request_heads};
+use ecconfigd_base::message::Message;
 use ecconfigd_worktree::{Checkout, MergeStrategy, TreeFiles, WorkingCopy, write_tree};
 use git2::{Oid, Signature};
 
@@ -73,9 +74,8 @@ impl<'a> ChangeRecipe<'a> {
 pub fn outdated(verb: &str, checkout: &Checkout) -> Error {
     let subcluster = &checkout.subcluster;
     Error::refused(
-        format!(
-            "cannot {verb}: {subcluster} has just received a new revision\nnote: nothing was committed"
-        ),
+        Message::new(format!("cannot {verb}: {subcluster} has just received a new revision"))
+            .note("nothing was committed"),
         ["run the command again to see what it would change now"],
     )
 }
@@ -132,9 +132,8 @@ impl Submitter<'_> {
             &mut self.submission.result.local,
         );
         Err(Error::refused(
-            format!(
-                "cannot {verb}: the result conflicts with local changes\nnote: nothing was committed"
-            ),
+            Message::new(format!("cannot {verb}: the result conflicts with local changes"))
+                .note("nothing was committed"),
             ["commit the local changes, or discard them with `eccfg revert FILE`"],
         ))
     }

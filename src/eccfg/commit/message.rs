@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 use std::{env, fs};
 
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use nix::unistd::geteuid;
 
@@ -55,9 +56,10 @@ fn prompt(output: Output) -> Option<String> {
         if !is_command(word) {
             return Some(answer);
         }
-        output.error(format_args!(
-            "{word:?} looks like a command, not a commit message\nhint: to cancel, press Ctrl-C"
-        ));
+        output.error(
+            Message::new(format!("{word:?} looks like a command, not a commit message"))
+                .hint("to cancel, press Ctrl-C"),
+        );
     }
 }
 

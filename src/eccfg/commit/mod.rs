@@ -146,7 +146,7 @@ pub fn finish(
     {
         // The commit has succeeded, so a failure here must not change the exit code.
         let is_retried = offer_retry(session, subcluster).unwrap_or_else(|error| {
-            session.output.error(error.with_hints());
+            session.output.error(error);
             false
         });
         if !is_retried {

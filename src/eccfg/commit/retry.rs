@@ -89,6 +89,6 @@ mod tests {
         let mut retries = Retries::new("default".to_owned());
         retries.back_off().unwrap();
         retries.deadline = Some(Instant::now());
-        assert!(matches!(retries.back_off(), Err(Error::Refused { .. })));
+        assert!(matches!(retries.back_off(), Err(Error::Refused(_))));
     }
 }

@@ -2,6 +2,7 @@
 
 use ecconfigd_agent::expire_scan;
 use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
 use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock};
 
@@ -46,11 +47,12 @@ pub fn finish(
         Err(error) => Err(error.into()),
     };
     if let Err(error) = finished {
-        session.output.error(format_args!(
-            "cannot remove the proposed changes from the working copy\n  {error}\n\
-             note: it cannot be updated until they are removed\n\
-             hint: fix the problem, then run `eccfg pull`"
-        ));
+        session.output.error(
+            Message::new("cannot remove the proposed changes from the working copy")
+                .detail(error.to_cause())
+                .note("it cannot be updated until they are removed")
+                .hint("fix the problem, then run `eccfg pull`"),
+        );
     }
 }
 
@@ -80,23 +82,25 @@ fn report(
         }
     } else if !reset.is_empty() {
         // Printed even with `--quiet`, like the next one, because the files are not what the user expects.
-        print::warning(format_args!(
-            "saved and reverted the local changes that were sent as proposal {name}\n  {}\n\
-             hint: to see whether the server has the proposal, run `eccfg changes`\n\
-             hint: to get the changes back, run `eccfg changes restore {name}`",
-            printable_truncated_list(&reset, MAX_LISTED)
-        ));
+        print::warning(
+            Message::new(format!(
+                "saved and reverted the local changes that were sent as proposal {name}"
+            ))
+            .detail(printable_truncated_list(&reset, MAX_LISTED))
+            .hint("to see whether the server has the proposal, run `eccfg changes`")
+            .hint(format!("to get the changes back, run `eccfg changes restore {name}`")),
+        );
     }
     if !edited.is_empty() {
-        let note = match session.user {
-            None => "note: the next reload on this node loads them without approval\n",
-            Some(_) => "",
-        };
-        print::warning(format_args!(
-            "these files of proposal {name} have other edits and were not reverted\n  {}\n{note}\
-             hint: to review them, run `eccfg diff`",
-            printable_truncated_list(&edited, MAX_LISTED)
-        ));
+        let note = "the next reload on this node loads them without approval";
+        let summary =
+            format!("these files of proposal {name} have other edits and were not reverted");
+        print::warning(
+            Message::new(summary)
+                .detail(printable_truncated_list(&edited, MAX_LISTED))
+                .notes(session.user.is_none().then_some(note))
+                .hint("to review them, run `eccfg diff`"),
+        );
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 use ecconfigd_agent::fetch_commit;
 use ecconfigd_api::{ChangeSelector, IncludedRevision, SelectedChanges, SelectedPart};
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, percent_encode};
 use ecconfigd_git::merge::{MergeResult, revision};
 use ecconfigd_git::protocol::UNDO;
@@ -142,10 +143,10 @@ fn not_checked_out(part: &SelectedPart, selector: &ChangeSelector) -> Error {
         _ => format!("run `eccfg checkout {name}`, then repeat the command in that directory"),
     };
     Error::refused(
-        format!(
-            "cannot undo: a part of the change is in {name}, which is not in this working copy\n\
-             note: nothing was changed"
-        ),
+        Message::new(format!(
+            "cannot undo: a part of the change is in {name}, which is not in this working copy"
+        ))
+        .note("nothing was changed"),
         [&hint],
     )
 }

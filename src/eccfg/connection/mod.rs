@@ -193,7 +193,8 @@ impl Session {
             _ => None,
         };
         if let Some(key) = self.presented_key.as_ref().or(own.as_ref()) {
-            key.configure_client(&mut tls).map_err(|error| Error::refused(error, []))?;
+            key.configure_client(&mut tls)
+                .map_err(|error| Error::refused(error.to_string(), []))?;
         }
         Ok(tls)
     }

@@ -4,6 +4,7 @@ use std::slice;
 
 use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::trust::{FINGERPRINT_COMMAND, KnownMembers, ServerVerification, TrustStore};
 use ecconfigd_client::{Credentials, PasswordSource, Remote, TrustError};
@@ -82,7 +83,8 @@ pub fn user_tls(user: &UserContext, credentials: &Credentials) -> Result<ClientC
     let mut trust = TrustStore::load(&user.layout())?;
     if !matches!(credentials.source, PasswordSource::ApiToken { login: Some(_) }) {
         if let Some(text) = variable(FINGERPRINT_VARIABLE) {
-            let invalid = |error| Error::usage(format!("{FINGERPRINT_VARIABLE}: {error}"), []);
+            let invalid =
+                |error| Error::usage(Message::new(FINGERPRINT_VARIABLE).because(error), []);
             let mut given = TrustStore::empty();
             given.accept(&user.server, ServerVerification::parse(text.trim()).map_err(invalid)?)?;
             return Ok(given.client_config()?);

@@ -5,6 +5,7 @@ use ecconfigd_api::output::{AccountResult, ChangedAccount};
 use ecconfigd_api::{
     AccountRoleRequest, AccountStatus, AccountUpdate, NewAccountRequest, PasswordResetRequest,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::format_utc;
 use serde::Serialize;
 
@@ -224,7 +225,7 @@ fn warn_about_missed(output: Output, update: &AccountUpdate) {
         &format!("account {} has lost access", clean(&update.name)),
         &update.missed,
     ) {
-        output.warn(error.with_hints());
+        output.warn(error);
     }
 }
 
@@ -244,7 +245,10 @@ fn usage(error: accounts::Error) -> Error {
 
 fn new_password(name: &str) -> Result<String, Error> {
     match read_new_password(name).map_err(Error::file("standard input".as_ref()))? {
-        None => Err(Error::usage("the passwords do not match\nnote: nothing was changed", [])),
+        None => Err(Error::usage(
+            Message::new("the passwords do not match").note("nothing was changed"),
+            [],
+        )),
         Some(password) if password.is_empty() => Err(Error::usage(
             "no new password was given",
             ["without a terminal, pass it on standard input"],

@@ -11,6 +11,7 @@ use ecconfigd_api::{
     JoinTokenRequest, JoinTokenStatus, NewAccountRequest, PasswordResetRequest, RevocationImpact,
     TokenRequest, TokenRevocation, TokenStatus,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_client::sanitize;
 
 pub use self::host_command::run_on_host_if_root;
@@ -119,7 +120,7 @@ fn confirm_revocation(
         _ => "Continue, and keep the keys of these nodes valid (see --revoke-nodes)?",
     };
     if output.confirm(question) != Some(true) {
-        return Err(Error::refused("canceled\nnote: nothing was changed", []));
+        return Err(Error::refused(Message::new("canceled").note("nothing was changed"), []));
     }
     Ok(())
 }
@@ -159,10 +160,8 @@ fn require_confirmed(what: &str, missed: &[String]) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::refused(
-        format!(
-            "{what}, but {} did not confirm it\n\
-             note: a server that is running but cut off accepts it for reading until it reconnects",
-            clean(&missed.join(", ")),
+        Message::new(format!("{what}, but {} did not confirm it", clean(&missed.join(", ")))).note(
+            "a server that is running but cut off accepts it for reading until it reconnects",
         ),
         ["to see the state of the servers, run `ecconfigd members` on one of them"],
     ))

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, log_warning};
 use ecconfigd_worktree::WorkingCopyPaths;
 use nix::fcntl::{AtFlags, OFlag};
 use nix::unistd::{User, fchownat, geteuid};
@@ -109,10 +110,13 @@ fn reserve_for_root(file: &Path) -> io::Result<()> {
     let metadata = fs::symlink_metadata(file)?;
     if metadata.uid() != 0 || metadata.is_file() && metadata.mode() & WRITABLE_BY_OTHERS != 0 {
         let file = file.display();
-        tracing::warn!(
-            "users other than root can change {file}\n\
-             note: the mail server's start script runs this file as root\n\
-             hint: check its content, then run `cp {file} /root/environment && install -m 644 /root/environment {file}`"
+        log_warning(
+            Message::new(format!("users other than root can change {file}"))
+                .note("the mail server's start script runs this file as root")
+                .hint(format!(
+                    "check its content, then run `cp {file} /root/environment && install -m 644 \
+                     /root/environment {file}`"
+                )),
         );
     }
     Ok(())

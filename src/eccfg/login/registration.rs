@@ -2,6 +2,7 @@
 
 use ecconfigd_agent::{NodeIdentity, configured_name};
 use ecconfigd_api::Done;
+use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, TOKEN_VARIABLE, percent_encode};
 use ecconfigd_momentum::is_node_name;
@@ -101,10 +102,10 @@ pub fn warn_if_renamed(session: &Session) -> Result<(), Error> {
     if let Ok(Some(NodeIdentity { name: known, .. })) = NodeIdentity::load(&session.layout)
         && !known.eq_ignore_ascii_case(&name)
     {
-        session.output.warn(format_args!(
-            "this node is named {name}, but is registered as {known}\n\
-             hint: to register the new name, run `eccfg register`"
-        ));
+        session.output.warn(
+            Message::new(format!("this node is named {name}, but is registered as {known}"))
+                .hint("to register the new name, run `eccfg register`"),
+        );
     }
     Ok(())
 }

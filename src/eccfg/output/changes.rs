@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use ecconfigd_api::output::{AffectedFile, FilesResult};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_client::SubclusterHead;
 use ecconfigd_worktree::{
@@ -17,10 +18,10 @@ use super::Output;
 /// Reports edits that were made during the update and could not be merged.
 pub fn print_set_aside(output: Output, paths: &[Vec<u8>]) {
     for path in paths {
-        output.error(format_args!(
-            "an edit made during the update conflicts with the new revision\nnote: the edited file was saved as {}",
-            printable(path)
-        ));
+        output.error(
+            Message::new("an edit made during the update conflicts with the new revision")
+                .note(format!("the edited file was saved as {}", printable(path))),
+        );
     }
 }
 

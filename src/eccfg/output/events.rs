@@ -1,9 +1,9 @@
 //! Prints the agent's events.
 
-use ecconfigd_agent::{AgentEvent, quote_details};
+use ecconfigd_agent::AgentEvent;
 use ecconfigd_api::output::{ChangeFlag, FilesResult};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::message::{Message, quote};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_momentum::assumptions::{
     ANNOUNCE_REQUEST, BROADCAST_REQUEST, CONSOLE_PROGRAM, CONSOLE_SOCKET, RELOAD_SUCCEEDED,
@@ -30,19 +30,25 @@ pub fn print_event(
         }
         AgentEvent::Postponed(reason) => output.info(format_args!("Skipped the update: {reason}.")),
         AgentEvent::Reconnected(server) => output.info(format_args!("Reconnected to {server}.")),
-        AgentEvent::SwitchingToOlder { subcluster, server, copy } => output.warn(format_args!(
-            "switching to an older or unrelated revision of {subcluster} from {server}\n\
-             note: the previous files are kept in {}",
-            copy.display()
-        )),
-        AgentEvent::RevertingStoppedRollout { subcluster } => output.warn(format_args!(
-            "reverting the update of {subcluster} on this node because its rollout was stopped\n\
-             hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
-        )),
-        AgentEvent::HeldBack { subcluster } => output.warn(format_args!(
-            "newer revisions are held back, because the rollout of {subcluster} has stopped\n\
-             hint: to see why, run `eccfg rollout status --subcluster {subcluster}`"
-        )),
+        AgentEvent::SwitchingToOlder { subcluster, server, copy } => output.warn(
+            Message::new(format!(
+                "switching to an older or unrelated revision of {subcluster} from {server}"
+            ))
+            .note(format!("the previous files are kept in {}", copy.display())),
+        ),
+        AgentEvent::RevertingStoppedRollout { subcluster } => output.warn(
+            Message::new(format!(
+                "reverting the update of {subcluster} on this node because its rollout was \
+                 stopped"
+            ))
+            .hint(format!("to see why, run `eccfg rollout status --subcluster {subcluster}`")),
+        ),
+        AgentEvent::HeldBack { subcluster } => output.warn(
+            Message::new(format!(
+                "newer revisions are held back, because the rollout of {subcluster} has stopped"
+            ))
+            .hint(format!("to see why, run `eccfg rollout status --subcluster {subcluster}`")),
+        ),
         AgentEvent::FilesUpdated { updated, is_new_release } => {
             changes::print_files(output, updated, result);
             result.changed.mark_if(is_new_release);
@@ -55,120 +61,130 @@ pub fn print_event(
         AgentEvent::EditsSetAside(paths) => changes::print_set_aside(output, paths),
         AgentEvent::UntestedEditsSetAside(saved) => warn_and_log(
             output,
-            &format!(
-                "set aside uncommitted edits to {}, to restore the files that worked\n\
-                 note: your versions are in {}",
-                printable_truncated_list(&saved.paths, MAX_LISTED),
-                saved.directory.display()
-            ),
+            Message::new(format!(
+                "set aside uncommitted edits to {}, to restore the files that worked",
+                printable_truncated_list(&saved.paths, MAX_LISTED)
+            ))
+            .note(format!("your versions are in {}", saved.directory.display())),
         ),
-        AgentEvent::PlaintextsRepaired(paths) => output.warn(format_args!(
-            "updated plaintexts that did not match their secrets: {}\n\
-             hint: to change a secret, run `eccfg secret edit PATH`",
-            printable_truncated_list(paths, MAX_LISTED)
-        )),
+        AgentEvent::PlaintextsRepaired(paths) => output.warn(
+            Message::new(format!(
+                "updated plaintexts that did not match their secrets: {}",
+                printable_truncated_list(paths, MAX_LISTED)
+            ))
+            .hint("to change a secret, run `eccfg secret edit PATH`"),
+        ),
         AgentEvent::DriftReverted { path, backup } => {
-            let note = backup.map_or(String::new(), |backup| {
-                format!("\nnote: your version was saved as {}", printable(backup))
-            });
-            output.warn(format_args!("reverted uncommitted changes to {}{note}", printable(path)));
+            let note =
+                backup.map(|backup| format!("your version was saved as {}", printable(backup)));
+            let summary = format!("reverted uncommitted changes to {}", printable(path));
+            output.warn(Message::new(summary).notes(note));
         }
-        AgentEvent::DriftNotReverted(error) => {
-            output.warn(format_args!("cannot revert an uncommitted change: {error}"))
-        }
+        AgentEvent::DriftNotReverted(error) => output
+            .warn(Message::new("cannot revert an uncommitted change").because(error.to_cause())),
         AgentEvent::InterruptedUpdateReverted => warn_and_log(
             output,
             "reverted an update that was interrupted before it passed its checks",
         ),
         AgentEvent::RecoveryReloadFailed(error) => {
-            output.warn(format_args!("cannot reload the previous files: {error}"))
+            output.warn(Message::new("cannot reload the previous files").because(error.to_cause()))
         }
-        AgentEvent::RevertReloadFailed(failure) => output.warn(format_args!(
-            "the mail server also failed to reload the previous files{}\n\
-             note: the next pull retries the reload",
-            quote_details(failure)
-        )),
-        AgentEvent::NoReloadCommand { variable } => output.warn(format_args!(
-            "the mail server was not reloaded because {CONSOLE_PROGRAM} is not installed\n\
-             hint: to use another command, set {variable} in {}",
-            layout.environment().display()
-        )),
+        AgentEvent::RevertReloadFailed(failure) => output.warn(
+            Message::new("the mail server also failed to reload the previous files")
+                .quote(failure.details())
+                .note("the next pull retries the reload"),
+        ),
+        AgentEvent::NoReloadCommand { variable } => output.warn(
+            Message::new(format!(
+                "the mail server was not reloaded because {CONSOLE_PROGRAM} is not installed"
+            ))
+            .hint(format!(
+                "to use another command, set {variable} in {}",
+                layout.environment().display()
+            )),
+        ),
         AgentEvent::ReloadWithheld => output.warn(
             "the mail server was not reloaded, because the node's own files are untested or fail \
              its check",
         ),
         AgentEvent::ReloadingAgain => output.info(
-            "Reloading a second time, which Momentum needs if a listener moves to or from the wildcard address.",
+            "Reloading a second time, which Momentum needs if a listener moves to or from the \
+             wildcard address.",
         ),
         AgentEvent::UnrecognizedReloadAnswer(answer) => {
-            let message = format!(
-                "the console did not confirm the reload with \"{RELOAD_SUCCEEDED}\", so the health check decides{}",
-                quote(answer)
-            );
+            let message = Message::new(format!(
+                "the console did not confirm the reload with \"{RELOAD_SUCCEEDED}\", so the \
+                 health check decides"
+            ))
+            .quote([answer]);
             output.note(&message);
-            log_to_journal(&message);
+            log_to_journal(&message.text());
         }
         AgentEvent::DuravipNotAnnounced(failure) => warn_and_log(
             output,
-            &format!(
-                "cannot synchronize the owners of the DuraVIP addresses after the reload{}\n\
-                 note: each pull tries again\n\
-                 hint: on the cluster manager, run `{CONSOLE_PROGRAM} {CONSOLE_SOCKET} {BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`",
-                quote_details(failure)
-            ),
+            Message::new("cannot synchronize the owners of the DuraVIP addresses after the reload")
+                .quote(failure.details())
+                .note("each pull tries again")
+                .hint(format!(
+                    "on the cluster manager, run `{CONSOLE_PROGRAM} {CONSOLE_SOCKET} \
+                     {BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`"
+                )),
         ),
         AgentEvent::Restarting => output.info("Restarting the mail server."),
         AgentEvent::RestartNeeded { reason } => {
-            warn_and_log(output, &format!("restart the mail server to apply {reason}"))
+            warn_and_log(output, format!("restart the mail server to apply {reason}"))
         }
-        AgentEvent::RunningNotCompared => output.warn(format_args!("cannot detect drift: {}", ecconfigd_validation::RunningTooLarge)),
-        AgentEvent::RestartUnknown(error) => output.warn(format_args!(
-            "cannot determine whether this change needs a restart of the mail server: {error}"
-        )),
-        AgentEvent::RestartNotRecorded(error) => output.warn(format_args!(
-            "cannot record the pending restart, so `eccfg nodes` will not show it: {error}"
-        )),
+        AgentEvent::RunningNotCompared => output
+            .warn(format_args!("cannot detect drift: {}", ecconfigd_validation::RunningTooLarge)),
+        AgentEvent::RestartUnknown(error) => output.warn(
+            Message::new("cannot determine whether this change needs a restart of the mail server")
+                .because(error.to_cause()),
+        ),
+        AgentEvent::RestartNotRecorded(error) => output.warn(
+            Message::new("cannot record the pending restart, so `eccfg nodes` will not show it")
+                .because(error.to_cause()),
+        ),
         AgentEvent::WaitingForHealth { time_limit } => output.info(format_args!(
             "Waiting up to {} s for the mail server to become healthy.",
             time_limit.as_secs()
         )),
-        AgentEvent::Unhealthy(failure) => output.warn(format_args!(
-            "the mail server failed its health check{}",
-            quote_details(failure)
-        )),
-        AgentEvent::UnhealthyBeforeUpdate(failure) => output.warn(format_args!(
-            "the mail server was already unhealthy before this update{}\n\
-             note: this update will not be reverted automatically if it fails",
-            quote_details(failure)
-        )),
-        AgentEvent::ProbeFailedBeforeUpdate(failures) => output.warn(format_args!(
-            "some checks of the SMTP probe already failed before this update{}\n\
-             note: these checks cannot revert this update",
-            quote(&failures.join("\n"))
-        )),
-        AgentEvent::HookFailed(error) => output.warn(error),
+        AgentEvent::Unhealthy(failure) => output
+            .warn(Message::new("the mail server failed its health check").quote(failure.details())),
+        AgentEvent::UnhealthyBeforeUpdate(failure) => output.warn(
+            Message::new("the mail server was already unhealthy before this update")
+                .quote(failure.details())
+                .note("this update will not be reverted automatically if it fails"),
+        ),
+        AgentEvent::ProbeFailedBeforeUpdate(failures) => output.warn(
+            Message::new("some checks of the SMTP probe already failed before this update")
+                .quote(failures)
+                .note("these checks cannot revert this update"),
+        ),
+        AgentEvent::HookFailed(error) => output.warn(error.to_cause()),
         AgentEvent::CountersUnreadable { cause } => {
             output.warn(format_args!("cannot read the traffic counters: {cause}"))
         }
         AgentEvent::PollingConsole => warn_and_log(
             output,
-            &format!(
-                "ECCFG_METRICS polls the mail server's console\n\
-                 note: {SUMMARY_WARNING}\n\
-                 hint: to use {STATS_PATH} instead, load the script {STATS_SCRIPT} and unset ECCFG_METRICS"
-            ),
+            Message::new("ECCFG_METRICS polls the mail server's console")
+                .note(SUMMARY_WARNING)
+                .hint(format!(
+                    "to use {STATS_PATH} instead, load the script {STATS_SCRIPT} and unset \
+                     ECCFG_METRICS"
+                )),
         ),
-        AgentEvent::VariableMayBeHidden { name, line } => output.warn(format_args!(
-            "{}: line {line}: ignoring shell code that might set {name}\n\
-             hint: set {name} in that file itself; an empty value selects the default",
-            layout.environment().display()
-        )),
-        AgentEvent::Failed(error) => output.error(error.with_hints()),
-        AgentEvent::FailedEarlier(error) => output.error(error),
+        AgentEvent::VariableMayBeHidden { name, line } => output.warn(
+            Message::new(format!(
+                "{}: line {line}: ignoring shell code that might set {name}",
+                layout.environment().display()
+            ))
+            .hint(format!("set {name} in that file itself; an empty value selects the default")),
+        ),
+        AgentEvent::Failed(error) => output.error(error),
+        AgentEvent::FailedEarlier(error) => output.error(error.to_cause()),
         AgentEvent::Rejected(error) => {
             // The timer stays silent about an already rejected revision, so this may be the only log entry.
-            let message = Message::new(error).one_line();
-            log_to_journal(&format!("{message}; {}", error.hints().join("; ")));
+            log_to_journal(&error.to_message().to_string());
         }
         AgentEvent::WouldUpdate { files, conflicts } => {
             changes::print_files(output, files, result);
@@ -186,7 +202,7 @@ pub fn print_event(
     }
 }
 
-fn warn_and_log(output: Output, message: &str) {
-    output.warn(message);
-    log_to_journal(message);
+fn warn_and_log(output: Output, warning: impl ToMessage) {
+    output.warn(&warning);
+    log_to_journal(&warning.to_message().text());
 }

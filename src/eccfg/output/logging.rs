@@ -1,9 +1,12 @@
 //! Prints `tracing` events to standard error: warnings and errors, and with `--debug` each step and its duration.
 
+use std::fmt::Debug;
 use std::time::Instant;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
 use libsystemd::logging::{Priority, connected_to_journal, journal_send};
+use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::filter_fn;
@@ -39,12 +42,29 @@ pub fn log_to_journal(message: &str) {
     }
 }
 
+/// Finds the value in an event from [`ecconfigd_base::message::log_warning`].
+struct CarriedMessage(Option<Message>);
+
+impl Visit for CarriedMessage {
+    fn record_error(&mut self, _: &Field, error: &(dyn std::error::Error + 'static)) {
+        self.0 = error.downcast_ref().cloned();
+    }
+
+    fn record_debug(&mut self, _: &Field, _: &dyn Debug) {}
+}
+
 struct StderrLayer {
     start: Instant,
 }
 
 impl<S: Subscriber> Layer<S> for StderrLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let mut carried = CarriedMessage(None);
+        event.record(&mut carried);
+        if let Some(warning) = carried.0 {
+            return print::warning(warning);
+        }
+
         let mut text = String::new();
         // Writing to a string cannot fail.
         let _ = DefaultFields::new().format_fields(Writer::new(&mut text), event);

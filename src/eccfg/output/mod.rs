@@ -13,7 +13,7 @@ mod progress;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
-use ecconfigd_base::message::{Label, Message};
+use ecconfigd_base::message::{Label, Message, ToMessage};
 use ecconfigd_base::print::{self, for_terminal};
 
 use self::color::{Colors, PaintedText};
@@ -93,11 +93,11 @@ impl Output {
 
     /// Prints background information. It goes to standard error so that it does not mix with the result, except on a
     /// terminal, where the pager would scroll it out of sight.
-    pub fn note(&self, text: impl Display) {
+    pub fn note(&self, text: impl ToMessage) {
         match (self.is_quiet, self.is_terminal) {
             (true, _) => {}
             (_, true) => {
-                print::styled_line(Message::new(text).render(Label::Note, self.colors.is_enabled))
+                print::styled_line(text.to_message().render(Label::Note, self.colors.is_enabled))
             }
             (_, false) => print::message(Label::Note, text),
         }
@@ -115,14 +115,14 @@ impl Output {
     }
 
     /// Prints a warning, unless `--quiet` is set.
-    pub fn warn(&self, text: impl Display) {
+    pub fn warn(&self, text: impl ToMessage) {
         if !self.is_quiet {
             print::warning(text);
         }
     }
 
     /// Prints an error that does not abort the command, even with `--quiet`.
-    pub fn error(&self, text: impl Display) {
+    pub fn error(&self, text: impl ToMessage) {
         print::error(text);
     }
 
@@ -169,7 +169,9 @@ pub fn require_confirmation(
     }
     match session.output.confirm(question) {
         Some(true) => Ok(()),
-        Some(false) => Err(Error::refused("canceled\nnote: nothing was changed", [])),
+        Some(false) => {
+            Err(Error::refused(Message::new("canceled").note("nothing was changed"), []))
+        }
         None => Err(Error::Unconfirmed("nothing was changed")),
     }
 }

@@ -9,6 +9,7 @@ use std::env;
 use std::io::ErrorKind;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_client as client;
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::WorkingCopyPaths;
@@ -108,15 +109,13 @@ impl UserContext {
         let hints = match &error {
             Error::Remote(client::Error::Certificate(_)) if given_token(Some(self)).is_some() => {
                 let set = format!("only if it matches, set {FINGERPRINT_VARIABLE} to it");
-                error.hints().into_iter().take(1).chain([set]).collect()
+                error.to_message().own_hints().into_iter().take(1).chain([set]).collect()
             }
-            Error::Remote(client::Error::Certificate(_)) => error
-                .hints()
-                .iter()
-                .map(|hint| hint.replace("eccfg trust", "eccfg login"))
-                .collect(),
+            Error::Remote(client::Error::Certificate(cause)) => {
+                cause.message_for(client::TrustCommand::Login).own_hints()
+            }
             Error::NoPassword { .. } if self.login.is_none() => {
-                [log_in].into_iter().chain(error.hints()).collect()
+                [log_in].into_iter().chain(error.to_message().own_hints()).collect()
             }
             _ => return error,
         };

@@ -121,7 +121,7 @@ impl<'r> Comparison<'r> {
             working_copy: None,
         });
         inspect_change(&before, &after, &Vec::from_iter(changed.cloned()), known, node)
-            .map_err(|error| Error::refused(error.to_string(), []))
+            .map_err(|error| Error::refused(error, []))
     }
 
     /// The effective values that differ between two nodes. Each reads the files after the change of its side.

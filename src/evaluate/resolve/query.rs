@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_char;
 
 use super::resolver::{is_listener, network};
@@ -50,29 +51,30 @@ pub struct OptionQuery {
     pub option: Option<String>,
 }
 
-/// Why a query has no answer. `Display` formats it as a message with notes and hints.
+/// Why a query has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryError {
-    text: String,
+    message: Message,
     is_not_found: bool,
 }
 
 impl QueryError {
     pub(super) fn invalid(summary: impl fmt::Display) -> Self {
-        Self { text: printable(summary), is_not_found: false }
+        Self { message: Message::new(printable(summary)), is_not_found: false }
     }
 
     pub(super) fn not_found(summary: impl fmt::Display) -> Self {
-        Self { text: printable(summary), is_not_found: true }
+        Self { message: Message::new(printable(summary)), is_not_found: true }
     }
 
     pub(super) fn note(self, note: impl fmt::Display) -> Self {
-        Self { text: format!("{}\nnote: {}", self.text, printable(note)), ..self }
+        Self { message: self.message.note(printable(note)), ..self }
     }
 
     pub(super) fn suggest(self, name: Option<&str>) -> Self {
         let Some(name) = name else { return self };
-        Self { text: format!("{}\nhint: did you mean \"{}\"?", self.text, printable(name)), ..self }
+        let hint = format!("did you mean \"{}\"?", printable(name));
+        Self { message: self.message.hint(hint), ..self }
     }
 
     /// Whether the query is well formed but names something that does not exist.
@@ -88,7 +90,13 @@ fn printable(text: impl fmt::Display) -> String {
 
 impl fmt::Display for QueryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        self.message.fmt(f)
+    }
+}
+
+impl ToMessage for QueryError {
+    fn to_message(&self) -> Message {
+        self.message.clone()
     }
 }
 

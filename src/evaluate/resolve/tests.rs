@@ -1,6 +1,7 @@
 //! Queries and their answers.
 
 use ecconfigd_api::{EffectiveValue, Evaluation, EvaluationNoteKind as Kind, ValueOrigin};
+use ecconfigd_base::message::ToMessage;
 
 use super::*;
 use crate::NodeProfile;
@@ -407,7 +408,7 @@ fn nodes_that_lack_the_binding_are_left_out() {
         answer.notes.iter().any(|note| note.kind == Kind::Scope && note.nodes == ["mta2", "mta3"])
     );
     assert_eq!(
-        query(&files, "mta2", "binding local").unwrap_err().to_string(),
+        query(&files, "mta2", "binding local").unwrap_err().to_message().text(),
         "binding \"local\" is not defined on mta2\nnote: it is defined on mta1"
     );
 }
@@ -438,7 +439,7 @@ fn errors_suggest_a_correction() {
         ("peer nobody", "invalid peer address"),
         ("listen :25", "stanza \"ESMTP_Listener\" is not defined"),
     ] {
-        let error = query(&example(), "mta2", words).expect_err(words).to_string();
+        let error = query(&example(), "mta2", words).expect_err(words).to_message().text();
         assert!(error.contains(expected), "{words}: {error}");
     }
 }
@@ -451,7 +452,7 @@ fn a_query_that_takes_too_many_steps_is_rejected() {
     for node in 0..1500 {
         files = files.with(&[(&format!("mta{node}/node.conf"), "# empty")]);
     }
-    let error = query(&files, "", "relay_domains").unwrap_err().to_string();
+    let error = query(&files, "", "relay_domains").unwrap_err().to_message().text();
     assert!(error.starts_with("the answer is too large"), "{error}");
     assert!(query(&files, "mta1", "relay_domains").is_ok());
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ecconfigd_api::{Admitted, AuditPage, AuditQuery, MemberStatus};
 use ecconfigd_base::audit::{host_name, operator_name};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_changes::ImportedHistory;
 use ecconfigd_state::{Authority, Command, Credential, State};
 use ecconfigd_tls::{KeyId, Pair, ServerTls};
@@ -128,27 +129,31 @@ impl HostClient {
                 .map_err(|error| {
                     // Only a refused connection proves that the server has not received the request.
                     if is_change && error.kind() != io::ErrorKind::ConnectionRefused {
-                        return HostError::OutcomeUnknown(format!(
-                            "no response from ecconfigd at {address}: {error}\n\
-                             note: the change may or may not have been committed\n\
-                             hint: to check whether it is running, run `systemctl status ecconfigd`"
-                        ));
+                        return HostError::OutcomeUnknown(
+                            Message::new(format!(
+                                "no response from ecconfigd at {address}: {error}"
+                            ))
+                            .note("the change may or may not have been committed")
+                            .hint(
+                                "to check whether it is running, run `systemctl status ecconfigd`",
+                            ),
+                        );
                     }
                     HostError::Unreachable {
                         address: address.to_string(),
-                        cause: error.to_string(),
+                        cause: error.to_message(),
                     }
                 })?,
             Self::InProcess(log) => {
                 let response = log.member.runtime.block_on(execute(log, operator, request));
-                response.map_err(|error| HostError::Failed(error.to_string()))?.into()
+                response.map_err(|error| HostError::Failed(error.to_message()))?.into()
             }
         };
         serde_json::from_slice(&response).map_err(|error| {
-            HostError::Failed(format!(
-                "cannot read the server's response: {error}\n\
-             hint: if ecconfigd was just upgraded, run `systemctl restart ecconfigd`"
-            ))
+            HostError::Failed(
+                Message::new(format!("cannot read the server's response: {error}"))
+                    .hint("if ecconfigd was just upgraded, run `systemctl restart ecconfigd`"),
+            )
         })?
     }
 }

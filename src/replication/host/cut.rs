@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{BOOT, RefUpdate};
 use ecconfigd_repository::RepositoryFiles;
@@ -33,7 +34,7 @@ pub struct Cut {
     /// The content that files have in this state, by their paths in the state directory. It replaces what is on disk.
     pub files: BTreeMap<String, String>,
     /// Reasons why acknowledged changes may be missing.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
     /// Why there is no state, unless the server has never had any.
     pub lost_log: Option<String>,
 }
@@ -57,9 +58,13 @@ impl Cut {
         }
         if local.is_standalone() {
             for name in state.subcluster_names().filter(|name| has_manual_commit(local, name)) {
-                cut.warnings.push(format!(
-                    "skipped a manual change to subcluster {name}, which the server has not adopted\n\
-                     hint: run `systemctl reload ecconfigd`, then create another backup"));
+                cut.warnings.push(
+                    Message::new(format!(
+                        "skipped a manual change to subcluster {name}, which the server has not \
+                         adopted"
+                    ))
+                    .hint("run `systemctl reload ecconfigd`, then create another backup"),
+                );
             }
         }
         // The backup reports what is still missing.
@@ -147,9 +152,8 @@ impl Cut {
                 apply(&state, entry.log_id.index, proposal.time, &proposal.request);
             if !effects.iter().all(|effect| has_objects(layout, effect)) {
                 self.warnings.push(
-                    "skipped the last changes, which are only in the replication log\n\
-                     hint: run `systemctl start ecconfigd`, then create another backup"
-                        .into(),
+                    Message::new("skipped the last changes, which are only in the replication log")
+                        .hint("run `systemctl start ecconfigd`, then create another backup"),
                 );
                 break;
             }

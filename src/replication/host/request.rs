@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_api::AuditQuery;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_changes::ImportedHistory;
 use ecconfigd_state::{Authority, Command, Rejection};
 use serde::{Deserialize, Serialize};
@@ -41,27 +42,37 @@ impl HostRequest {
 
 /// Why a subcommand's request failed.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum HostError {
     /// The server did not respond.
-    #[error(
-        "cannot reach ecconfigd at {address}: {cause}\n\
-         hint: to check whether it is running, run `systemctl status ecconfigd`"
-    )]
     Unreachable {
         /// Where the server was expected, as `HOST:PORT`.
         address: String,
         /// The error of the connection.
-        cause: String,
+        cause: Message,
     },
     /// The replicated state rejected the command.
     #[error(transparent)]
     Rejected(Rejection),
     /// The change may or may not have been committed, as the message explains.
-    #[error("{0}")]
-    OutcomeUnknown(String),
+    OutcomeUnknown(Message),
     /// Any other failure, such as a lost quorum, with its message.
-    #[error("{0}")]
-    Failed(String),
+    Failed(Message),
+}
+
+impl ToMessage for HostError {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Unreachable { address, cause } => {
+                Message::new(format!("cannot reach ecconfigd at {address}"))
+                    .because(cause)
+                    .hint("to check whether it is running, run `systemctl status ecconfigd`")
+            }
+            Self::Rejected(rejection) => rejection.to_message(),
+            Self::OutcomeUnknown(message) => message.clone(),
+            Self::Failed(message) => message.clone(),
+        }
+    }
 }
 
 impl From<Error> for HostError {
@@ -69,7 +80,7 @@ impl From<Error> for HostError {
         match error {
             Error::RejectedCommand(rejection) => Self::Rejected(rejection),
             Error::OutcomeUnknown(message) => Self::OutcomeUnknown(message),
-            other => Self::Failed(other.to_string()),
+            other => Self::Failed(other.to_message()),
         }
     }
 }
@@ -88,10 +99,12 @@ pub(crate) async fn execute(
         HostRequest::Submit(_) | HostRequest::Import(_)
             if local.is_standalone() && is_clustered(&local.layout) =>
         {
-            let text = "this server has not been restarted since it was admitted to a cluster\n\
-                        note: nothing was changed\n\
-                        hint: run `systemctl restart ecconfigd`";
-            encode(Err::<(), _>(Error::Unreplicated(text.into())))
+            let message = Message::new(
+                "this server has not been restarted since it was admitted to a cluster",
+            )
+            .note("nothing was changed")
+            .hint("run `systemctl restart ecconfigd`");
+            encode(Err::<(), _>(Error::Unreplicated(message)))
         }
         HostRequest::Members => encode(Ok(local.member_statuses().await)),
         HostRequest::Admitted => encode(Ok(admit::waiting(&local))),

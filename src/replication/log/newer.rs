@@ -9,6 +9,7 @@ use std::io;
 use std::path::PathBuf;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_state::State;
 
 use crate::log::{APPLIED, RAFT_STATE, Row, read_intact};
@@ -17,15 +18,22 @@ use crate::state_machine::state::MEMBERSHIP;
 
 /// The log has intact content that this version cannot read. A restart does not help.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "replication log {path} was written by a newer ecconfigd\n\
-     this version cannot read it: {cause}\n\
-     note: the log was not changed\n\
-     hint: reinstall the newer version"
-)]
+#[error("{}", self.to_message())]
 pub struct NewerLog {
     path: PathBuf,
     cause: io::Error,
+}
+
+impl ToMessage for NewerLog {
+    fn to_message(&self) -> Message {
+        Message::new(format!(
+            "replication log {} was written by a newer ecconfigd",
+            self.path.display()
+        ))
+        .detail(format!("this version cannot read it: {}", self.cause))
+        .note("the log was not changed")
+        .hint("reinstall the newer version")
+    }
 }
 
 /// Checks that this version can read everything in the log that is intact. Call it with the server's lock held, and

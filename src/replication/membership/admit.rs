@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use ecconfigd_api::Admitted;
+use ecconfigd_base::message::Message;
 use ecconfigd_momentum::{Address, AddressError, is_same_node};
-use ecconfigd_repository as repository;
 use ecconfigd_state::Command;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Admits a server, and returns the information that it needs to join.
 ///
 /// # Errors
-/// [`BadRef`](ecconfigd_repository::Error::BadRef) if another machine has the same name,
+/// [`Error::RejectedMembership`] if another machine has the same name,
 /// [`Error::Unreplicated`] without a quorum.
 pub async fn add(
     local: &Member,
@@ -50,12 +50,20 @@ async fn reject_duplicate_name(local: &Member, name: &str, key: &str) -> Result<
     for other in members.filter(|other| is_same_node(&other.name, name) && other.key != key) {
         if other.key == local.key || keeps_responding(local, &other).await {
             let MemberInfo { name, address, .. } = other;
-            return Err(Error::Repository(repository::Error::BadRef(format!(
-                "member {name} is already running at {address} with a different key\n\
-                 note: if this is the same machine with a new key, restart its ecconfigd first\n\
-                 hint: to join as a separate member, change node_name in cluster.boot and restart ecconfigd\n\
-                 hint: to replace the member, run `ecconfigd members remove {name}` on another member"
-            ))));
+            return Err(Error::RejectedMembership(
+                Message::new(format!(
+                    "member {name} is already running at {address} with a different key"
+                ))
+                .note("if this is the same machine with a new key, restart its ecconfigd first")
+                .hint(
+                    "to join as a separate member, change node_name in cluster.boot and restart \
+                     ecconfigd",
+                )
+                .hint(format!(
+                    "to replace the member, run `ecconfigd members remove {name}` on another \
+                     member"
+                )),
+            ));
         }
     }
     Ok(())
@@ -78,21 +86,20 @@ async fn keeps_responding(local: &Member, other: &MemberInfo) -> bool {
 ///
 /// # Errors
 /// If the member is unknown, or the address is invalid or does not lead to the member.
-pub async fn try_address(local: &Member, name: &str, address: &str) -> Result<(), String> {
+pub async fn try_address(local: &Member, name: &str, address: &str) -> Result<(), Message> {
     let address: Address = address.parse().map_err(|error: AddressError| error.to_string())?;
     let address = address.with_default_port().to_string();
     let members = local.member_infos();
     let mut members = members.chain(local.machine.state.members());
     let Some(member) = members.find(|member| is_same_node(&member.name, name)) else {
-        return Err(format!(
-            "{name} is not a member of this cluster\nhint: to list the members, run `ecconfigd members`"
-        ));
+        return Err(Message::new(format!("{name} is not a member of this cluster"))
+            .hint("to list the members, run `ecconfigd members`"));
     };
     let candidate = MemberInfo { address: address.clone(), ..member };
     if !local.machine.peers.responds(&candidate).await {
         return Err(format!(
             "cannot reach {name} at {address}\nthe address does not respond, or the server there has a different key"
-        ));
+        ).into());
     }
     local.machine.peers.addresses.set_by_administrator(&candidate.key, address);
     Ok(())
@@ -117,21 +124,22 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
 ///
 /// # Errors
 /// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
-/// [`BadRef`](ecconfigd_repository::Error::BadRef) if it is this server, and
+/// [`Error::RejectedMembership`] if it is this server, and
 /// [`Error::Unreplicated`] if it may still be a member.
 pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Result<(), Error> {
     let state = local.machine.state.current();
     let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
     let Some((name, admission)) = found else {
         let name = name.escape_debug();
-        return Err(Error::Repository(repository::Error::NotFound(format!(
-            "server {name} has not been admitted to this cluster"
-        ))));
+        return Err(Error::NoMember(
+            format!("server {name} has not been admitted to this cluster").into(),
+        ));
     };
     if admission.key == local.key {
-        return Err(Error::Repository(repository::Error::BadRef(format!(
-            "{name} cannot remove itself\nhint: run `ecconfigd members remove {name}` on another member"
-        ))));
+        return Err(Error::RejectedMembership(
+            Message::new(format!("{name} cannot remove itself"))
+                .hint(format!("run `ecconfigd members remove {name}` on another member")),
+        ));
     }
     let mut changed = local.machine.state.members_changed();
     let name = name.clone();
@@ -143,10 +151,13 @@ pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Resul
         }
     };
     timeout(REMOVAL_TIMEOUT, removed).await.map_err(|_| {
-        Error::Unreplicated(format!(
-            "timed out waiting for {name} to leave the cluster\n\
-             note: its admission is revoked, and it will be removed once a majority of the remaining members is up\n\
-             hint: to see which members are down, run `ecconfigd members` on a server"
-        ))
+        Error::Unreplicated(
+            Message::new(format!("timed out waiting for {name} to leave the cluster"))
+                .note(
+                    "its admission is revoked, and it will be removed once a majority of the \
+                     remaining members is up",
+                )
+                .hint("to see which members are down, run `ecconfigd members` on a server"),
+        )
     })
 }

@@ -3,7 +3,6 @@
 use ecconfigd_api::{Admitted, CertificateDates, MemberStatus};
 use ecconfigd_git::protocol::member_list;
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_repository as repository;
 use ecconfigd_tls::KeyId;
 
 use super::admit;
@@ -108,9 +107,9 @@ impl<'a> ClusterMembers<'a> {
                 let revoked = admit::revoke(&cluster, submission, name);
                 cluster.block_on(revoked)
             }
-            None => Err(Error::Repository(repository::Error::NotFound(
+            None => Err(Error::NoMember(
                 "this server is standalone and has no members to remove".into(),
-            ))),
+            )),
         }
     }
 }

@@ -108,7 +108,8 @@ mod tests {
         let all = Arc::new(PendingProposals::default());
         let pending = all.register(4);
         all.resolve(pending.ticket, Err(DiskFull.into()));
-        let outcome = pending.outcome(async { Err(Error::OutcomeUnknown(String::new())) }).await;
+        let outcome =
+            pending.outcome(async { Err(Error::OutcomeUnknown(String::new().into())) }).await;
         assert!(matches!(outcome, Err(Error::OutcomeUnknown(_))), "{outcome:?}");
     }
 

@@ -281,7 +281,7 @@ async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResu
 
 /// Appends a change to the log, if this member is the leader. Returns when the entry is committed and applied.
 pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Proposed, Error> {
-    let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
+    let closed = |error: &dyn Display| Error::Unreplicated(error.to_string().into());
 
     local.machine.committed.wait_for_backlog(local.applied_index()).await;
     // A leader that cannot read the clocks of a majority could not commit the entry either.
@@ -419,12 +419,15 @@ pub(crate) fn no_quorum(local: &Member, delivery: Delivery) -> Error {
     if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck | Impairment::CutOff)) =
         local.impairment()
     {
-        return error(format!("this server is impaired, so {outcome}\n{impairment}"));
+        return error(format!("this server is impaired, so {outcome}\n{impairment}").into());
     }
-    error(format!(
-        "no quorum: cannot reach a majority of the cluster's servers, so {outcome}; mail is not affected; \
-         to see which are down, run `ecconfigd members` on a server"
-    ))
+    error(
+        format!(
+            "no quorum: cannot reach a majority of the cluster's servers, so {outcome}; mail is \
+             not affected; to see which are down, run `ecconfigd members` on a server"
+        )
+        .into(),
+    )
 }
 
 /// Commits a history from Subversion as one entry. Blocks.

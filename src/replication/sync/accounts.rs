@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_accounts::{self as accounts, AccountsFile, StoredAccounts};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::io_error;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task;
@@ -65,7 +66,7 @@ impl AccountsCopy {
 pub(crate) async fn update_copy(local: &Arc<Member>) -> io::Result<()> {
     let local = local.clone();
     let update = move || local.accounts_copy.update(&local.machine.state);
-    task::spawn_blocking(update).await?.map_err(io::Error::other)
+    task::spawn_blocking(update).await?.map_err(io_error)
 }
 
 pub(crate) async fn copy_loop(local: Arc<Member>) {

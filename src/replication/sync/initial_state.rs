@@ -6,6 +6,7 @@ use std::{fs, io};
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::audit::AuditNotes;
 use ecconfigd_base::files;
+use ecconfigd_base::message::io_error;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_repository::{RemovedRepository, Store, SubclusterName, browse};
@@ -52,7 +53,7 @@ pub(crate) fn load(local: &Member) -> io::Result<State> {
 fn from_copies(local: &Member) -> io::Result<State> {
     let mut state = State::default();
     let accounts = AccountsFile::of(&local.layout);
-    state.accounts = accounts.read().map_err(io::Error::other)?.into();
+    state.accounts = accounts.read().map_err(io_error)?.into();
     if state.accounts.is_empty() {
         tracing::error!(
             "{} has no accounts; to create one, run `ecconfigd users add --role administrator NAME`",

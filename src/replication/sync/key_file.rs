@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use ecconfigd_base::files;
+use ecconfigd_base::message::Message;
 use ecconfigd_secrets::SecretKey;
 use ecconfigd_state::{SecretKeyTable, State};
 use parking_lot::Mutex;
@@ -74,8 +75,8 @@ pub fn check_key_file(path: &Path) -> io::Result<()> {
         None if !is_intact => "is damaged".to_owned(),
         None => return Ok(()),
     };
-    let text = format!("{} {problem}\nhint: {RESTORE_HINT}", path.display());
-    Err(io::Error::new(io::ErrorKind::InvalidData, text))
+    let message = Message::new(format!("{} {problem}", path.display())).hint(RESTORE_HINT);
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 /// The private keys of a subcluster that can be read from a file of keys for secrets. This needs no running server.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ecconfigd_base::backoff::Backoff;
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::secrets::SubclusterKeys;
 use ecconfigd_git::refs::Author;
 use ecconfigd_secrets::SecretKey;
@@ -35,7 +36,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const QUIET_ATTEMPTS: u32 = 4;
 
 const MEMBERS_HINT: &str =
-    "hint: to see the state and version of each server, run `ecconfigd members` on one of them";
+    "to see the state and version of each server, run `ecconfigd members` on one of them";
 
 /// The cluster's keys for secrets. All methods block.
 #[derive(Clone, Copy)]
@@ -117,9 +118,13 @@ impl<'a> Keyring<'a> {
             return Ok(());
         }
         self.0.until_stopped(self.0.catch_up()).await.map_err(|_| {
-            Error::Unreplicated(format!(
-                "no quorum: secrets are unavailable until a majority of the cluster's servers is up\n{MEMBERS_HINT}"
-            ))
+            Error::Unreplicated(
+                Message::new(
+                    "no quorum: secrets are unavailable until a majority of the cluster's servers \
+                     is up",
+                )
+                .hint(MEMBERS_HINT),
+            )
         })
     }
 
@@ -241,7 +246,9 @@ async fn distribute(local: &Arc<Member>, key: SecretKey) -> Result<(), Error> {
     let is_local_voter = voters.iter().any(|(id, member)| is_local(local, *id, &member.info));
     let mut stored = usize::from(is_local_voter);
     let failure = |reason: String| {
-        Error::Unreplicated(format!("cannot create a key for secrets: {reason}\n{MEMBERS_HINT}"))
+        Error::Unreplicated(
+            Message::new(format!("cannot create a key for secrets: {reason}")).hint(MEMBERS_HINT),
+        )
     };
     // Waiting for all keeps the time short in which the loss of a few disks would lose the key.
     for response in call_others(local, STORE_SECRET_KEY, &request).join_all().await {

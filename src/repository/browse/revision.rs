@@ -137,7 +137,7 @@ pub fn diff(subcluster: &Subcluster, entries: &[PatchEntry]) -> Result<Diff, Err
 /// [`Error::NotFound`] if the revision does not exist.
 pub fn commit_of(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
     subcluster.revision_commit(number).ok_or_else(|| {
-        Error::NotFound(format!("subcluster {} has no revision {number}", subcluster.name()))
+        Error::NotFound(format!("subcluster {} has no revision {number}", subcluster.name()).into())
     })
 }
 

@@ -55,7 +55,7 @@ impl Wants {
         id: Oid,
     ) -> Result<Option<Oid>, Error> {
         // git clients match this text exactly.
-        let unknown = |_| Error::NotFound(format!("upload-pack: not our ref {id}"));
+        let unknown = |_| Error::NotFound(format!("upload-pack: not our ref {id}").into());
         let (_, kind) = odb.read_header(id).map_err(unknown)?;
         match kind {
             ObjectType::Commit => self.commits.push(id),

@@ -151,10 +151,9 @@ fn excluded(
         let candidates = [name.clone(), format!("refs/tags/{name}"), format!("refs/heads/{name}")];
         let found = candidates.iter().find_map(|name| snapshot.get(name));
         let found = found.ok_or_else(|| {
-            Error::NotFound(format!(
-                "git upload-pack: deepen-not is not a ref: {}",
-                name.escape_debug()
-            ))
+            Error::NotFound(
+                format!("git upload-pack: deepen-not is not a ref: {}", name.escape_debug()).into(),
+            )
         })?;
         starts.push(tip(found));
     }

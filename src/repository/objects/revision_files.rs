@@ -83,7 +83,7 @@ impl Subcluster {
         let full = format!("refs/heads/{branch}");
         let snapshot = self.snapshot();
         let tip = snapshot.get(&full).ok_or_else(|| {
-            Error::NotFound(format!("subcluster {} has no branch {branch:?}", self.name()))
+            Error::NotFound(format!("subcluster {} has no branch {branch:?}", self.name()).into())
         })?;
         let tip = Oid::from(tip.target);
         self.read(|repository| {
@@ -118,10 +118,9 @@ impl Subcluster {
                 return Ok(PathContent::Directory(list(repository, &root)?));
             }
             let entry = root.get_path(path.as_ref()).map_err(|error| match error.code() {
-                ErrorCode::NotFound => Error::NotFound(format!(
-                    "\"{}\" does not exist at this revision",
-                    path.escape_default()
-                )),
+                ErrorCode::NotFound => Error::NotFound(
+                    format!("\"{}\" does not exist at this revision", path.escape_default()).into(),
+                ),
                 _ => error.into(),
             })?;
             match entry.kind() {
@@ -163,11 +162,14 @@ fn find_commit(
 ) -> Result<Oid, Error> {
     let unknown = || {
         let name = branch.trim_start_matches("refs/heads/");
-        Error::NotFound(format!(
-            "branch {name} of subcluster {} has no revision \"{}\"",
-            subcluster.name(),
-            text.escape_default()
-        ))
+        Error::NotFound(
+            format!(
+                "branch {name} of subcluster {} has no revision \"{}\"",
+                subcluster.name(),
+                text.escape_default()
+            )
+            .into(),
+        )
     };
     if text.len() < MIN_ID_DIGITS && text.bytes().all(|digit| digit.is_ascii_digit()) {
         let number = text.parse().map_err(|_| unknown())?;

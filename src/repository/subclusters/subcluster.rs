@@ -139,7 +139,7 @@ impl Subcluster {
 
     /// The newest revision. Fails if the repository is empty.
     pub fn head(&self) -> Result<Head, Error> {
-        let empty = || Error::BadRef(format!("subcluster {} has no revisions yet", self.name));
+        let empty = || Error::NoRevisions(self.name.clone());
         self.snapshot().head.ok_or_else(empty)
     }
 

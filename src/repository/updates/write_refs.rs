@@ -21,7 +21,7 @@ pub(super) fn check_name_conflicts(
         let next = refs.get(refs.partition_point(|reference| reference.name.as_str() < name));
         next.map(|reference| reference.name.as_str())
     };
-    check_ref_names(updates, first_from).map_err(|conflict| Error::BadRef(conflict.to_string()))
+    check_ref_names(updates, first_from).map_err(Error::RefNameConflict)
 }
 
 /// Locks the refs and checks that they have the expected old values on disk. The locks are held until the transaction

@@ -77,7 +77,7 @@ pub(crate) fn parse<T: DeserializeOwned>(upload: &Upload, limit: u64) -> Result<
     }
     serde_json::from_slice(&content).map_err(|error| {
         let what = shorten(&error.to_string().replace(char::is_control, " "), MAX_ERROR_LENGTH);
-        Error::BadRequest(format!("malformed request: {what}"))
+        Error::BadRequest(format!("malformed request: {what}").into())
     })
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use ecconfigd_accounts::Rights;
 use ecconfigd_api::TokenPermission;
+use ecconfigd_base::message::{Message, ToMessage};
 use serde::{Deserialize, Serialize};
 
 use crate::{Credential, Rejection, State, StateTable};
@@ -68,17 +69,25 @@ pub enum ApiTokenChange {
 /// Why a token was not created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[expect(missing_docs, reason = "the message of each variant documents it")]
+#[error("{}", self.to_message())]
 pub enum ApiTokenRejection {
-    #[error(
-        "a token named {name} already exists\n\
-         hint: to replace it, first run `eccfg token revoke {account}/{name}`"
-    )]
     NameInUse { account: String, name: String },
-    #[error(
-        "account {account} has reached its limit of {MAX_TOKENS_PER_ACCOUNT} API tokens\n\
-         hint: to find tokens that are no longer used, run `eccfg token list`"
-    )]
     TooMany { account: String },
+}
+
+impl ToMessage for ApiTokenRejection {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::NameInUse { account, name } => {
+                Message::new(format!("a token named {name} already exists"))
+                    .hint(format!("to replace it, first run `eccfg token revoke {account}/{name}`"))
+            }
+            Self::TooMany { account } => Message::new(format!(
+                "account {account} has reached its limit of {MAX_TOKENS_PER_ACCOUNT} API tokens"
+            ))
+            .hint("to find tokens that are no longer used, run `eccfg token list`"),
+        }
+    }
 }
 
 /// The API tokens by ID. Only [`State::rights_of`] says whether one is valid.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_api::RegisteredKey;
+use ecconfigd_base::message::{Message, ToMessage};
 use serde::{Deserialize, Serialize};
 
 use super::join_tokens::MAX_TOKENS_PER_ACCOUNT;
@@ -86,36 +87,56 @@ pub enum NodeKeyChange {
 /// Why a change to the node keys or join tokens was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[expect(missing_docs, reason = "the message of each variant documents it")]
+#[error("{}", self.to_message())]
 pub enum NodeKeyRejection {
-    #[error(
-        "{account} has reached its limit of {MAX_TOKENS_PER_ACCOUNT} join tokens\n\
-         note: a token counts until a day after it expires\n\
-         hint: to find tokens that can be revoked, run `eccfg token list --nodes`"
-    )]
     TooManyTokens { account: String },
-    #[error(
-        "{by} has reached its limit of {MAX_KEYS_PER_ACCOUNT} node keys\n\
-         note: a key counts until 90 days after it is revoked\n\
-         hint: to list the keys, run `eccfg nodes keys`"
-    )]
     TooManyKeys { by: String },
-    #[error("the node token has expired or was already used")]
     InvalidToken,
-    #[error(
-        "node {0} has no unused token\n\
-         hint: if someone else has used a token, run `eccfg nodes revoke {0}` to revoke the key"
-    )]
     NoUnusedToken(String),
-    #[error("the node token is for node {owner}, not {node}")]
     TokenOfOtherNode { owner: String, node: String },
-    #[error("this key was revoked; node {node} needs a new key")]
     Revoked { node: String },
-    #[error("this key is already registered to node {owner}")]
     KeyOfOtherNode { owner: String },
-    #[error("node {node} is already registered (by {by})")]
     NodeExists { node: String, by: String },
-    #[error("node {node} has just registered another key\nnote: nothing was changed; try again")]
     KeyChanged { node: String },
+}
+
+impl ToMessage for NodeKeyRejection {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::TooManyTokens { account } => Message::new(format!(
+                "{account} has reached its limit of {MAX_TOKENS_PER_ACCOUNT} join tokens"
+            ))
+            .note("a token counts until a day after it expires")
+            .hint("to find tokens that can be revoked, run `eccfg token list --nodes`"),
+            Self::TooManyKeys { by } => Message::new(format!(
+                "{by} has reached its limit of {MAX_KEYS_PER_ACCOUNT} node keys"
+            ))
+            .note("a key counts until 90 days after it is revoked")
+            .hint("to list the keys, run `eccfg nodes keys`"),
+            Self::InvalidToken => Message::new("the node token has expired or was already used"),
+            Self::NoUnusedToken(node) => Message::new(format!("node {node} has no unused token"))
+                .hint(format!(
+                    "if someone else has used a token, run `eccfg nodes revoke {node}` to revoke \
+                     the key"
+                )),
+            Self::TokenOfOtherNode { owner, node } => {
+                Message::new(format!("the node token is for node {owner}, not {node}"))
+            }
+            Self::Revoked { node } => {
+                Message::new(format!("this key was revoked; node {node} needs a new key"))
+            }
+            Self::KeyOfOtherNode { owner } => {
+                Message::new(format!("this key is already registered to node {owner}"))
+            }
+            Self::NodeExists { node, by } => {
+                Message::new(format!("node {node} is already registered (by {by})"))
+            }
+            Self::KeyChanged { node } => {
+                Message::new(format!("node {node} has just registered another key"))
+                    .note("nothing was changed; try again")
+            }
+        }
+    }
 }
 
 /// All keys by ID.

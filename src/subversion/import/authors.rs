@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_base::message::Message;
+
 use super::Error;
 use super::dump::SvnRevision;
 
@@ -21,10 +23,10 @@ impl AuthorMap {
     pub fn parse(content: &[u8]) -> Result<Self, Error> {
         let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(content);
         if is_malformed {
-            return Err(Error::Rejected(format!(
-                "the authors file is not valid {}\nhint: save it as UTF-8",
-                encoding.name()
-            )));
+            return Err(Error::Rejected(
+                Message::new(format!("the authors file is not valid {}", encoding.name()))
+                    .hint("save it as UTF-8"),
+            ));
         }
         // Concatenated files contain additional byte order marks.
         let text = text.replace('\u{feff}', "");
@@ -37,9 +39,10 @@ impl AuthorMap {
         let authors = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(
             |(number, line)| {
                 author(line).ok_or_else(|| {
-                    Error::Rejected(format!(
-                        "authors file, line {number}: expected ACCOUNT = NAME <ADDRESS>"
-                    ))
+                    Error::Rejected(
+                        format!("authors file, line {number}: expected ACCOUNT = NAME <ADDRESS>")
+                            .into(),
+                    )
                 })
             },
         );

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::is_from_templates;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{BOOT, RefUpdate};
@@ -103,7 +104,8 @@ impl Destination {
 }
 
 fn history_conflict(reason: &str) -> Error {
-    Error::Rejected(format!(
-        "{reason}\nhint: to replace the current history, which is then kept in a tag, add `--replace`"
-    ))
+    Error::Rejected(
+        Message::new(reason)
+            .hint("to replace the current history, which is then kept in a tag, add `--replace`"),
+    )
 }

@@ -62,10 +62,13 @@ impl SvnExport {
         let after = after.unwrap_or(first);
         let newest = first + commits.len() as u64;
         if !(first..=newest).contains(&after) {
-            return Err(Error::Rejected(format!(
-                "cannot export after revision {after}: the Subversion repository must be at a revision from \
-                 {first} to {newest}"
-            )));
+            return Err(Error::Rejected(
+                format!(
+                    "cannot export after revision {after}: the Subversion repository must be at a \
+                     revision from {first} to {newest}"
+                )
+                .into(),
+            ));
         }
         let tree_of = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
         let imported_tree = imported.map(tree_of).transpose()?;

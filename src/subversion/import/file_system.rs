@@ -5,6 +5,7 @@ use std::io::{self, BufRead};
 use std::path::Path;
 
 use data_encoding::HEXLOWER;
+use ecconfigd_base::message::Message;
 use md5::{Digest, Md5};
 
 use super::Error;
@@ -67,9 +68,10 @@ impl FileSystem {
         };
         let Some(revision) = revision else { return Ok(None) };
         if revision.number != expected {
-            return Err(Error::corrupt(format!(
-                "expected revision {expected}\nnote: the dump must contain all revisions, even for a repeated import"
-            )));
+            return Err(Error::corrupt(
+                Message::new(format!("expected revision {expected}"))
+                    .note("the dump must contain all revisions, even for a repeated import"),
+            ));
         }
         self.copies.clear();
         let mut root = OpenDirectory::of(self.root(), &self.texts)?;
@@ -77,7 +79,9 @@ impl FileSystem {
             let path =
                 record.headers.get("Node-path").unwrap_or_default().trim_matches('/').to_owned();
             self.apply(&mut root, &path, record).map_err(|error| match error {
-                Error::Corrupt(what) => Error::Corrupt(format!("{path:?}: {what}")),
+                Error::Corrupt(what) => {
+                    Error::Corrupt(Message::new(format!("{path:?}")).because(what))
+                }
                 other => other,
             })?;
         }

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use ecconfigd_base::files::{first_non_root_ancestor, is_controlled_by_root};
+use ecconfigd_base::message::Message;
 use ecconfigd_momentum::is_subversion_repository;
 use flate2::read::MultiGzDecoder;
 
@@ -32,7 +33,7 @@ impl DumpSource {
     /// [`Error::Rejected`] if the source does not exist, or the program to read it is missing.
     pub fn open(source: &Path, options: &[String]) -> Result<Self, Error> {
         let cannot_read =
-            |error| Error::Rejected(format!("cannot read {}: {error}", source.display()));
+            |error| Error::Rejected(format!("cannot read {}: {error}", source.display()).into());
         let input: Box<dyn Read> = if source == Path::new("-") {
             Box::new(io::stdin())
         } else if source.to_string_lossy().contains("://") {
@@ -94,12 +95,12 @@ impl Program {
         if let Some(owner) = owned.map(fs::symlink_metadata).transpose()? {
             command.uid(owner.uid()).gid(owner.gid()).current_dir("/").stdin(Stdio::null());
         }
-        let mut child = command.spawn().map_err(|error| {
-            Error::Rejected(format!(
-                "cannot run {name}: {error}\n\
-                 hint: install the subversion package, or import a dump created on another host"
-            ))
-        })?;
+        let mut child =
+            command.spawn().map_err(|error| {
+                Error::Rejected(Message::new(format!("cannot run {name}: {error}")).hint(
+                    "install the subversion package, or import a dump created on another host",
+                ))
+            })?;
         Ok(Self { name, output: child.stdout.take().expect("stdout is piped"), child })
     }
 }

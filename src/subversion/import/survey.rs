@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::is_subversion_metadata;
 
@@ -39,10 +40,11 @@ impl ImportSurvey {
         let mut survey = Self { live: branches.live.as_str().to_owned(), ..Self::default() };
         survey.visit(&files.texts, trees, boot, "")?;
         if !survey.obstacles.is_empty() {
-            return Err(Error::Rejected(format!(
-                "some files cannot be imported\n  {}\nhint: delete or rename them in Subversion, and try again",
-                survey.obstacles.join("\n  ")
-            )));
+            return Err(Error::Rejected(
+                Message::new("some files cannot be imported")
+                    .quote(&survey.obstacles)
+                    .hint("delete or rename them in Subversion, and try again"),
+            ));
         }
         for (path, branch) in &branches.by_path {
             survey.note(
@@ -90,9 +92,9 @@ impl ImportSurvey {
     ) -> Result<bool, Error> {
         self.nodes += 1;
         if self.nodes > MAX_NODES {
-            return Err(Error::Rejected(format!(
-                "the latest revision has more than {MAX_NODES} files"
-            )));
+            return Err(Error::Rejected(
+                format!("the latest revision has more than {MAX_NODES} files").into(),
+            ));
         }
         for (name, value) in node.properties(texts)? {
             let value = String::from_utf8_lossy(&value).trim().replace('\n', ", ");

@@ -13,6 +13,8 @@ mod staging;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::message::{Message, ToMessage};
+
 pub use original_site::{OriginalRepository, OriginalSite, SiteOptions, is_original_in_place};
 pub use record::TakeoverRecord;
 pub use rights::{MigratedRights, RoleSource};
@@ -20,12 +22,11 @@ pub use staging::Staging;
 
 /// Why a takeover step failed.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub enum Error {
     /// A file cannot be read, written or moved.
-    #[error("{}: {}", .0.display(), .1)]
     File(PathBuf, io::Error),
     /// An option names a repository or account that does not exist on the original server.
-    #[error("unknown {kind} {name:?}\nnote: the original has {known:?}")]
     UnknownName {
         /// `repository` or `account`.
         kind: &'static str,
@@ -41,8 +42,25 @@ pub enum Error {
     #[error(transparent)]
     Tls(#[from] ecconfigd_tls::Error),
     /// A new repository cannot be read or written.
-    #[error("cannot access a repository: {}", .0.message())]
     Git(#[from] git2::Error),
+}
+
+impl ToMessage for Error {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::File(path, source) => Message::new(path.display().to_string()).because(source),
+            Self::UnknownName { kind, name, known } => {
+                Message::new(format!("unknown {kind} {name:?}"))
+                    .note(format!("the original has {known:?}"))
+            }
+            Self::Accounts(error) => error.to_message(),
+            Self::Tls(ecconfigd_tls::Error::Owner(error)) => error.to_message(),
+            Self::Tls(error) => Message::new(error.to_string()),
+            Self::Git(error) => {
+                Message::new(format!("cannot access a repository: {}", error.message()))
+            }
+        }
+    }
 }
 
 impl Error {

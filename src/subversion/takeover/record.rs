@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::is_from_templates;
 use ecconfigd_repository::{BOOT, SubclusterName};
 use git2::Repository;
@@ -46,23 +47,22 @@ impl TakeoverRecord {
     }
 
     /// Every problem that would prevent swapping the directories.
-    pub fn obstacles(layout: &Layout) -> Vec<String> {
+    pub fn obstacles(layout: &Layout) -> Vec<Message> {
         let Ok(state) = layout.state().canonicalize() else { return Vec::new() };
         let mounts = files::mount_points_below(&state).unwrap_or_default();
         let existing = SHARED
             .iter()
             .map(|name| aside(&state, name))
             .filter(|aside| aside.symlink_metadata().is_ok());
-        let existing = existing
-            .map(|aside| format!("{} already exists\nhint: move it elsewhere", aside.display()));
+        let existing = existing.map(|aside| {
+            Message::new(format!("{} already exists", aside.display())).hint("move it elsewhere")
+        });
         let mounted =
             SHARED.iter().map(|name| state.join(name)).filter(|path| mounts.contains(path));
         let mounted = mounted.map(|path| {
-            format!(
-                "{} is a mount point\n\
-                 hint: mount that file system elsewhere, and replace the directory with a symbolic link to \
-                 it",
-                path.display()
+            Message::new(format!("{} is a mount point", path.display())).hint(
+                "mount that file system elsewhere, and replace the directory with a symbolic link \
+                 to it",
             )
         });
         existing.chain(mounted).collect()

@@ -89,10 +89,7 @@ pub(crate) fn cluster_boot(text: &str) -> Option<Diagnostic> {
         ClusterBootError::NoClusterName => 1,
         ClusterBootError::NoAssignment(line, _) | ClusterBootError::BadValue { line, .. } => line,
     };
-    let message = error.to_string();
-    // Compares text: only to avoid printing the line number twice.
-    let message = message.strip_prefix(&format!("line {line}: ")).unwrap_or(&message);
-    Some(Diagnostic::warning(line_span(text, line), Code::InvalidClusterBoot, message))
+    Some(Diagnostic::warning(line_span(text, line), Code::InvalidClusterBoot, error.problem()))
 }
 
 /// A warning for each invalid line in an `environment` file.

@@ -6,6 +6,7 @@ pub mod remove_tree;
 pub mod replaced;
 pub mod set_aside;
 
+use ecconfigd_base::message::{Message, log_warning};
 use ecconfigd_base::time::timed;
 
 use self::intent::UpdateIntent;
@@ -58,7 +59,10 @@ impl Updater<'_> {
                 if current == Some(generation) && seen.len() == checkouts =>
             {
                 in_place::finish(self.working_copy, &seen, &moves).inspect_err(|_| {
-                    tracing::warn!("the checkout is partly updated\nhint: after fixing the error, run `eccfg pull`");
+                    log_warning(
+                        Message::new("the checkout is partly updated")
+                            .hint("after fixing the error, run `eccfg pull`"),
+                    );
                 })?
             }
             Some(UpdateIntent::SingleTrial { generation, change, is_restore: true, .. })

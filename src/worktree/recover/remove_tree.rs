@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files::mount_id;
+use ecconfigd_base::message::{Message, ToMessage, log_warning};
 use nix::fcntl::OFlag;
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
@@ -54,9 +55,9 @@ pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
         }
         other => other,
     };
-    tracing::warn!(
-        "a file from the previous revision cannot be deleted, and was moved aside instead: {error}"
-    );
+    let summary =
+        "a file from the previous revision cannot be deleted, and was moved aside instead";
+    log_warning(Message::new(summary).because(error.to_cause()));
     Ok(())
 }
 

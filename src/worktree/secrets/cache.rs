@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files::{self, if_present};
+use ecconfigd_base::message::{Message, log_warning};
 use ecconfigd_base::print::printable;
 use git2::Oid;
 
@@ -138,10 +139,12 @@ impl SecretCache {
                     synced.map_err(Error::file(file))?;
                 }
             }
-            tracing::warn!(
-                "{} had content that is not in a committed secret\nnote: it was saved as {}",
-                printable(tree_path),
-                copy.display()
+            log_warning(
+                Message::new(format!(
+                    "{} had content that is not in a committed secret",
+                    printable(tree_path)
+                ))
+                .note(format!("it was saved as {}", copy.display())),
             );
             break;
         }

@@ -6,6 +6,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files::if_present;
+use ecconfigd_base::message::{Message, log_warning};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_momentum::masking::contains_private_key;
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
@@ -27,10 +28,12 @@ impl TreeSecrets<'_> {
         let mut keys = self.working_copy.tracked_files()?;
         keys.retain(|path| restrict_if_private_key(tree, path, OWNER_AND_GROUP));
         if !keys.is_empty() {
-            tracing::warn!(
-                "made private keys readable only by their owner and group: {}\n\
-                 note: the mail server must run as that owner or in that group",
-                printable_truncated_list(&keys, MAX_LISTED)
+            log_warning(
+                Message::new(format!(
+                    "made private keys readable only by their owner and group: {}",
+                    printable_truncated_list(&keys, MAX_LISTED)
+                ))
+                .note("the mail server must run as that owner or in that group"),
             );
         }
         Ok(())

@@ -11,6 +11,7 @@ mod wc_db;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{printable, printable_list};
 use ecconfigd_momentum::LiveDirectory;
 use percent_encoding::percent_decode_str;
@@ -24,56 +25,68 @@ pub const SVN: &str = ".svn";
 /// Why a Subversion working copy cannot be taken over.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
+#[error("{}", self.to_cause().text())]
 pub enum TakeoverError {
-    #[error("cannot read the Subversion working copy in {root}: {cause}")]
     Unreadable { root: PathBuf, cause: String },
-    #[error("the working copy has switched paths: {}", printable_list(.paths.iter().map(String::as_bytes)))]
     Switched { root: PathBuf, url: String, paths: Vec<String> },
-    #[error("unresolved Subversion conflicts in {root}: {}", printable_list(.paths.iter().map(String::as_bytes)))]
     Conflicts { root: PathBuf, paths: Vec<String> },
-    #[error("the working copy is a checkout of {url:?}, not of a subcluster's {live} directory")]
     NotLive { url: String, live: String },
-    #[error(
-        "this node has revision {revision} of {subcluster}, but the server's latest is {newest}"
-    )]
     NotImported { subcluster: String, revision: usize, newest: usize },
-    #[error(
-        "the server's history of {subcluster} does not match this working copy\n\
-         {path:?} differs in revision {revision}\n\
-         note: nothing was changed"
-    )]
     OtherHistory { subcluster: String, revision: usize, path: String },
 }
 
-impl TakeoverError {
-    pub(crate) fn hint(&self) -> Option<String> {
-        let hint = match self {
-            Self::Unreadable { root, .. } => {
-                &format!("run `svn cleanup {}`, then try again", shell_quote(root))
-            }
-            Self::Switched { root, url, paths } => {
-                let root = root.display();
-                let path = printable(paths.first()?.as_bytes());
-                &format!(
-                    "to switch the first one back, run `svn switch '{url}/{path}' '{root}/{path}'`"
-                )
-            }
-            Self::Conflicts { root, .. } => &format!(
+impl ToMessage for TakeoverError {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Unreadable { root, cause } => Message::new(format!(
+                "cannot read the Subversion working copy in {}: {cause}",
+                root.display()
+            ))
+            .hint(format!("run `svn cleanup {}`, then try again", shell_quote(root))),
+            Self::Switched { root, url, paths } => Message::new(format!(
+                "the working copy has switched paths: {}",
+                printable_list(paths.iter().map(String::as_bytes))
+            ))
+            .hints(paths.first().map(|path| how_to_switch_back(root, url, path))),
+            Self::Conflicts { root, paths } => Message::new(format!(
+                "unresolved Subversion conflicts in {}: {}",
+                root.display(),
+                printable_list(paths.iter().map(String::as_bytes))
+            ))
+            .hint(format!(
                 "fix the files, then run `svn resolve --accept working -R {}`",
                 shell_quote(root)
-            ),
-            Self::NotLive { .. } => {
-                "if the server imported another live directory, add `--live-dir DIR`"
-            }
-            Self::NotImported { subcluster, .. } => &format!(
-                "to import the missing revisions, run `ecconfigd import-svn REPOSITORY {subcluster}` on the server"
-            ),
-            Self::OtherHistory { subcluster, .. } => &format!(
-                "if the wrong repository was imported, run `ecconfigd import-svn --replace REPOSITORY {subcluster}` on the server"
-            ),
-        };
-        Some(hint.to_owned())
+            )),
+            Self::NotLive { url, live } => Message::new(format!(
+                "the working copy is a checkout of {url:?}, not of a subcluster's {live} \
+                 directory"
+            ))
+            .hint("if the server imported another live directory, add `--live-dir DIR`"),
+            Self::NotImported { subcluster, revision, newest } => Message::new(format!(
+                "this node has revision {revision} of {subcluster}, but the server's latest is \
+                 {newest}"
+            ))
+            .hint(format!(
+                "to import the missing revisions, run `ecconfigd import-svn REPOSITORY \
+                 {subcluster}` on the server"
+            )),
+            Self::OtherHistory { subcluster, revision, path } => Message::new(format!(
+                "the server's history of {subcluster} does not match this working copy"
+            ))
+            .detail(format!("{path:?} differs in revision {revision}"))
+            .note("nothing was changed")
+            .hint(format!(
+                "if the wrong repository was imported, run `ecconfigd import-svn --replace \
+                 REPOSITORY {subcluster}` on the server"
+            )),
+        }
     }
+}
+
+fn how_to_switch_back(root: &Path, url: &str, path: &str) -> String {
+    let root = root.display();
+    let path = printable(path.as_bytes());
+    format!("to switch the first one back, run `svn switch '{url}/{path}' '{root}/{path}'`")
 }
 
 /// A Subversion checkout of one repository.

@@ -1,12 +1,12 @@
 //! The visitor's own account, and creating API tokens for it.
 
 use ecconfigd_api::{CreatedToken, MAX_TOKEN_DAYS, TokenRequest};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_control::Error;
 use ecconfigd_control::credentials::{api_tokens, execute};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository as repository;
 use hyper::Response;
 use tokio::runtime::Handle;
 
@@ -93,7 +93,7 @@ pub(crate) fn create_token(visit: &Visit) -> Result<Response<Body>, Error> {
         Ok(created) => page.add(secret_card(&created)),
         Err(error) if error.is_unexpected() => return Err(error),
         Err(error) => {
-            page.fail(error.status(), &error.public());
+            page.fail(error.status(), error.public());
             add_tokens(visit, &mut page)?;
         }
     }
@@ -104,7 +104,9 @@ fn create(visit: &Visit) -> Result<CreatedToken, Error> {
     let value = |name| visit.parameters.get(name);
     let caller = &visit.visitor.caller;
     if !visit.is_password_confirmed {
-        return Err(Error::Forbidden("incorrect password\nnote: no token was created".into()));
+        return Err(Error::Forbidden(
+            Message::new("incorrect password").note("no token was created"),
+        ));
     }
     let name = value("name").trim();
     // The browser repeats the password when the page is reloaded, and the token may have been revoked since.
@@ -112,11 +114,12 @@ fn create(visit: &Visit) -> Result<CreatedToken, Error> {
         .state
         .tag("token form", &format!("{} {} {name}", caller.account.name, value("shown")));
     if visit.state.is_used(&form) {
-        return Err(repository::Error::BadRef(format!(
-            "token {name} has already been created, and cannot be shown again\n\
-             hint: if you did not copy it, revoke it and create another"
-        ))
-        .into());
+        return Err(Error::Rejected(
+            Message::new(format!(
+                "token {name} has already been created, and cannot be shown again"
+            ))
+            .hint("if you did not copy it, revoke it and create another"),
+        ));
     }
     let given = |name| Some(value(name).to_owned()).filter(|text| !text.is_empty());
     let request = TokenRequest {

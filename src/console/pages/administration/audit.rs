@@ -55,7 +55,11 @@ fn query(parameters: &Parameters, dates: &DateFilter) -> Result<AuditQuery, Erro
         until: dates.until,
         account: parameters.text("account").map(str::to_owned),
         subcluster: parameters.text("subcluster").map(str::to_owned),
-        action: parameters.text("action").map(str::parse).transpose().map_err(Error::BadRequest)?,
+        action: parameters
+            .text("action")
+            .map(str::parse)
+            .transpose()
+            .map_err(|reason: String| Error::BadRequest(reason.into()))?,
         before: parameters.number("before")?,
         count: ROWS_PER_PAGE,
     })

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{CommitDiagnostic, CommitResponse, ContentEncoding, FileOperation};
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
 use ecconfigd_control::push::DraftContent;
@@ -88,8 +89,9 @@ impl<'a> EditSession<'a> {
         check_changeable(at.path)?;
         let original = browse::content(&at.subcluster, at.revision, at.path)?;
         if !is_editable(&original) {
-            let text = "only small UTF-8 files can be edited here\nhint: use git or eccfg instead";
-            return Err(Error::BadRequest(text.into()));
+            let message = Message::new("only small UTF-8 files can be edited here")
+                .hint("use git or eccfg instead");
+            return Err(Error::BadRequest(message));
         }
         let page = page_at(&at, format!("Edit {}", at.path), Some("Edit"));
         let path = at.path.into();
@@ -183,11 +185,11 @@ impl<'a> EditSession<'a> {
     /// Shows that somebody else has changed or created the file.
     fn add_conflict(&mut self, current: &BrowsedPath, text: &str) -> Result<(), Error> {
         if self.is_new() {
-            return Err(repository::Error::BadRef(format!("{} already exists", self.path)).into());
+            return Err(Error::Rejected(format!("{} already exists", self.path).into()));
         }
-        let reason = "this file has changed since you opened it\n\
-                      hint: copy your change, then edit the newest version";
-        add_failure(&mut self.page, &repository::Error::BadRef(reason.into()).into());
+        let reason = Message::new("this file has changed since you opened it")
+            .hint("copy your change, then edit the newest version");
+        add_failure(&mut self.page, &Error::Rejected(reason));
         for (heading, new) in [("Their change", current.text()), ("Your change", text)] {
             let diff = Diff::of_texts(&self.path, self.original.text(), new)
                 .map_err(repository::Error::from)?;

@@ -4,6 +4,7 @@ pub(super) mod edit;
 pub(super) mod manage;
 pub(super) mod search;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
 use ecconfigd_control::Error;
 use ecconfigd_momentum::GLOBAL;
@@ -140,7 +141,8 @@ fn add_actions(visit: &Visit, at: &BrowsedLocation<'_>, found: &BrowsedPath, pag
 }
 
 fn not_found(at: &BrowsedLocation<'_>) -> Error {
-    repository::Error::NotFound(format!("revision {} has no {}", at.revision, at.title())).into()
+    repository::Error::NotFound(format!("revision {} has no {}", at.revision, at.title()).into())
+        .into()
 }
 
 fn secret_placeholder() -> EmptyState {
@@ -154,14 +156,15 @@ fn secret_placeholder() -> EmptyState {
 /// Checks a path that is about to be written, renamed or deleted.
 fn check_changeable(path: &str) -> Result<(), Error> {
     let text = match path {
-        "" => "a file name is required",
-        _ if path.contains(char::is_control) => "a file name cannot contain control characters",
-        _ if is_secret(path) => {
-            "secrets cannot be changed in the console\nhint: to add or replace one, run `eccfg secret add FILE`"
+        "" => Message::new("a file name is required"),
+        _ if path.contains(char::is_control) => {
+            Message::new("a file name cannot contain control characters")
         }
+        _ if is_secret(path) => Message::new("secrets cannot be changed in the console")
+            .hint("to add or replace one, run `eccfg secret add FILE`"),
         _ => return Ok(()),
     };
-    Err(Error::BadRequest(text.into()))
+    Err(Error::BadRequest(text))
 }
 
 /// Adds one page of a file's lines. `heading` returns the heading above the line with a given index, if any.
@@ -213,10 +216,9 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
     let mut page = page_at(&at, format!("Blame of {}", at.path), Some("Blame"));
     let BrowsedPath::Text(text) = browse::content(&at.subcluster, at.revision, at.path)? else {
-        return Err(repository::Error::NotFound(format!(
-            "{} is not a text file, or is too large",
-            at.title()
-        ))
+        return Err(repository::Error::NotFound(
+            format!("{} is not a text file, or is too large", at.title()).into(),
+        )
         .into());
     };
     if is_secret(at.path) {

@@ -119,7 +119,7 @@ fn of_location(
     let has_examined_all = at.revision == at.newest && next == 0;
     if has_examined_all && !is_known_path {
         let message = format!("no revision of {} has the path {}", at.name, at.path);
-        return Err(repository::Error::NotFound(message).into());
+        return Err(repository::Error::NotFound(message.into()).into());
     }
     Ok(RevisionList {
         rows,

@@ -1,13 +1,13 @@
 //! Holding, unholding and removing a node.
 
 use ecconfigd_api::{NodeState, RolloutAction, RolloutRequest};
+use ecconfigd_base::message::Message;
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_control::rollouts::{self, assignment};
 use ecconfigd_control::{Error, node_keys};
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_policy::access::Action;
-use ecconfigd_repository as repository;
 use hyper::Response;
 use tokio::runtime::Handle;
 
@@ -56,8 +56,9 @@ fn key_id(visit: &Visit, node: &str) -> String {
 }
 
 fn outdated(what: &str) -> Error {
-    let message = format!("{what}\nnote: nothing was changed\nhint: review the node's page again");
-    repository::Error::BadRef(message).into()
+    let message =
+        Message::new(what).note("nothing was changed").hint("review the node's page again");
+    Error::Rejected(message)
 }
 
 /// Holds or unholds a node.

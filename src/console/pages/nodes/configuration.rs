@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use ecconfigd_api::{FileList, InspectionResult, ListedFile};
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_changes::{InspectionRequest, known_nodes};
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::{FleetRow, InstalledCommit};
@@ -132,9 +133,10 @@ fn inspect(
     };
     // A large configuration needs as much memory as a large file.
     let work = visit.app.pools.large_reads.run_for(&visit.visitor.caller, work);
-    let outcome = Handle::current().block_on(work).map_err(|error| Error::from(error).public())?;
-    let answer = outcome.map_err(|error| error.public())?;
-    let inspection = answer.map_err(|error| error.to_string())?;
+    let outcome =
+        Handle::current().block_on(work).map_err(|error| Error::from(error).public().text())?;
+    let answer = outcome.map_err(|error| error.public().text())?;
+    let inspection = answer.map_err(|error| error.to_message().text())?;
     match inspection.result {
         InspectionResult::Files(list) => Ok(list),
         _ => Err("unexpected result".into()),

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use ecconfigd_api::{NodeFailure, NodeMachine, NodeState, ReleaseId};
+use ecconfigd_base::message::Label;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::{FleetRow, InstalledCommit};
@@ -122,7 +123,7 @@ fn transcript(failure: &NodeFailure) -> String {
             format!("{}\n({})", lines.trim_end(), failure.outcome())
         }
     };
-    failure.notes.iter().fold(transcript, |text, note| format!("{text}\nnote: {note}"))
+    failure.notes.iter().fold(transcript, |text, note| text + "\n" + &Label::Note.line(note))
 }
 
 fn status(visit: &Visit, row: &FleetRow<'_>) -> Card {

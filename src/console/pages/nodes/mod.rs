@@ -9,7 +9,6 @@ pub(super) mod list;
 use ecconfigd_base::print::printable;
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::FleetRow;
-use ecconfigd_repository as repository;
 
 use crate::visit::Visit;
 
@@ -21,6 +20,6 @@ fn named_node(visit: &Visit) -> Result<FleetRow<'_>, Error> {
     let name = visit.parameters.get("name");
     visit.fleet().into_iter().find(|row| row.node().eq_ignore_ascii_case(name)).ok_or_else(|| {
         let message = format!("node \"{}\" has not reported yet", printable(name.as_bytes()));
-        repository::Error::NotFound(message).into()
+        Error::NotFound(message.into())
     })
 }

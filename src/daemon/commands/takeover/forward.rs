@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
-use ecconfigd_base::{message::Message, print};
+use ecconfigd_base::message::Message;
+use ecconfigd_base::print;
 use ecconfigd_changes::{ConfigStore, prepare};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository as repository;
@@ -48,13 +49,14 @@ pub(super) fn take_over(
             });
         return Err(match rollback {
             Ok(()) => with_note(failure, "the original was restored"),
-            Err(other) => with_note(
-                failure,
-                &format!(
-                    "the original could NOT be restored: {}\nhint: to restore it, run `ecconfigd takeover --undo`",
-                    Message::new(other.message).one_line()
-                ),
-            ),
+            Err(other) => {
+                let note =
+                    format!("the original could NOT be restored: {}", other.message.one_line());
+                let mut failure = with_note(failure, &note);
+                failure.message =
+                    failure.message.hint("to restore it, run `ecconfigd takeover --undo`");
+                failure
+            }
         });
     }
     plan.print_not_migrated();
@@ -142,7 +144,8 @@ fn switch_over(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Resul
     switch(plan.layout, "stop-original")?;
     if !OriginalSite::find(plan.layout, &plan.options)?.is_same_as(&plan.site) {
         return Err(Failure::temporary(
-            "subclusters, accounts or permissions changed during the takeover\nhint: run the same command again",
+            Message::new("subclusters, accounts or permissions changed during the takeover")
+                .hint("run the same command again"),
         ));
     }
     let staging = prepared.map(Prepared::complete).transpose()?;
@@ -154,7 +157,7 @@ fn switch_over(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Resul
 }
 
 fn with_note(mut failure: Failure, note: &str) -> Failure {
-    failure.message += &format!("\nnote: {note}");
+    failure.message = failure.message.note(note);
     failure
 }
 
@@ -241,13 +244,16 @@ impl<'a> Prepared<'a> {
         };
         let conversion = import_svn::convert(source, &settings, &format!("--live-dir {name}=DIR"))
             .map_err(|mut failure| {
-                failure.message += &format!("\nhint: to skip this repository, add `--skip {name}`");
+                failure.message =
+                    failure.message.hint(format!("to skip this repository, add `--skip {name}`"));
                 failure
             })?;
         if let Some(history) = import_svn::history_of(name, &conversion) {
             let applied = prepare::import(&self.store, history)
                 .and_then(|(change, pack)| self.store.apply(&change, Some(&pack)));
-            applied.map_err(|error| Failure::system(format!("cannot import {name}: {error}")))?;
+            applied.map_err(|error| {
+                Failure::system(Message::new(format!("cannot import {name}")).because(error))
+            })?;
         }
         import_svn::print_result(name, &conversion, done);
         Ok(conversion.newest)

@@ -9,6 +9,7 @@ use std::os::unix::fs::DirBuilderExt;
 
 use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print;
 use ecconfigd_subversion::takeover::TakeoverRecord;
@@ -41,8 +42,8 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<ChangeFlag, 
         }
         Some(record) if !record.is_complete || package_switch::is_waiting(&layout) => {
             Err(Failure::usage(
-                "a previous takeover of this host was interrupted\n\
-                 hint: run `ecconfigd takeover --undo`, then start again",
+                Message::new("a previous takeover of this host was interrupted")
+                    .hint("run `ecconfigd takeover --undo`, then start again"),
             ))
         }
         Some(record) if options.finish => finish(&layout, record).map(|()| ChangeFlag::new(true)),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{CommandFactory, Parser};
 use ecconfigd_accounts::{ADMIN, Role, SERVICE};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::{package_switch, print};
 use ecconfigd_subversion::takeover::{
     OriginalRepository, OriginalSite, RoleSource, SiteOptions, TakeoverRecord,
@@ -51,19 +52,20 @@ impl<'a> TakeoverPlan<'a> {
                 Err(Failure::usage("--skip leaves no repository to import"))
             }
             true if layout.working_copy().join(".svn").exists() => Err(Failure::usage(
-                "this host is a node and has no Subversion repositories\n\
-                 hint: to migrate a node, run `eccfg takeover`",
+                Message::new("this host is a node and has no Subversion repositories")
+                    .hint("to migrate a node, run `eccfg takeover`"),
             )),
             true if !package_switch::is_waiting(layout) => Err(Failure::usage(format!(
                 "nothing to take over: {} has no Subversion repositories",
                 state.display()
             ))),
-            false if layout.accounts().exists() => Err(Failure::usage(format!(
-                "the new server has already run in {}\n\
-                 hint: move the Subversion repositories out of it, and import each with `ecconfigd \
-                 import-svn SOURCE NAME`",
-                state.display()
-            ))),
+            false if layout.accounts().exists() => Err(Failure::usage(
+                Message::new(format!("the new server has already run in {}", state.display()))
+                    .hint(
+                        "move the Subversion repositories out of it, and import each with \
+                         `ecconfigd import-svn SOURCE NAME`",
+                    ),
+            )),
             _ => Ok(Self { layout, options, bytes: site.bytes(), site }),
         }
     }
@@ -77,7 +79,8 @@ impl<'a> TakeoverPlan<'a> {
         let (needed, free) = self.disk_space();
         let shortage = (needed > free)
             .then(|| format!("not enough disk space (about {needed} MiB needed, {free} MiB free)"));
-        let obstacles = TakeoverRecord::obstacles(self.layout).into_iter().chain(shortage);
+        let obstacles =
+            TakeoverRecord::obstacles(self.layout).into_iter().chain(shortage.map(Message::new));
         let unwritable =
             [self.layout.state(), self.layout.takeover()].into_iter().filter_map(|path| {
                 // The trailing slash makes the check fail if the path is a file instead of a directory.
@@ -181,10 +184,10 @@ impl<'a> TakeoverPlan<'a> {
         ];
         let passwords = self.layout.initial_passwords();
         let note = created.map(|name| {
-            format!(
-                "note: the first start creates {name}, with a password in {}",
+            Label::Note.line(format!(
+                "the first start creates {name}, with a password in {}",
                 passwords.display()
-            )
+            ))
         });
         list(lines.into_iter().chain(note));
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use ecconfigd_base::files::{self, ActingAsOwner, AtomicFile};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
 use ecconfigd_replication as replication;
 use ecconfigd_subversion::import::{self, SvnExport};
@@ -36,11 +37,12 @@ pub(super) fn undo(
         |path| AtomicFile::create(path, 0o600).map_err(|error| Failure::cannot_write(path, &error));
     let archive = export.map(create).transpose()?;
     if let Some(missing) = record.missing_original(layout) {
-        return Err(Failure::usage(format!(
-            "{} is missing\nhint: restore it from the backup in {}, and try again",
-            missing.display(),
-            layout.takeover().display()
-        )));
+        return Err(Failure::usage(
+            Message::new(format!("{} is missing", missing.display())).hint(format!(
+                "restore it from the backup in {}, and try again",
+                layout.takeover().display()
+            )),
+        ));
     }
     let to_export = || -> Result<Vec<Dump>, Failure> {
         if options.force {
@@ -53,7 +55,7 @@ pub(super) fn undo(
     switch(layout, "stop")?;
     if lock::server_address(layout).is_some() {
         return Err(Failure::temporary(
-            "the server is still running\nhint: stop it, and try again",
+            Message::new("the server is still running").hint("stop it, and try again"),
         ));
     }
     // Check again, because commits may have arrived before the server stopped.
@@ -93,15 +95,21 @@ fn changed(
 ) -> Result<Vec<String>, Failure> {
     let _owner = act_as_service(layout)?;
     match record.changed(layout).map_err(|error| {
-        Failure::system(format!("{error}\nhint: to skip the check for new commits, run `ecconfigd takeover --undo --force`"))
+        Failure::system(
+            error
+                .to_message()
+                .hint("to skip the check for new commits, run `ecconfigd takeover --undo --force`"),
+        )
     })? {
         names if names.is_empty() || is_exported => Ok(names),
-        names => Err(Failure::usage(format!(
-            "the original lacks the commits made since the takeover in {}\n\
-             note: nothing was changed\n\
-             hint: to save them for svnadmin load, run `ecconfigd takeover --undo --export FILE`",
-            names.join(", ")
-        ))),
+        names => Err(Failure::usage(
+            Message::new(format!(
+                "the original lacks the commits made since the takeover in {}",
+                names.join(", ")
+            ))
+            .note("nothing was changed")
+            .hint("to save them for svnadmin load, run `ecconfigd takeover --undo --export FILE`"),
+        )),
     }
 }
 

@@ -6,8 +6,16 @@ use clap::Command;
 pub enum AliasTarget {
     /// The equivalent command, possibly with options.
     Command(&'static str),
-    /// There is no direct equivalent. These `note:` and `hint:` lines explain what to do instead.
-    Hints(&'static str),
+    /// There is no direct equivalent.
+    Advice(&'static Advice),
+}
+
+/// What to do instead of a command that eccfg lacks.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Advice {
+    words: &'static [&'static str],
+    pub note: Option<&'static str>,
+    pub hints: &'static [&'static str],
 }
 
 /// Aliases and their targets. The first target that exists in the current context wins: `list` means `ls`, but after
@@ -45,46 +53,69 @@ const ALIASES: [(&[&str], &[&str]); 29] = [
     (&["members"], &["slaves"]),
 ];
 
-const HINTS: [(&[&str], &str); 9] = [
-    (
-        &["settings", "config", "freeze", "unfreeze"],
-        "note: waves, freezes, approvals and notifications are set in global/ecconfigd.conf\n\
-         hint: to see how, run `eccfg help settings`",
-    ),
-    (
-        &["promote"],
-        "hint: to apply revision 12 of staging to production, run `eccfg cherry-pick staging:12 --subcluster production`\n\
-         hint: to skip the remaining waves of a rollout, run `eccfg rollout promote`",
-    ),
-    (
-        &["push"],
-        "note: `eccfg commit` sends changes to the server directly\n\
-         hint: to list uncommitted changes, run `eccfg status`",
-    ),
-    (
-        &["merge", "rebase"],
-        "hint: to merge the latest revision with local changes, run `eccfg pull`\n\
-         hint: to undo a revision, run `eccfg revert-revision REVISION`",
-    ),
-    (
-        &["mkdir"],
-        "hint: create the directory with the shell's mkdir, add files to it, and run `eccfg commit`",
-    ),
-    (
-        &["undo", "reset"],
-        "hint: to discard local changes, run `eccfg revert FILE`\n\
-         hint: to undo a revision, run `eccfg revert-revision REVISION`",
-    ),
-    (
-        &["branch", "tag", "switch", "sw"],
-        "note: eccfg has subclusters instead, and cluster_name in cluster.boot selects one for this node\n\
-         hint: to list them, run `eccfg subcluster clusters`",
-    ),
-    (&["members"], "hint: to list the members of the cluster, run `ecconfigd members` on a server"),
-    (
-        &["cleanup", "gc"],
-        "note: no cleanup is needed, because eccfg recovers from an interrupted command automatically",
-    ),
+const ADVICE: [Advice; 9] = [
+    Advice {
+        words: &["settings", "config", "freeze", "unfreeze"],
+        note: Some("waves, freezes, approvals and notifications are set in global/ecconfigd.conf"),
+        hints: &["to see how, run `eccfg help settings`"],
+    },
+    Advice {
+        words: &["promote"],
+        note: None,
+        hints: &[
+            "to apply revision 12 of staging to production, run `eccfg cherry-pick staging:12 \
+             --subcluster production`",
+            "to skip the remaining waves of a rollout, run `eccfg rollout promote`",
+        ],
+    },
+    Advice {
+        words: &["push"],
+        note: Some("`eccfg commit` sends changes to the server directly"),
+        hints: &["to list uncommitted changes, run `eccfg status`"],
+    },
+    Advice {
+        words: &["merge", "rebase"],
+        note: None,
+        hints: &[
+            "to merge the latest revision with local changes, run `eccfg pull`",
+            "to undo a revision, run `eccfg revert-revision REVISION`",
+        ],
+    },
+    Advice {
+        words: &["mkdir"],
+        note: None,
+        hints: &["create the directory with the shell's mkdir, add files to it, and run `eccfg \
+                  commit`"],
+    },
+    Advice {
+        words: &["undo", "reset"],
+        note: None,
+        hints: &[
+            "to discard local changes, run `eccfg revert FILE`",
+            "to undo a revision, run `eccfg revert-revision REVISION`",
+        ],
+    },
+    Advice {
+        words: &["branch", "tag", "switch", "sw"],
+        note: Some(
+            "eccfg has subclusters instead, and cluster_name in cluster.boot selects one for this \
+             node",
+        ),
+        hints: &["to list them, run `eccfg subcluster clusters`"],
+    },
+    Advice {
+        words: &["members"],
+        note: None,
+        hints: &["to list the members of the cluster, run `ecconfigd members` on a server"],
+    },
+    Advice {
+        words: &["cleanup", "gc"],
+        note: Some(
+            "no cleanup is needed, because eccfg recovers from an interrupted command \
+             automatically",
+        ),
+        hints: &[],
+    },
 ];
 
 /// Looks up a word that is not a subcommand of `command`.
@@ -100,8 +131,8 @@ pub fn lookup(word: &str, command: &Command) -> Option<AliasTarget> {
     if let Some(target) = commands.find(exists) {
         return Some(AliasTarget::Command(target));
     }
-    let hints = HINTS.iter().find(|(words, _)| is_first && words.contains(&word));
-    hints.map(|(_, hints)| AliasTarget::Hints(hints))
+    let advice = ADVICE.iter().find(|advice| is_first && advice.words.contains(&word));
+    advice.map(AliasTarget::Advice)
 }
 
 /// The first word of everything that [`lookup`] may return for this word, with or without a `--` after it.

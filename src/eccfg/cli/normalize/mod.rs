@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use clap::{Arg, ArgAction, Command, CommandFactory};
+use ecconfigd_base::message::Message;
 
 use self::aliases::AliasTarget;
 use super::args::CommandLine;
@@ -18,14 +19,18 @@ use crate::Error;
 const SHORT_OVERRIDES: [(&str, u8, &str); 1] = [("log", b'p', "patch")];
 
 /// The error for `eccfg revert -r REVISION`.
-const REVERT_REVISION: &str = "revert discards local changes and does not take a revision\n\
-    hint: to undo a revision, run `eccfg revert-revision REVISION`\n\
-    hint: to restore an earlier version of a file, run `eccfg restore -r REVISION FILE`";
+fn revert_with_revision() -> Message {
+    Message::new("revert discards local changes and does not take a revision")
+        .hint("to undo a revision, run `eccfg revert-revision REVISION`")
+        .hint("to restore an earlier version of a file, run `eccfg restore -r REVISION FILE`")
+}
 
 /// The error for `eccfg checkout` with an option of `eccfg bootstrap`.
-const CHECKOUT_OF_NODE: &str = "checkout does not set up a node\n\
-    hint: to make this machine a node, run `eccfg bootstrap HOST` with the same options\n\
-    hint: to edit files here, run `eccfg login HOST`, then `eccfg checkout SUBCLUSTER`";
+fn checkout_of_node() -> Message {
+    Message::new("checkout does not set up a node")
+        .hint("to make this machine a node, run `eccfg bootstrap HOST` with the same options")
+        .hint("to edit files here, run `eccfg login HOST`, then `eccfg checkout SUBCLUSTER`")
+}
 
 /// Expands long options that are abbreviated or have a single hyphen (`-clustername`, `-mess=text`), and replaces
 /// command aliases. Short options, option values and everything after `--` are left unchanged.
@@ -137,13 +142,13 @@ impl ArgumentReader<'_> {
             (NextArgument::Any, option @ [b'-', ..])
                 if self.command.get_name() == "checkout" && is_bootstrap_option(option) =>
             {
-                return Err(Error::usage(CHECKOUT_OF_NODE, []));
+                return Err(Error::usage(checkout_of_node(), []));
             }
             (NextArgument::Any, [b'-', b'-', name @ ..]) => self.long_option(name),
             (NextArgument::Any, [b'-', b'r' | b'c', digits @ ..])
                 if self.command.get_name() == "revert" && digits.iter().all(u8::is_ascii_digit) =>
             {
-                return Err(Error::usage(REVERT_REVISION, []));
+                return Err(Error::usage(revert_with_revision(), []));
             }
             (NextArgument::Any, [b'-', letters @ ..]) => self.letters(letters),
             (NextArgument::Any, word) => self.command_word(word)?,
@@ -256,8 +261,9 @@ impl ArgumentReader<'_> {
         }
         match before_files.or_else(|| aliases::lookup(word, self.command)) {
             None => Ok(None),
-            Some(AliasTarget::Hints(hints)) => {
-                Err(Error::usage(format!("unknown command {word:?}\n{hints}"), []))
+            Some(AliasTarget::Advice(advice)) => {
+                let message = Message::new(format!("unknown command {word:?}"));
+                Err(Error::Usage(message.notes(advice.note).hints(advice.hints.iter().copied())))
             }
             Some(AliasTarget::Command(command)) => {
                 self.command = command

@@ -1,5 +1,7 @@
 //! Tests of option abbreviations and command aliases.
 
+use ecconfigd_base::message::ToMessage;
+
 use super::*;
 
 fn read(line: &str) -> Vec<OsString> {
@@ -87,13 +89,13 @@ fn svn_and_git_commands_are_replaced_or_explained() {
     }
     for (typed, hints) in [
         ("push", "unknown command \"push\"\nnote: `eccfg commit` sends changes"),
-        ("checkout -clustername west cm1", CHECKOUT_OF_NODE),
-        ("revert -r 12", REVERT_REVISION),
-        ("revert -c12 a.conf", REVERT_REVISION),
+        ("checkout -clustername west cm1", &checkout_of_node().text()),
+        ("revert -r 12", &revert_with_revision().text()),
+        ("revert -c12 a.conf", &revert_with_revision().text()),
     ] {
         let words = ["eccfg"].into_iter().chain(typed.split(' ')).map(OsString::from);
         let error = normalize(words.collect()).unwrap_err();
-        assert!(error.to_string().starts_with(hints), "{error}");
+        assert!(error.to_message().text().starts_with(hints), "{error}");
     }
 }
 

@@ -4,6 +4,7 @@ use ecconfigd_agent::{
     TreeCheck, UpdateMode, is_node_working_copy, is_reload_enabled, pull, reload_command,
     report_status, secrets,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_worktree::{
     Checkout, FileEdits, FileStatus, FileVersion, LocalChange, SecretCache, TreeFiles,
@@ -188,10 +189,10 @@ fn print_reload_hint(
     }
     let check = TreeCheck::of(session.agent(), working_copy)?;
     if let Some(reason) = check.and_then(|check| check.validate(&working_copy.paths.tree).err()) {
-        session.output.warn(format_args!(
-            "the files on this node fail its configuration check: {reason}\n\
-             note: this node will reject the change, so do not reload its mail server"
-        ));
+        session.output.warn(
+            Message::new(format!("the files on this node fail its configuration check: {reason}"))
+                .note("this node will reject the change, so do not reload its mail server"),
+        );
         return Ok(());
     }
     let Some(command) = reload_command(session.agent())? else { return Ok(()) };
@@ -341,7 +342,7 @@ fn apply_edits(
             "commit aborted: the server has newer changes to the same files\n  {}",
             printable_list(overlapping.iter().map(Vec::as_slice))
         );
-        return Err(Error::Refused { message, hints: hints.map(str::to_owned).collect() });
+        return Err(Error::Refused(Message::new(message).hints(hints)));
     }
     Ok(with_edits(newest, edits))
 }
@@ -460,6 +461,6 @@ fn update_plaintexts(session: &Session, lock: &WorkingCopyLock, working_copy: &W
         Ok(())
     };
     if let Err(error) = update() {
-        session.output.warn(error.with_hints());
+        session.output.warn(error);
     }
 }

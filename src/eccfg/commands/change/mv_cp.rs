@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, GLOBAL, WorkingCopy};
 
@@ -37,38 +38,42 @@ impl Transfer {
             let name = from.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
             to = if to.is_empty() { name.to_vec() } else { [&to[..], b"/", name].concat() };
         }
-        let refuse = |path: &[u8], reason: &str| {
-            Err(Error::refused(format!("{} {reason}", printable(path)), []))
+        let refuse = |path: &[u8], reason: &str, hint: Option<&str>| {
+            Err(Error::Refused(Message::new(format!("{} {reason}", printable(path))).hints(hint)))
         };
         if !working_copy.exists(&from) {
             return refuse(
                 &from,
-                "does not exist\nhint: to restore a deleted file, run `eccfg restore FILE`",
+                "does not exist",
+                Some("to restore a deleted file, run `eccfg restore FILE`"),
             );
         }
         if working_copy.secrets().is_plaintext(&from)? {
             return refuse(
                 &from,
-                "is the plaintext of a secret\nhint: specify its .age file instead",
+                "is the plaintext of a secret",
+                Some("specify its .age file instead"),
             );
         }
         if from == GLOBAL.as_bytes() && working_copy.checkouts.len() > 1 {
             return refuse(
                 &from,
-                "is a separate repository and cannot be moved or copied\nhint: specify the files in it instead",
+                "is a separate repository and cannot be moved or copied",
+                Some("specify the files in it instead"),
             );
         }
         if from.is_empty() || is_within(&to, &from) {
-            return refuse(&from, "cannot be moved or copied into itself");
+            return refuse(&from, "cannot be moved or copied into itself", None);
         }
         if has_link_above(working_copy, &to) {
             return refuse(
                 &to,
-                "is in a directory that is a symbolic link\nhint: specify the real directory instead",
+                "is in a directory that is a symbolic link",
+                Some("specify the real directory instead"),
             );
         }
         if working_copy.exists(&to) {
-            return refuse(&to, "already exists");
+            return refuse(&to, "already exists", None);
         }
         let mut tracked = working_copy.tracked_files()?;
         let added =

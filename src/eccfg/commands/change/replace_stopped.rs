@@ -2,6 +2,7 @@
 //! release, so that is what the user has edited and tested.
 
 use ecconfigd_api::ChangeSelector;
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_worktree::WorkingCopy;
 
 use crate::Error;
@@ -108,13 +109,14 @@ fn revert<'a>(
 
 /// A pull does not help with edits that overlap stopped changes, because it does not get those.
 fn with_hint(submitter: &mut Submitter<'_>, working_copy: &WorkingCopy, error: Error) -> Error {
-    let Error::Refused { message, mut hints } = error else { return error };
+    let Error::Refused(message) = error else { return error };
     let subcluster = &working_copy.checkouts[0].subcluster;
     if let Ok(status) = request_status(&mut submitter.remote, subcluster)
         && let Some(command) = revert_command(&status, Some(subcluster))
     {
-        hints.truncate(1);
-        hints.insert(0, format!("to revert the stopped changes first, {command}"));
+        let revert = format!("to revert the stopped changes first, {command}");
+        let first_hint = message.own_hints().into_iter().next();
+        return Error::Refused(message.to_cause().hint(revert).hints(first_hint));
     }
-    Error::Refused { message, hints }
+    Error::Refused(message)
 }

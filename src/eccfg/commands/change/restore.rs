@@ -1,6 +1,7 @@
 //! `eccfg restore`: restores deleted files and earlier versions as local changes.
 
 use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
 
@@ -118,12 +119,16 @@ fn restore_version(
         format!("Restored from revision {found}. To deploy it, run `eccfg commit`.")
     });
     if let Some(Revision { number, .. }) = history.deleted_before(path, &revision)? {
-        session.output.note(format_args!(
-            "an earlier file named {} was deleted after revision {number}\n\
-             hint: to restore that file instead, run `eccfg restore -r {number} {}`",
-            printable(tree_path),
-            shell_quoted(tree_path)
-        ));
+        session.output.note(
+            Message::new(format!(
+                "an earlier file named {} was deleted after revision {number}",
+                printable(tree_path)
+            ))
+            .hint(format!(
+                "to restore that file instead, run `eccfg restore -r {number} {}`",
+                shell_quoted(tree_path)
+            )),
+        );
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy};
 
@@ -49,7 +50,10 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
     }
     // Scripts that were written for the original expect no further output.
     if session.user.is_none() && session.output.can_prompt() {
-        session.output.note("the mail server was not reloaded\nhint: if it has loaded the discarded edits, reload it");
+        session.output.note(
+            Message::new("the mail server was not reloaded")
+                .hint("if it has loaded the discarded edits, reload it"),
+        );
     }
     Ok(())
 }
@@ -74,10 +78,11 @@ fn ensure_tracked(working_copy: &WorkingCopy, files: &[PathBuf]) -> Result<(), E
         let path = resolve(working_copy, file)?;
         if untracked.iter().any(|change| working_copy.path_of(change) == path) {
             return Err(Error::refused(
-                format!(
-                    "cannot revert {}: it is not under version control\nnote: nothing was reverted",
+                Message::new(format!(
+                    "cannot revert {}: it is not under version control",
                     printable(&path)
-                ),
+                ))
+                .note("nothing was reverted"),
                 ["to delete it, use rm"],
             ));
         }

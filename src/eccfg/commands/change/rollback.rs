@@ -4,6 +4,7 @@ use ecconfigd_agent as agent;
 use ecconfigd_agent::{UpdateMode, fetch_newest, pull};
 use ecconfigd_api::ChangeSelector;
 use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::{self, printable};
 use ecconfigd_client::Remote;
 use ecconfigd_git::merge::revision::tree_of;
@@ -128,8 +129,8 @@ fn run(
     let draft = submitter.draft(ChangeRecipe::undoing(&working_copy, &undo))?;
     if undo.parts.iter().any(|part| part.selected.kept.is_some()) {
         session.output.note(
-            "the settings in global/ecconfigd.conf stay as they are\n\
-             hint: to undo a change to them, run `eccfg revert-revision --global REVISION`",
+            Message::new("the settings in global/ecconfigd.conf stay as they are")
+                .hint("to undo a change to them, run `eccfg revert-revision --global REVISION`"),
         );
     }
     if !draft.parts.is_empty() {
@@ -212,7 +213,8 @@ fn describe(
     }
     if has_unknown {
         return Err(Error::refused(
-            "--yes cannot undo revisions that you have not pulled\nnote: nothing was committed",
+            Message::new("--yes cannot undo revisions that you have not pulled")
+                .note("nothing was committed"),
             [
                 "to review them, run the command again without --yes",
                 "to pull them, run `eccfg pull --now`",
@@ -240,8 +242,9 @@ fn report_conflicts(session: &Session, undo: &Undo<'_>, is_global: bool) -> Erro
             rollback_hint(session, undo).into_iter().chain([retry]).collect()
         }
     };
-    let message = "cannot undo: later revisions changed the same lines\nnote: nothing was changed";
-    Error::Refused { message: message.to_owned(), hints }
+    let message = Message::new("cannot undo: later revisions changed the same lines")
+        .note("nothing was changed");
+    Error::Refused(message.hints(hints))
 }
 
 /// How to undo the changes together with the later ones that conflict.
@@ -296,7 +299,8 @@ pub fn merge_on_disk(
     let reload =
         only_on_node(session, ", and the mail server was not reloaded").unwrap_or_default();
     Err(Error::refused(
-        format!("the files marked C have conflicts\nnote: nothing was committed{reload}"),
+        Message::new("the files marked C have conflicts")
+            .note(format!("nothing was committed{reload}")),
         [&format!("edit the files, then run `eccfg resolve` and `{commit_command}`")],
     ))
 }

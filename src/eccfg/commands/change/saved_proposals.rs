@@ -2,6 +2,7 @@
 
 use ecconfigd_agent::expire_scan;
 use ecconfigd_api::output::{FilesResult, SavedChange};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_worktree::{MergeStrategy, RestoredProposal, SavedProposal};
@@ -65,19 +66,20 @@ pub fn restore(
     let all = SavedProposal::list(&working_copy.paths)?;
     let saved = all.iter().find(|saved| saved.name == name).ok_or_else(|| {
         Error::refused(
-            format!(
-                "proposal {name:?} is not saved in this working copy\n\
-                 note: only the working copy that created a proposal has a copy, until it is approved"
+            Message::new(format!("proposal {name:?} is not saved in this working copy")).note(
+                "only the working copy that created a proposal has a copy, until it is approved",
             ),
             ["to list the copies, run `eccfg changes saved`"],
         )
     })?;
     let files = saved.files_directory(&working_copy.paths);
-    let note = format!("note: the proposed files are in {}", files.display());
+    let note = format!("the proposed files are in {}", files.display());
     let current = &working_copy.checkouts[0].subcluster;
     if saved.subcluster != *current {
         let own = &saved.subcluster;
-        let message = format!("proposal {name} is for subcluster {own}, not {current}\n{note}");
+        let message =
+            Message::new(format!("proposal {name} is for subcluster {own}, not {current}"))
+                .note(note);
         return Err(Error::refused(message, []));
     }
     let strategy = if is_manual { MergeStrategy::Manual } else { MergeStrategy::Abort };
@@ -86,10 +88,11 @@ pub fn restore(
         RestoredProposal::Conflicted(conflicts) => {
             print_conflicts(session, &conflicts);
             return Err(Error::refused(
-                format!(
-                    "proposal {name} conflicts with newer revisions or local changes\n\
-                     note: nothing was changed\n{note}"
-                ),
+                Message::new(format!(
+                    "proposal {name} conflicts with newer revisions or local changes"
+                ))
+                .note("nothing was changed")
+                .note(note),
                 [&format!(
                     "to resolve the conflicts manually, run `eccfg changes restore --manual {name}`"
                 )],
@@ -108,10 +111,9 @@ pub fn restore(
         changes::print_invalidated_directory(session.output, &working_copy, directory.as_deref());
     }
     if !updated.conflicts.is_empty() {
-        let note =
-            only_on_node(session, "\nnote: the mail server was not reloaded").unwrap_or_default();
+        let note = only_on_node(session, "the mail server was not reloaded");
         return Err(Error::refused(
-            format!("the files marked C have conflicts{note}"),
+            Message::new("the files marked C have conflicts").notes(note),
             ["edit the files, then run `eccfg resolve` and `eccfg commit`"],
         ));
     }

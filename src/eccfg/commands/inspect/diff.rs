@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use ecconfigd_agent::fetch_newest;
 use ecconfigd_api::EffectiveDiff;
 use ecconfigd_api::output::{AffectedFile, FilesDiff};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, WorkingCopy};
 use git2::Oid;
@@ -89,7 +90,9 @@ fn diff_working_copy(
         && options.revision.iter().chain(&options.change).any(|text| text.contains("HEAD"))
         && let Err(error) = fetch_head(session)
     {
-        session.output.warn(format_args!("using the latest local revision as HEAD: {error}"));
+        session.output.warn(
+            Message::new("using the latest local revision as HEAD").because(error.to_cause()),
+        );
     }
     let report = if is_against_server {
         diff_with_server(session, &options.files, format)?

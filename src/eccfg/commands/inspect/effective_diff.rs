@@ -1,6 +1,7 @@
 //! `eccfg diff --effective`: shows which effective values change, for which scopes and nodes.
 
 use ecconfigd_api::{ComparedValue, EffectiveDiff};
+use ecconfigd_base::message::Label;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_worktree::read_tree;
 use git2::Commit;
@@ -136,7 +137,7 @@ fn write(diff: &EffectiveDiff, text: &mut PaintedText) {
         });
     }
     // These are part of the result, so `--quiet` and redirection must not lose them.
-    diff.notes.iter().for_each(|note| text.push(format!("note: {}\n", note.text)));
+    diff.notes.iter().for_each(|note| text.push(Label::Note.line(&note.text) + "\n"));
 }
 
 fn origin(value: &ComparedValue) -> String {

@@ -3,6 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 
 use ecconfigd_api::{ErrorCode, SearchMatch, SearchResults, SubclusterHead};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{self, printable};
 use ecconfigd_client::{percent_encode, sanitize};
 use serde::Serialize;
@@ -28,9 +29,7 @@ pub fn run<'a>(
         return Err(unknown_subcluster(name));
     }
     let results: SearchResults = remote.get(&url).map_err(|error| match error.code() {
-        ErrorCode::InvalidRequest => {
-            Error::Usage { message: error.to_string(), hints: pattern_hints(options) }
-        }
+        ErrorCode::InvalidRequest => Error::Usage(error.to_cause().hints(pattern_hints(options))),
         _ => error.into(),
     })?;
     Ok(SearchReport { session, options, subclusters, results })
@@ -129,10 +128,13 @@ fn note_forbidden(session: &Session, subclusters: &[SubclusterHead], results: &S
         .map(|head| head.name.as_str())
         .collect();
     if !forbidden.is_empty() {
-        session.output.note(format_args!(
-            "this node may not search {}\nhint: to search with your account, add `--username NAME`",
-            sanitize(forbidden.join(", ").as_bytes())
-        ));
+        session.output.note(
+            Message::new(format!(
+                "this node may not search {}",
+                sanitize(forbidden.join(", ").as_bytes())
+            ))
+            .hint("to search with your account, add `--username NAME`"),
+        );
     }
 }
 
@@ -143,7 +145,7 @@ fn no_match(options: &GrepOptions, results: &SearchResults) -> Error {
         "no match, but the search is incomplete".to_owned()
     };
     let note = "uncommitted changes, keys, passwords, secrets and binary files are not searched";
-    Error::Refused { message: format!("{summary}\nnote: {note}"), hints: pattern_hints(options) }
+    Error::Refused(Message::new(summary).note(note).hints(pattern_hints(options)))
 }
 
 /// Hints for a pattern that may not be meant as an extended regular expression.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use ecconfigd_api::NodeStatus;
 use ecconfigd_api::output::DriftedNode;
-use ecconfigd_base::message::shorten;
+use ecconfigd_base::message::{Label, shorten};
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_evaluate::NodeProfile;
@@ -108,7 +108,7 @@ impl ServerFiles {
         });
         let lines: String = match drifted {
             Ok(options) => options.iter().map(ToString::to_string).collect(),
-            Err(too_large) => format!("note: {too_large}\n"),
+            Err(too_large) => Label::Note.line(too_large) + "\n",
         };
         failure.map_or(Ok(Some(format!("--- committed\n+++ running\n{lines}"))), Err)
     }

@@ -12,6 +12,7 @@ use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_api::{
     NodeHold, NodeRemoval, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
 use ecconfigd_fleet::OFFLINE_AFTER;
 use hyper::Method;
@@ -166,10 +167,10 @@ fn retain_named(
 /// Warns that the members in `silent` have not contributed to a list of nodes.
 pub fn warn_unresponsive_members(session: &Session, silent: &[String]) {
     if !silent.is_empty() {
-        session.output.warn(format_args!(
-            "no response from {}\nnote: nodes that report only there may be missing or out of date",
-            silent.join(", ")
-        ));
+        session.output.warn(
+            Message::new(format!("no response from {}", silent.join(", ")))
+                .note("nodes that report only there may be missing or out of date"),
+        );
     }
 }
 
@@ -211,7 +212,9 @@ fn confirm_removal(session: &Session, row: Option<&NodeStatus>, node: &str) -> R
     session.output.warn(format_args!("node {node} last reported {} ago", duration(row.age)));
     match session.output.confirm("Remove it and revoke its key?") {
         Some(true) => Ok(()),
-        Some(false) => Err(Error::refused("canceled\nnote: nothing was removed", [])),
+        Some(false) => {
+            Err(Error::refused(Message::new("canceled").note("nothing was removed"), []))
+        }
         None => Err(Error::Unconfirmed("nothing was removed")),
     }
 }

@@ -3,6 +3,7 @@
 use ecconfigd_agent::fetch_newest;
 use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_api::{ChangeSelector, ErrorCode, SelectedSpan, SubclusterRevision};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::Remote;
 use ecconfigd_git::merge::revision::{
@@ -231,7 +232,7 @@ fn whole_change(
     if paths.is_empty()
         && let Err(problem) = selected.check_other_half(subcluster)
     {
-        return Err(Error::Refused { message: problem.detail, hints: problem.hints });
+        return Err(Error::Refused(problem.to_message()));
     }
     let span = selected.part(subcluster).and_then(|part| part.spans.first().copied());
     span.ok_or_else(|| Error::refused(format!("{subcluster} has no revision {number}"), []))
@@ -361,7 +362,7 @@ fn conflict(
     is_temporary: bool,
 ) -> Error {
     let earlier =
-        earlier.map(|it| format!("\nnote: revision {it} of {target} was already picked from it"));
+        earlier.map(|number| format!("revision {number} of {target} was already picked from it"));
     let paths: String =
         paths.iter().map(|it| format!(" {}", shell_quoted(it.as_bytes()))).collect();
     let manual = format!("`eccfg cherry-pick --manual {origin}{paths}`");
@@ -371,11 +372,11 @@ fn conflict(
         format!("to resolve the conflicts manually, run {manual}")
     };
     Error::refused(
-        format!(
-            "cannot cherry-pick {origin}: the files marked C are different in {target}{}\n\
-             note: nothing was changed",
-            earlier.unwrap_or_default()
-        ),
+        Message::new(format!(
+            "cannot cherry-pick {origin}: the files marked C are different in {target}"
+        ))
+        .notes(earlier)
+        .note("nothing was changed"),
         [
             &manual,
             &format!("to apply only some of its files, run `eccfg cherry-pick {origin} FILE...`"),

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use ecconfigd_api::SubclusterRevision;
 use ecconfigd_api::output::{AffectedFile, FilesDiff, SubclustersDiff};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead};
@@ -227,11 +228,13 @@ fn print_notes(
         format!("showing the changes from {old} to {new}")
     });
     if !omitted.is_empty() {
-        session.output.note(format_args!(
-            "skipped the directories of nodes that only one side has: {}\n\
-             hint: to include them, run `eccfg diff {old} {new} .`",
-            printable_truncated_list(omitted, MAX_LISTED)
-        ));
+        session.output.note(
+            Message::new(format!(
+                "skipped the directories of nodes that only one side has: {}",
+                printable_truncated_list(omitted, MAX_LISTED)
+            ))
+            .hint(format!("to include them, run `eccfg diff {old} {new} .`")),
+        );
     }
 }
 
@@ -275,7 +278,7 @@ fn match_secrets(
             print::warning(format_args!(
                 "these secrets were not compared: {}\n  {}",
                 printable_truncated_list(&listed, MAX_LISTED),
-                error.to_string().lines().next().unwrap_or_default()
+                error.to_message().summary()
             ));
             Ok(names.into_iter().map(str::to_owned).collect())
         }

@@ -4,6 +4,7 @@ use ecconfigd_api::output::{CommitResult, FilesResult};
 use ecconfigd_api::{
     CommitOutcome, CommitRequest, CommitResponse, CopyRequest, ErrorCode, SubclusterRevision,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use ecconfigd_git::merge::revision::{copy_message, secret_name};
 use ecconfigd_worktree::{TreeFiles, blocking_file};
@@ -294,9 +295,8 @@ fn ensure_unchanged(
     match remote.subclusters(&names)?.into_iter().find(has_moved) {
         None => Ok(()),
         Some(SubclusterHead { name, .. }) => Err(Error::refused(
-            format!(
-                "cannot copy: {name} has just received a new revision\nnote: nothing was changed"
-            ),
+            Message::new(format!("cannot copy: {name} has just received a new revision"))
+                .note("nothing was changed"),
             ["run the command again to see what it would change now"],
         )),
     }

@@ -11,6 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use ecconfigd_api::output::{AffectedFile, FilesResult};
 use ecconfigd_api::{SecretComparison, SecretComparisonRequest};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_client::{Remote, SubclusterHead, TransferProgress, percent_encode};
@@ -47,9 +48,8 @@ impl<'a> FetchedRevision<'a> {
                 Ok(Self { subcluster, number: found.number as u64, commit: found.commit.id() })
             }
             Err(Error::NoSuchRevision { name, newest }) => Err(Error::refused(
-                format!(
-                    "{subcluster} has no revision {name}\nnote: its latest revision is {newest}"
-                ),
+                Message::new(format!("{subcluster} has no revision {name}"))
+                    .note(format!("its latest revision is {newest}")),
                 [&format!(
                     "to list its revisions, run `eccfg log --oneline --subcluster {subcluster}`"
                 )],
@@ -125,10 +125,10 @@ impl ScratchRepository {
 fn warn_if_stopped(remote: &mut Remote, source: &str, revision: u64) -> Result<(), Error> {
     if request_status(remote, source)?.holds_back(revision) {
         // Also with `--quiet`, which is how a job would promote them.
-        ecconfigd_base::print::warning(format_args!(
-            "this includes changes that a stop holds back in {source}\n\
-             hint: to see why, run `eccfg rollout --subcluster {source}`"
-        ));
+        ecconfigd_base::print::warning(
+            Message::new(format!("this includes changes that a stop holds back in {source}"))
+                .hint(format!("to see why, run `eccfg rollout --subcluster {source}`")),
+        );
     }
     Ok(())
 }
@@ -139,7 +139,8 @@ fn ensure_same_kind(one: &str, other: &str) -> Result<(), Error> {
         Ok(())
     } else {
         Err(Error::usage(
-            "cannot combine global with another subcluster\nnote: all subclusters already share the files of global",
+            Message::new("cannot combine global with another subcluster")
+                .note("all subclusters already share the files of global"),
             [],
         ))
     }

@@ -13,6 +13,7 @@ use ecconfigd_api::output::{RolloutResult, WaitResult};
 use ecconfigd_api::{
     Release, RolloutAction, RolloutPhase, RolloutRecord, RolloutRequest, RolloutStatus,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
@@ -133,10 +134,10 @@ fn control(
         let verb = <&str>::from(action);
         let revision = revision.unwrap_or_default();
         return Err(Error::refused(
-            format!(
-                "cannot {verb} revision {named}: the command would apply to revision {revision}\n\
-                 note: nothing was changed"
-            ),
+            Message::new(format!(
+                "cannot {verb} revision {named}: the command would apply to revision {revision}"
+            ))
+            .note("nothing was changed"),
             [&format!("to review the rollout, run `eccfg rollout --subcluster {subcluster}`")],
         ));
     }

@@ -8,6 +8,7 @@ use ecconfigd_api::{
     ChangeSelector, NodeRevision, NodeSample, NodeState, NodeStatus, NumberedCommit, Release,
     RolloutPhase, RolloutStatus,
 };
+use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
 use ecconfigd_git::protocol::Id;
@@ -190,10 +191,12 @@ pub fn run(
     }
     print_success(session, change, &nodes);
     if lacking.late.count > 0 {
-        session.output.warn(format_args!(
-            "global revision {revision} has not reached all other subclusters\n\
-             hint: to wait for them too, run `eccfg rollout wait --subcluster global`"
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "global revision {revision} has not reached all other subclusters"
+            ))
+            .hint("to wait for them too, run `eccfg rollout wait --subcluster global`"),
+        );
     }
     Ok(())
 }
@@ -443,10 +446,11 @@ impl<'a> Waiter<'a> {
                 && self.is_undone((name, revision), later)?
             {
                 return Err(Error::refused(
-                    format!(
-                        "revision {revision} of {name} was undone\n\
-                         note: the nodes are assigned revision {}, which does not contain its change",
-                        later.revision
+                    Message::new(format!("revision {revision} of {name} was undone")).note(
+                        format!(
+                            "the nodes are assigned revision {}, which does not contain its change",
+                            later.revision
+                        ),
                     ),
                     [&format!(
                         "to list past rollouts, run `eccfg rollout history --subcluster {}`",
@@ -459,17 +463,16 @@ impl<'a> Waiter<'a> {
     }
 
     fn stopped(&self, change: &AwaitedChange, status: &RolloutStatus) -> Error {
-        let mut lines = [vec![format!("rollout of {}", progress(status))], cause(status)].concat();
+        let lines = [vec![format!("rollout of {}", progress(status))], cause(status)].concat();
+        let mut message = Message::new(lines.join("\n"));
         if status.revision < Some(change.revision) {
-            lines.push(format!("note: {} is held back until the stop is resolved", change.name()));
+            message =
+                message.note(format!("{} is held back until the stop is resolved", change.name()));
         }
         let local = crate::connection::own_subcluster(self.session);
         let revert = stop::revert_command(status, local.as_deref())
             .map(|command| format!("to revert it, {command}"));
-        let hints = revert
-            .into_iter()
-            .chain([format!("to retry it, {}", stop::retry_command(status))])
-            .collect();
-        Error::Refused { message: lines.join("\n"), hints }
+        let retry = format!("to retry it, {}", stop::retry_command(status));
+        Error::Refused(message.hints(revert).hint(retry))
     }
 }

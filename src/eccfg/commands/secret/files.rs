@@ -8,6 +8,7 @@ use std::path::Path;
 
 use ecconfigd_api::RegisteredKey;
 use ecconfigd_api::output::{FilesResult, ListedSecret};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
@@ -123,20 +124,23 @@ pub(super) fn add(
         SecretCache::of(&working_copy.paths).mark_recipient(blob, &recipient.to_string())?;
     }
     if is_unedited {
-        session.output.warn(format_args!(
-            "the contents of {} have not changed\n\
-             note: if you edited the file, an update has moved your version to {}\n\
-             hint: to read the contents from another file, add `--from SOURCE`",
-            printable(&path),
-            SecretCache::of(&working_copy.paths).displaced().display()
-        ));
+        session.output.warn(
+            Message::new(format!("the contents of {} have not changed", printable(&path)))
+                .note(format!(
+                    "if you edited the file, an update has moved your version to {}",
+                    SecretCache::of(&working_copy.paths).displaced().display()
+                ))
+                .hint("to read the contents from another file, add `--from SOURCE`"),
+        );
     }
     if was_committed {
-        session.output.warn(format_args!(
-            "earlier revisions still contain {} in clear text\n\
-             hint: replace that key or password with a new one",
-            printable(&path)
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "earlier revisions still contain {} in clear text",
+                printable(&path)
+            ))
+            .hint("replace that key or password with a new one"),
+        );
     }
     if needs_commit {
         warn_about_nodes_without_key(session, &mut remote, &checkout.subcluster);
@@ -224,11 +228,13 @@ fn warn_about_nodes_without_key(session: &Session, remote: &mut Remote, subclust
     let names = nodes.rows.into_iter().map(|row| row.node).filter(|node| !keyed.contains(node));
     let names: Vec<Vec<u8>> = names.map(String::into_bytes).collect();
     if !names.is_empty() {
-        session.output.warn(format_args!(
-            "nodes without a key cannot install a revision that has secrets: {}\n\
-             hint: before you commit, run `eccfg register` on each of them",
-            printable_truncated_list(&names, LISTED)
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "nodes without a key cannot install a revision that has secrets: {}",
+                printable_truncated_list(&names, LISTED)
+            ))
+            .hint("before you commit, run `eccfg register` on each of them"),
+        );
     }
 }
 
@@ -263,10 +269,8 @@ pub(super) fn edit(
             format_args!("{} was updated in the meantime. Overwrite it?", printable(&path));
         if session.output.confirm(question) != Some(true) {
             return Err(Error::refused(
-                format!(
-                    "{} was updated while you were editing it\nnote: nothing was changed",
-                    printable(&path)
-                ),
+                Message::new(format!("{} was updated while you were editing it", printable(&path)))
+                    .note("nothing was changed"),
                 ["edit it again"],
             ));
         }

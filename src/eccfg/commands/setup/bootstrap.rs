@@ -7,6 +7,7 @@ use ecconfigd_agent::{
 };
 use ecconfigd_api::output::{BootstrapResult, BootstrappedNode, FilesResult};
 use ecconfigd_api::{Assignment, AssignmentKind};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
@@ -162,10 +163,11 @@ fn ensure_is_as_requested(
         _ => return Ok(()),
     };
     Err(Error::refused(
-        format!(
-            "the working copy in {} is for {difference}\nnote: nothing was changed",
+        Message::new(format!(
+            "the working copy in {} is for {difference}",
             existing.paths.tree.display()
-        ),
+        ))
+        .note("nothing was changed"),
         ["to see its subcluster and server, run `eccfg info`"],
     ))
 }
@@ -197,8 +199,8 @@ fn with_secrets(
         secrets::fetch(session.agent(), &mut enrollment.remote, lock, working_copy, &needed);
     match fetched.map_err(Error::from) {
         // `eccfg register` needs a working copy.
-        Err(Error::Refused { message, .. }) => Err(Error::refused(
-            format!("{message}\nnote: no files were checked out"),
+        Err(Error::Refused(message)) => Err(Error::refused(
+            message.to_cause().note("no files were checked out"),
             [
                 "to give this node a key, bootstrap it with --token or as an administrator",
                 "if it replaces a machine of the same name, first run `eccfg nodes revoke NAME` on another node",
@@ -222,7 +224,8 @@ fn explain_unknown_subcluster(error: Error, remote: &mut Remote, name: &str) -> 
     let names: Vec<Vec<u8>> = others.map(|head| head.name.into_bytes()).collect();
     let names = printable_truncated_list(&names, MAX_LISTED);
     Error::refused(
-        format!("subcluster {name:?} does not exist\nnote: available subclusters: {names}"),
+        Message::new(format!("subcluster {name:?} does not exist"))
+            .note(format!("available subclusters: {names}")),
         [
             "to choose one, use `--clustername NAME`",
             &format!("to create it, run `eccfg subcluster create {name}` on an existing node"),
@@ -234,17 +237,15 @@ fn explain_unknown_subcluster(error: Error, remote: &mut Remote, name: &str) -> 
 /// nothing to revert to and the user needs the files to fix them.
 fn check_files(session: &Session, working_copy: &WorkingCopy) -> bool {
     let validate = |check: TreeCheck<'_>| check.validate(&working_copy.paths.tree);
-    let warning = match TreeCheck::of(session.agent(), working_copy)
-        .map(|check| check.map(validate))
-    {
-        Ok(None | Some(Ok(()))) => return true,
-        Ok(Some(Err(reason))) => {
-            format!(
-                "this configuration failed validation, so the mail server may not start: {reason}"
+    let warning =
+        match TreeCheck::of(session.agent(), working_copy).map(|check| check.map(validate)) {
+            Ok(None | Some(Ok(()))) => return true,
+            Ok(Some(Err(reason))) => Message::new(
+                "this configuration failed validation, so the mail server may not start",
             )
-        }
-        Err(error) => format!("cannot check this configuration: {error}"),
-    };
+            .because(reason.to_string()),
+            Err(error) => Message::new("cannot check this configuration").because(error.to_cause()),
+        };
     session.output.warn(warning);
     false
 }
@@ -262,10 +263,11 @@ fn kept_subcluster(outdated: &WorkingCopy, options: &BootstrapOptions) -> Result
     let own = &outdated.checkouts[0].subcluster;
     match &options.clustername {
         Some(requested) if requested != own => Err(Error::refused(
-            format!(
-                "the working copy in {} is for subcluster {own}, not {requested}\nnote: nothing was changed",
+            Message::new(format!(
+                "the working copy in {} is for subcluster {own}, not {requested}",
                 outdated.paths.tree.display()
-            ),
+            ))
+            .note("nothing was changed"),
             ["to set it up again, omit `--clustername`"],
         )),
         _ => Ok(own.clone()),

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, checked_out, commits_of, fetch_upstream, head_release};
 use ecconfigd_api::output::CheckoutResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_fleet::agent::AgentMemory;
@@ -143,16 +144,15 @@ fn ensure_free(paths: &WorkingCopyPaths) -> Result<(), Error> {
 fn existing<'a>(name: Option<&'a str>, heads: &[SubclusterHead]) -> Result<&'a str, Error> {
     const MAX_LISTED: usize = 20;
     let names: Vec<Vec<u8>> = heads.iter().map(|head| head.name.clone().into_bytes()).collect();
-    let note =
-        format!("note: available subclusters: {}", printable_truncated_list(&names, MAX_LISTED));
+    let note = format!("available subclusters: {}", printable_truncated_list(&names, MAX_LISTED));
     let Some(name) = name else {
         let hint = "to choose one, run `eccfg checkout SUBCLUSTER`";
-        return Err(Error::usage(format!("no subcluster was given\n{note}"), [hint]));
+        return Err(Error::usage(Message::new("no subcluster was given").note(note), [hint]));
     };
     if heads.iter().any(|head| head.name == name) {
         return Ok(name);
     }
-    let message = format!("subcluster {name:?} does not exist\n{note}");
+    let message = Message::new(format!("subcluster {name:?} does not exist")).note(note);
     Err(match server_address(name).ok().filter(|_| name.contains(['.', ':'])) {
         Some(server) => Error::refused(
             message,
@@ -176,6 +176,6 @@ fn not_logged_in(argument: Option<&str>) -> Error {
     )
 }
 
-fn bootstrap_hint(server: &impl ToString) -> String {
-    BOOTSTRAP_HINT.replace("HOST", &server.to_string())
+fn bootstrap_hint(server: &impl std::fmt::Display) -> String {
+    format!("to make this machine a node, run `eccfg bootstrap {server}`")
 }

@@ -117,7 +117,7 @@ pub fn after_bootstrap(
 fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
     let directory = session.layout.certificates();
     if directory.join("server.crt").exists() {
-        tls::key_of(&directory).map(Some).map_err(|e| Error::refused(e, []))
+        tls::key_of(&directory).map(Some).map_err(|error| Error::refused(error.to_string(), []))
     } else {
         Ok(None)
     }
@@ -125,7 +125,8 @@ fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
 
 /// Whether the connected server has a key other than `key`.
 fn is_other_server(remote: &Remote, key: KeyId) -> Result<bool, Error> {
-    let server = KeyId::of(remote.certificate()).map_err(|e| Error::refused(e, []))?;
+    let server =
+        KeyId::of(remote.certificate()).map_err(|error| Error::refused(error.to_string(), []))?;
     Ok(server != key)
 }
 

@@ -4,6 +4,7 @@ use std::slice;
 
 use ecconfigd_api::output::{ChangeFlag, LoginResult, NewLogin};
 use ecconfigd_api::{ErrorCode, MAX_TOKEN_NAME, TokenRequest};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{Remote, sanitize};
 use nix::unistd::{User, gethostname, getuid};
@@ -85,7 +86,7 @@ pub fn log_in(
 }
 
 fn with_own_hints(error: Error) -> Error {
-    Error::WithHints { hints: error.hints(), error: Box::new(error) }
+    Error::WithHints { hints: error.to_message().own_hints(), error: Box::new(error) }
 }
 
 /// `USER@HOST`, so that the users of one machine do not replace each other's tokens.
@@ -115,14 +116,14 @@ pub fn log_out(session: &Session, options: &LogoutOptions) -> Result<ChangeFlag,
             "was no longer valid"
         }
         Err(error) if options.force => {
-            session.output.warn(format_args!("cannot revoke the token: {error}"));
+            session.output.warn(Message::new("cannot revoke the token").because(error.to_cause()));
             "stays valid until it expires or is revoked (see `eccfg token list`)"
         }
         Err(error) => {
             let force = format!(
                 "to delete the token without revoking it, run `eccfg logout --force {server}`"
             );
-            let hints = error.hints().into_iter().take(1).chain([force]).collect();
+            let hints = error.to_message().own_hints().into_iter().take(1).chain([force]).collect();
             return Err(Error::WithHints { error: Box::new(error), hints });
         }
     };

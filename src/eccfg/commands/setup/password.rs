@@ -5,6 +5,7 @@ use std::io::{IsTerminal, stdin};
 use ecconfigd_accounts::{SERVICE, read_new_password};
 use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_api::{Done, PasswordRequest};
+use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::Credentials;
 use ecconfigd_worktree::WorkingCopy;
@@ -52,7 +53,10 @@ pub fn change(session: &Session) -> Result<ChangeFlag, Error> {
     let password =
         read_new_password(session.author()).map_err(Error::file("standard input".as_ref()))?;
     let password = password.ok_or_else(|| {
-        Error::usage("the passwords do not match\nnote: the password was not changed", [])
+        Error::usage(
+            Message::new("the passwords do not match").note("the password was not changed"),
+            [],
+        )
     })?;
     remote.send::<Done>(Method::PUT, "/password", &PasswordRequest { password })?;
     session.output.info("Password changed. It will reach the other servers within seconds.");

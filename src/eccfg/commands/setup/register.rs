@@ -2,6 +2,7 @@
 
 use ecconfigd_agent::{NodeIdentity, configured_name, send_report};
 use ecconfigd_api::output::RegisterResult;
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, Remote};
 
@@ -43,7 +44,7 @@ pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterR
         let question = format_args!("{reason}\nReplace it with this machine?");
         if session.output.confirm(question) != Some(true) {
             return Err(Error::refused(
-                reason,
+                reason.to_cause(),
                 [
                     "if this machine replaces the other one, run `eccfg register --replace`",
                     "otherwise, run `eccfg register --node-name NAME` with a different name",
@@ -92,11 +93,14 @@ pub fn after_bootstrap(
              Otherwise, run `eccfg register --node-name NAME` with a different name."
         )),
         Err(Error::Remote(client::Error::Authentication(_))) => output.info(
-            "To give this node its own key instead of a stored password, run `eccfg register` as an administrator.",
+            "To give this node its own key instead of a stored password, run `eccfg register` as \
+             an administrator.",
         ),
-        Err(reason) => output.warn(format_args!(
-            "cannot register this node: {reason}\nhint: to try again, run `eccfg register`"
-        )),
+        Err(reason) => output.warn(
+            Message::new("cannot register this node")
+                .because(reason.to_cause())
+                .hint("to try again, run `eccfg register`"),
+        ),
     }
     submitted.is_ok()
 }

@@ -4,6 +4,7 @@ use std::slice;
 
 use ecconfigd_agent::{fetch_commit, is_watch_running};
 use ecconfigd_api::output::ChangeFlag;
+use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
@@ -79,7 +80,8 @@ fn has_common_history(
     let subcluster = &checkout.subcluster;
     let newest = remote.branch(subcluster, BOOT).map_err(|error| match error {
         client::Error::UnknownNode(_) => Error::refused(
-            format!("{server} does not recognize this node\nnote: nothing was changed"),
+            Message::new(format!("{server} does not recognize this node"))
+                .note("nothing was changed"),
             [
                 "if the node is newer than the server's backup, add `--username NAME`",
                 "then run `eccfg register --username NAME`",
@@ -98,10 +100,8 @@ fn has_common_history(
 
 fn unrelated(subcluster: &str, server: &Address) -> Error {
     Error::refused(
-        format!(
-            "{subcluster} on {server} has no change in common with this node\n\
-             note: nothing was changed"
-        ),
+        Message::new(format!("{subcluster} on {server} has no change in common with this node"))
+            .note("nothing was changed"),
         [
             "restore the backup on that server, or join it to the cluster",
             "to use it anyway, add `--allow-unrelated`, then run `eccfg pull --allow-older`",
@@ -132,7 +132,8 @@ fn connect(
 /// Forgets the former servers. If one of them came back, it would serve another history.
 fn trust_only(session: &Session, remote: &Remote) -> Result<(), Error> {
     if let TrustStore::Keys(_) = TrustStore::load(&session.layout)? {
-        let key = KeyId::of(remote.certificate()).map_err(|error| Error::refused(error, []))?;
+        let key = KeyId::of(remote.certificate())
+            .map_err(|error| Error::refused(error.to_string(), []))?;
         TrustStore::Keys(vec![PinnedKey { key, address: remote.address().clone() }])
             .save(&session.layout)?;
     }

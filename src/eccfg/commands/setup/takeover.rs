@@ -2,6 +2,7 @@
 
 use ecconfigd_agent::{AgentState, fetch_newest};
 use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
@@ -138,18 +139,26 @@ fn convert(
     AgentState::already_loaded(&working_copy)?.store(&working_copy.paths.state)?;
     result.changed.mark();
     if !modes.changed.is_empty() {
-        session.output.warn(format_args!(
-            "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
-            printable_truncated_list(&modes.changed, MAX_LISTED)
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "changed the executable bit of these files to match the repository: {}",
+                printable_truncated_list(&modes.changed, MAX_LISTED)
+            ))
+            .hint(
+                "to keep the previous mode of a file, restore it with chmod and run `eccfg commit \
+                 FILE`",
+            ),
+        );
     }
     if !modes.kept.is_empty() {
-        session.output.warn(format_args!(
-            "these scripts remain executable, unlike in the repository: {}\n\
-             note: this is a local change, which blocks updates with autoupdate=ifunchanged\n\
-             hint: to keep the mode, run `eccfg commit FILE`",
-            printable_truncated_list(&modes.kept, MAX_LISTED)
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "these scripts remain executable, unlike in the repository: {}",
+                printable_truncated_list(&modes.kept, MAX_LISTED)
+            ))
+            .note("this is a local change, which blocks updates with autoupdate=ifunchanged")
+            .hint("to keep the mode, run `eccfg commit FILE`"),
+        );
     }
     Ok(())
 }
@@ -166,10 +175,13 @@ fn warn_about_new_global_files(
         .filter(|path| path != SETTINGS_FILE.as_bytes())
         .collect();
     if !paths.is_empty() {
-        session.output.warn(format_args!(
-            "this node had no checkout of global, so the next pull adds {}\nnote: files in global take precedence over files of the same name in the subcluster",
-            printable_truncated_list(&paths, MAX_LISTED)
-        ));
+        session.output.warn(
+            Message::new(format!(
+                "this node had no checkout of global, so the next pull adds {}",
+                printable_truncated_list(&paths, MAX_LISTED)
+            ))
+            .note("files in global take precedence over files of the same name in the subcluster"),
+        );
     }
     Ok(())
 }

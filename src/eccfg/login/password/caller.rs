@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, log_warning};
 use ecconfigd_client::{Credentials, PASSWORD_VARIABLE};
 use nix::unistd::{User, getuid};
 
@@ -110,9 +111,9 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
     let file = File::open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
     if metadata.is_file() && metadata.mode() & 0o077 != 0 {
-        tracing::warn!(
-            "password file {0} is accessible to other users\nhint: to protect it, run `chmod 600 '{0}'`",
-            path.display()
+        log_warning(
+            Message::new(format!("password file {} is accessible to other users", path.display()))
+                .hint(format!("to protect it, run `chmod 600 '{}'`", path.display())),
         );
     }
     let mut text = String::new();

@@ -139,7 +139,7 @@ async fn read(
                 "\"{}\" is a file, not a directory (remove the trailing slash)",
                 request.file.path.escape_default()
             );
-            return Err(repository::Error::NotFound(text).into());
+            return Err(repository::Error::NotFound(text.into()).into());
         }
         PathContent::File(blob) => {
             let file = Arc::new(file(path, blob, &resolved));
@@ -228,7 +228,7 @@ fn split_branch<'a>(snapshot: &Snapshot, path: &'a str) -> Result<(&'a str, &'a 
         }
     }
     let text = format!("\"{}\" does not start with the name of a branch", path.escape_default());
-    Err(repository::Error::NotFound(text).into())
+    Err(repository::Error::NotFound(text.into()).into())
 }
 
 fn file(path: &str, blob: Blob, resolved: &ResolvedRevision) -> Representation {

@@ -29,7 +29,7 @@ async fn inspect(call: Call<'_>, query: SiteQuery) -> HandlerResult {
     let Call { app, caller, subcluster: name, .. } = call;
     let url_query = call.request.uri().query();
     let number = |key| {
-        let invalid = |_| Error::BadRequest(format!("{key}= must be a revision number"));
+        let invalid = |_| Error::BadRequest(format!("{key}= must be a revision number").into());
         parameter(url_query, key)?.map(|text| text.parse().map_err(invalid)).transpose()
     };
     let revision = number("r")?;
@@ -59,5 +59,5 @@ fn problem(error: InspectionError) -> Problem {
         InspectionError::UnknownNode(_) => ErrorCode::NotFound,
         _ => ErrorCode::InvalidRequest,
     };
-    Problem::new(code, error.to_string())
+    Problem::new(code, error)
 }

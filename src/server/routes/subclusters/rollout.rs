@@ -67,7 +67,7 @@ pub(crate) async fn traffic(call: Call<'_>) -> HandlerResult {
     let number = |key: &str| {
         let text = query::parameter(query, key).map_err(Error::Problem)?;
         let number = text.map(|text| text.parse::<u64>()).transpose();
-        number.map_err(|_| Error::BadRequest(format!("{key}= must be a number")))
+        number.map_err(|_| Error::BadRequest(format!("{key}= must be a number").into()))
     };
     let points = rollouts::traffic(app, &name, number("revision")?, number("started")?);
     Ok(json::ok(&points))

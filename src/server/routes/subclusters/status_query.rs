@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::query::{parameter, parameters};
+use ecconfigd_base::message::Message;
 use ecconfigd_control::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
 use ecconfigd_control::{App, Caller, Error, node_identity, rollouts};
 use ecconfigd_http::response::{Body, JSON};
@@ -134,9 +135,12 @@ impl StatusQuery {
 async fn require_planned(app: &App, names: &[String]) -> Result<(), Error> {
     for name in names {
         if !rollouts::planned(app, name).await {
-            return Err(Error::Unavailable(format!(
-                "the leader has not assigned the latest revision of {name} to the nodes yet\nhint: try again"
-            )));
+            return Err(Error::Unavailable(
+                Message::new(format!(
+                    "the leader has not assigned the latest revision of {name} to the nodes yet"
+                ))
+                .hint("try again"),
+            ));
         }
     }
     Ok(())
@@ -153,10 +157,13 @@ fn distinct(mut names: Vec<String>) -> Result<Vec<String>, Error> {
     names.sort_unstable();
     names.dedup();
     if names.len() > MAX_QUERY_SUBCLUSTERS {
-        Err(Error::BadRequest(format!(
-            "too many subclusters in one request (the limit is {MAX_QUERY_SUBCLUSTERS}); omit name= to \
-             request all of them"
-        )))
+        Err(Error::BadRequest(
+            format!(
+                "too many subclusters in one request (the limit is {MAX_QUERY_SUBCLUSTERS}); omit \
+                 name= to request all of them"
+            )
+            .into(),
+        ))
     } else {
         Ok(names)
     }

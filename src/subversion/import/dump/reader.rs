@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead, Read};
 
+use ecconfigd_base::message::Message;
+
 use super::MAX_TEXT;
 use super::properties::{self, Properties};
 use crate::import::Error;
@@ -54,7 +56,8 @@ impl<R: BufRead> DumpReader<R> {
                 Err(Error::corrupt(format!("unsupported dump format {other:?} (expected 2 or 3)")))
             }
             None => Err(Error::corrupt(
-                "not a Subversion dump\nhint: if it is compressed, its name must end in .gz or .zst",
+                Message::new("not a Subversion dump")
+                    .hint("if it is compressed, its name must end in .gz or .zst"),
             )),
         }
     }
@@ -63,9 +66,12 @@ impl<R: BufRead> DumpReader<R> {
     pub fn locate(&self, error: Error) -> Error {
         let Error::Corrupt(what) = error else { return error };
         let Self { revision, offset, .. } = self;
-        Error::Corrupt(format!(
-            "invalid Subversion dump in revision {revision}, at offset {offset}: {what}"
-        ))
+        Error::Corrupt(
+            Message::new(format!(
+                "invalid Subversion dump in revision {revision}, at offset {offset}"
+            ))
+            .because(what),
+        )
     }
 
     /// The next revision. All nodes of the previous one must have been read.
@@ -153,7 +159,7 @@ impl<R: BufRead> DumpReader<R> {
 }
 
 fn unreadable(error: io::Error) -> Error {
-    Error::Corrupt(error.to_string())
+    Error::Corrupt(error.to_string().into())
 }
 
 /// The `Name: value` lines at the start of a record.

@@ -4,6 +4,7 @@ use ecconfigd_api::{
     EffectiveValue, Evaluation, EvaluationNote, FileList, Inspection, InspectionResult, UnusedPath,
     ValueOrigin,
 };
+use ecconfigd_base::message::Label;
 use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::include_path::WORKING_COPY;
 use ecconfigd_validation::counted;
@@ -71,7 +72,7 @@ fn values(found: &Evaluation, inspection: &Inspection) -> Vec<String> {
         None if found.values.is_empty() => vec!["No options are set for this scope.".to_owned()],
         None => option_list(&found.values, inspection),
     };
-    lines.extend(found.notes.iter().flat_map(|it| note("note: ", it)));
+    lines.extend(found.notes.iter().flat_map(|it| note(&Label::Note.line(""), it)));
     lines
 }
 
@@ -108,7 +109,7 @@ fn details(value: &EffectiveValue, inspection: &Inspection) -> Vec<String> {
     if value.needs_restart {
         add("Restart:", "a change needs a restart of the mail server");
     }
-    lines.extend(value.notes.iter().flat_map(|it| note("note: ", it)));
+    lines.extend(value.notes.iter().flat_map(|it| note(&Label::Note.line(""), it)));
     lines
 }
 
@@ -159,7 +160,7 @@ fn option_list(values: &[EffectiveValue], inspection: &Inspection) -> Vec<String
             lines.extend(hanging("", 4, &text));
             lines.extend(wrapped(&" ".repeat(column), &source));
         }
-        lines.extend(value.notes.iter().flat_map(|it| note("  note: ", it)));
+        lines.extend(value.notes.iter().flat_map(|it| note(&Label::Note.line(""), it)));
     }
     lines
 }

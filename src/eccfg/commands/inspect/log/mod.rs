@@ -4,6 +4,7 @@ mod revision_text;
 mod selection;
 
 use ecconfigd_agent::checked_out_settings;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
 
@@ -107,22 +108,22 @@ fn nothing_found(
     options: &LogOptions,
     paths: &[&[u8]],
     selected: &[SelectedRevision],
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Message>, Error> {
     for path in paths {
         if history.last_with(path, history.newest())?.is_none() {
             let path = checkout.tree_path(path);
-            return Ok(Some(format!("no revision contains {}", printable(&path))));
+            return Ok(Some(format!("no revision contains {}", printable(&path)).into()));
         }
     }
     let is_empty = selected.is_empty() && options.count != Some(0);
-    Ok(is_empty.then(|| format!("no matching revisions found in {}", checkout.subcluster)))
+    Ok(is_empty.then(|| format!("no matching revisions found in {}", checkout.subcluster).into()))
 }
 
 /// A note if a search of the whole working copy also has matches in `global`, whose revisions are numbered separately.
 fn global_revisions_note(
     working_copy: &WorkingCopy,
     options: &LogOptions,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Message>, Error> {
     let [_, global] = &working_copy.checkouts[..] else { return Ok(None) };
     let has_paths = !options.files.is_empty() || !working_copy.paths.scope.is_empty();
     if has_paths || names_revisions(options) || !options.has_filters() {
@@ -134,9 +135,9 @@ fn global_revisions_note(
     };
     // The first revision is not a change.
     let has_matches = matches.iter().any(|revision| revision.number > 1);
-    let note = "global has matching revisions, which are not listed here\n\
-        hint: to list them, run the command with `--subcluster global`";
-    Ok(has_matches.then(|| note.to_owned()))
+    let note = Message::new("global has matching revisions, which are not listed here")
+        .hint("to list them, run the command with `--subcluster global`");
+    Ok(has_matches.then_some(note))
 }
 
 fn print(
@@ -169,15 +170,18 @@ fn unpulled_revisions_note(
     server_latest: u64,
     checkout: &Checkout,
     history: &History<'_>,
-) -> Option<String> {
+) -> Option<Message> {
     let local_latest = history.newest();
     let server_latest = usize::try_from(server_latest).ok()?;
     let count = server_latest.checked_sub(local_latest).filter(|count| *count > 0)?;
     let revisions = if count == 1 { "newer revision" } else { "newer revisions" };
-    Some(format!(
-        "this {place} has {} up to revision {local_latest}, and the server has {count} {revisions}\n\
-         hint: to see the changes, run `eccfg diff --server`\n\
-         hint: to apply them, run `eccfg pull`",
-        checkout.subcluster
-    ))
+    Some(
+        Message::new(format!(
+            "this {place} has {} up to revision {local_latest}, and the server has {count} \
+             {revisions}",
+            checkout.subcluster
+        ))
+        .hint("to see the changes, run `eccfg diff --server`")
+        .hint("to apply them, run `eccfg pull`"),
+    )
 }
