@@ -417,7 +417,7 @@ pub(crate) fn with_supporters(
 
 /// The credential that has submitted the change, if it still may change all of its subclusters.
 pub(crate) fn submitter_grant(app: &App, state: &State, record: &WaitingChange) -> Option<Grant> {
-    // A record without an account is incomplete, and can only be rejected.
+    // Without an account, the change is not what was submitted: root has moved a branch or deleted a half.
     record.account.as_ref()?;
     let credential = record.change.credential.clone();
     let rights = state.rights_as_parent(&credential, app.log.time().latest)?;

@@ -133,7 +133,7 @@ impl Push<'_> {
             Err(error) => return Ok(self.reject(&request, error)),
         };
 
-        // `on_waiting` frees this push's worker. A push that still has a large pack to replicate, or
+        // `on_waiting` may free this push's worker. A push that still has a large pack to replicate, or
         // several entries to submit, must keep it, or nothing would limit that work.
         if request.commands.len() == 1 && quarantine.iter().all(InlinePack::can_inline) {
             on_waiting();

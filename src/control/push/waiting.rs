@@ -135,7 +135,7 @@ fn check_schedule(
     };
     check_time(at, change.app.now()).map_err(|error| reject(error.to_string().into()))?;
 
-    // A change ends with its token, so it would only be cancelled when it is due.
+    // A change ends with a program's token, so it could never be deployed.
     let deadline = change.caller.token.as_ref().and_then(|token| token.deadline());
     if let Some(expires) = deadline.filter(|deadline| *deadline <= at) {
         return Err(reject(
