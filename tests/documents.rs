@@ -142,7 +142,7 @@ fn manual_pages_list_exactly_the_exit_codes_in_use() {
     // Commands that check something exit with status 1 if they find a problem.
     assert_eq!(exit_codes("ecconfigd"), numbers(codes.chain(["1;"])));
     let sources = [
-        include_str!("../src/eccfg/completion.rs"),
+        include_str!("../src/eccfg/outcome.rs"),
         include_str!("../src/eccfg/error.rs"),
         include_str!("../src/client/error.rs"),
     ];

@@ -21,13 +21,13 @@
 mod cli;
 mod commands;
 mod commit;
-mod completion;
 mod connection;
 mod credentials;
 mod error;
 mod history;
 mod host;
 mod login;
+mod outcome;
 mod output;
 mod session;
 mod user;
@@ -50,10 +50,10 @@ pub use self::cli::args::{
 pub use self::cli::completion::VARIABLE as COMPLETION_VARIABLE;
 pub use self::cli::help::{for_display as help_pages, topic as help_topic};
 pub use self::commands::audit::AuditOptions;
-use self::completion::Completion;
 pub use self::credentials::{CredentialService, ServerIdentity};
 pub use self::error::Error;
 pub use self::login::password;
+use self::outcome::Completion;
 pub use self::output::printer::Printer;
 
 /// The command-line definition, for the manual page, completions and tests.

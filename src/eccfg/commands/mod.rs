@@ -38,10 +38,10 @@ use crate::cli::selection::SubclusterPair;
 use crate::cli::time::resolve_time;
 use crate::commit::signer::Signer;
 use crate::commit::submission::CommitSubmission;
-use crate::completion::Completion;
 use crate::connection::own_subcluster;
 use crate::credentials::{run_account_command, run_token_command};
 use crate::login::privileges::drop_privileges;
+use crate::outcome::Completion;
 use crate::output::printer::Printer;
 use crate::session::Session;
 

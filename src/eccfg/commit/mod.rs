@@ -26,7 +26,7 @@ use crate::cli::args::{CommitWaitOptions, SubmitOptions};
 use crate::commands::rollout::{offer_retry, wait_for_commit};
 use crate::commit::next_step::ServerMessages;
 use crate::commit::submission::CommitSubmission;
-use crate::completion::{Completion, CreatedProposal};
+use crate::outcome::{Completion, CreatedProposal};
 use crate::output::Output;
 use crate::session::Session;
 

@@ -13,7 +13,7 @@ use super::{PushOutcome, PushedCommit, Submitter, schedule};
 use crate::Error;
 use crate::commit::next_step::ServerMessages;
 use crate::commit::signer::Signer;
-use crate::completion::CreatedProposal;
+use crate::outcome::CreatedProposal;
 use crate::output::diagnostics::print_server_messages;
 use crate::session::Session;
 

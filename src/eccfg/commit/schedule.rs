@@ -8,8 +8,8 @@ use ecconfigd_git::protocol::AT;
 
 use crate::Error;
 use crate::cli::time::due_time;
-use crate::completion::CreatedProposal;
 use crate::connection::best_effort::try_proposal;
+use crate::outcome::CreatedProposal;
 use crate::session::Session;
 
 /// With `--at`, adds the push option for the next proposal.

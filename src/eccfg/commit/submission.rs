@@ -6,7 +6,7 @@ use ecconfigd_worktree::SavedProposal;
 use super::{saved, schedule};
 use crate::Error;
 use crate::commit::signer::Signer;
-use crate::completion::{Completion, CreatedProposal};
+use crate::outcome::{Completion, CreatedProposal};
 use crate::output::printer::Printer;
 use crate::session::Session;
 

@@ -11,8 +11,8 @@ use crate::commit::draft::ChangeRecipe;
 use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{PushOutcome, PushedCommit, Submitter, finish};
-use crate::completion::Completion;
 use crate::login::LoginAs;
+use crate::outcome::Completion;
 use crate::session::Session;
 
 /// How to handle files that exist only in the destination.

@@ -21,8 +21,8 @@ use crate::commit::draft::ChangeRecipe;
 use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{PushOutcome, RUNNING, Submitter, finish, print_commit};
-use crate::completion::Completion;
 use crate::login::LoginAs;
+use crate::outcome::Completion;
 use crate::session::Session;
 
 /// Overrides the command. Read from the process environment or the `environment` file.

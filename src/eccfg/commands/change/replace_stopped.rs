@@ -10,8 +10,8 @@ use crate::commands::rollout::{request_status, revert_command};
 use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::undo::Undo;
 use crate::commit::{PushOutcome, Submitter};
-use crate::completion::CreatedProposal;
 use crate::history::History;
+use crate::outcome::CreatedProposal;
 
 const QUESTION: &str = "Revert the stopped changes, and commit your edits in their place?";
 

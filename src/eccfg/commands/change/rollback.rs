@@ -20,11 +20,11 @@ use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::undo::Undo;
 use crate::commit::{PushOutcome, Submitter, finish};
-use crate::completion::Completion;
 use crate::history::History;
 use crate::history::reversal::unpulled;
 use crate::host::CommandHost;
 use crate::login::LoginAs;
+use crate::outcome::Completion;
 use crate::output::changes;
 use crate::session::{Session, only_on_node};
 

@@ -28,10 +28,10 @@ use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::undo::request_selection;
 use crate::commit::{NewRevisions, PushOutcome, Submitter, finish};
-use crate::completion::Completion;
 use crate::history::reversal::summary;
 use crate::history::{History, date_of, decode, is_revision};
 use crate::login::LoginAs;
+use crate::outcome::Completion;
 use crate::session::Session;
 
 /// How many of the target's revisions are searched for an earlier cherry-pick.

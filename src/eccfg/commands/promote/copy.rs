@@ -18,7 +18,7 @@ use crate::commit::next_step::ServerMessages;
 use crate::commit::review::WaitingChanges;
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{NewRevisions, finish, record_revision, schedule};
-use crate::completion::{Completion, CreatedProposal};
+use crate::outcome::{Completion, CreatedProposal};
 use crate::output::diagnostics::print_server_messages;
 use crate::output::require_confirmation;
 use crate::session::Session;

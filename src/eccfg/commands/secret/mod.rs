@@ -9,7 +9,7 @@ use crate::Error;
 use crate::cli::args::SecretCommand;
 use crate::cli::caller_files::CallerFiles;
 use crate::commit::submission::CommitSubmission;
-use crate::completion::Completion;
+use crate::outcome::Completion;
 use crate::output::printer::Printer;
 use crate::session::Session;
 
