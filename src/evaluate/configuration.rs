@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_momentum::config::Span;
 
-use super::assume::{candidates, directories, with_assumed};
+use super::assume::{NodeWithoutDirectory, candidates, directories, known_and_assumed_nodes};
 use super::build::{Detail, build};
 use super::search::{Inventory, Linker, Links};
 use super::source::{Source, narrow, option_key};
@@ -149,24 +149,31 @@ pub struct Configurations {
 }
 
 impl Configurations {
-    /// Builds both configurations from the files at `paths`. `load` is called at most once for each file that they
-    /// read. `has_others` adds a node without a directory to the `known` ones. `is_searched` selects the top-level
-    /// directories that could belong to further nodes.
+    /// Builds both configurations from the files at `paths`, for the `known` nodes and those that are inferred from the
+    /// top-level directories.
+    ///
+    /// `is_searched` selects the directories that could belong to a node. `load` parses a file, and is called at most
+    /// once for each.
     pub fn read(
         paths: Vec<String>,
         known: &[NodeProfile],
-        has_others: bool,
+        node_without_directory: NodeWithoutDirectory,
         is_searched: &dyn Fn(&str) -> bool,
         load: &mut dyn FnMut(&str) -> Option<Arc<Source>>,
     ) -> Self {
         let inventory = Arc::new(Inventory::new(paths));
         let candidates = candidates(&inventory, known, is_searched);
         let mut linker = Linker::new(&inventory, load, directories(known, &candidates));
-        // Only the mail server's main file can differ between nodes.
+        // With `None`, each node reads the main file in its profile, which is that of the mail server.
         let mut read_program = |main_file: Option<&str>| {
             let assumed_main_file = main_file.unwrap_or(MAIN_FILE);
-            let nodes =
-                with_assumed(&mut linker, known, has_others, candidates.clone(), assumed_main_file);
+            let nodes = known_and_assumed_nodes(
+                &mut linker,
+                known,
+                node_without_directory,
+                candidates.clone(),
+                assumed_main_file,
+            );
             (build(&mut linker, &nodes, main_file, Detail::Everything), nodes)
         };
         let (server_tree, server_nodes) = read_program(None);

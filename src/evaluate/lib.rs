@@ -40,6 +40,7 @@ mod tests;
 mod tree;
 mod value;
 
+pub use assume::NodeWithoutDirectory;
 pub use configuration::{
     Configuration, Configurations, FileRead, Gap, GapCause, HiddenFile, Location,
 };

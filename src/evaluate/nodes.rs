@@ -15,6 +15,8 @@ pub const MANAGER_MAIN_FILE: &str = "eccluster.conf";
 pub(super) const ETC: &str = "/opt/msys/ecelerity/etc";
 /// The last directory of the default search path.
 pub(super) const DEFAULT: &str = "default";
+/// The name of the assumed node that stands for every node without a directory of its own.
+pub(super) const NODE_WITHOUT_DIRECTORY: &str = "";
 /// Maximum number of directories on a search path. Nodes report them, so they are untrusted.
 const MAX_DIRECTORIES: usize = 32;
 /// Maximum number of names that [`Nodes::describe`] lists.
@@ -54,7 +56,11 @@ impl NodeProfile {
 
     /// The name to show to users.
     pub fn label(&self) -> &str {
-        if self.name.is_empty() { "any node without a directory" } else { &self.name }
+        if self.name == NODE_WITHOUT_DIRECTORY {
+            "any node without a directory"
+        } else {
+            &self.name
+        }
     }
 }
 

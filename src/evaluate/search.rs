@@ -8,7 +8,7 @@ use ecconfigd_base::glob::matches_stars;
 use ecconfigd_base::secret_path::{self, SUFFIX};
 use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 
-use super::nodes::{ETC, absolute};
+use super::nodes::{ETC, NODE_WITHOUT_DIRECTORY, absolute};
 use super::source::{Source, narrow};
 use super::{GapCause, NodeProfile};
 
@@ -167,7 +167,7 @@ impl Inventory {
                 return found;
             }
         }
-        if node.name.is_empty()
+        if node.name == NODE_WITHOUT_DIRECTORY
             && let Some(file) = self.in_any_directory(written)
         {
             return FileLookup::Possible(self.path(file));

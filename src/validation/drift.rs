@@ -7,8 +7,8 @@ use std::{fmt, io};
 
 use ecconfigd_evaluate::options::specs;
 use ecconfigd_evaluate::{
-    Configuration, Configurations, MAIN_FILE, MergedOption, MergedStanza, NodeProfile, Setting,
-    Source, normalize,
+    Configuration, Configurations, MAIN_FILE, MergedOption, MergedStanza, NodeProfile,
+    NodeWithoutDirectory, Setting, Source, normalize,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::assumptions::IMPLICIT_SETTINGS;
@@ -145,7 +145,8 @@ pub fn running_configuration(content: &[u8]) -> Result<Option<Configuration>, Ru
     let source = Arc::new(Source::new(&text, &syntax.scope));
     let paths = vec![format!("{GLOBAL}/{MAIN_FILE}")];
     let load = &mut |_: &str| Some(Arc::clone(&source));
-    let running = Configurations::read(paths, &[], true, &|_| false, load).mail_server;
+    let running = Configurations::read(paths, &[], NodeWithoutDirectory::Assume, &|_| false, load)
+        .mail_server;
     // A gap without an include means that the text itself was not read.
     let is_read = running.gaps().all(|gap| gap.include.is_some());
     if is_read { Ok(Some(running)) } else { Err(RunningTooLarge) }

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::by_side::{BySide, Side};
 use crate::id_set::{IdSet, set_member};
+use crate::nodes::NODE_WITHOUT_DIRECTORY;
 use crate::source::Source;
 use crate::{Configuration, MergedStanza, NodeId, NodeSet, ReadPosition, Setting, TreeKey};
 
@@ -66,7 +67,8 @@ impl<'c> Sides<'c> {
         let mut unpaired = Vec::new();
         for (name, label) in profiles {
             // A node whose directory has nothing to read is like one without a directory.
-            let found = nodes.map(|nodes| nodes.find(name).or_else(|| nodes.find("")));
+            let found =
+                nodes.map(|nodes| nodes.find(name).or_else(|| nodes.find(NODE_WITHOUT_DIRECTORY)));
             match (found.before, found.after) {
                 (Some(before), Some(after)) => {
                     pairs.push(NodePair { label, ids: BySide { before, after } })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_momentum::config::{Severity, parse};
 
-use crate::{Configurations, GapCause, NodeProfile, Source};
+use crate::{Configurations, GapCause, NodeProfile, NodeWithoutDirectory, Source};
 
 /// In-memory files by path. Each version is parsed once, so unchanged files share their statements.
 #[derive(Clone, Default)]
@@ -38,7 +38,8 @@ impl TestSources {
     pub fn site(&self) -> Configurations {
         let paths = self.sources.keys().cloned().collect();
         let load = &mut |path: &str| self.sources.get(path).cloned();
-        Configurations::read(paths, &self.nodes, self.nodes.is_empty(), &|_| true, load)
+        let without_directory = NodeWithoutDirectory::if_none_known(&self.nodes);
+        Configurations::read(paths, &self.nodes, without_directory, &|_| true, load)
     }
 }
 

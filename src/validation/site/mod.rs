@@ -31,7 +31,7 @@ pub use restarts::{RestartNeeded, is_read_only_at_start, may_need_restart, resta
 pub use risks::smtp_listeners;
 
 use ecconfigd_base::secret_path::SUFFIX;
-use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile};
+use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile, NodeWithoutDirectory};
 use ecconfigd_momentum::answers::Product;
 
 use self::limits::{MAX_ANALYZED_BYTES, is_always_analyzed, skipped};
@@ -77,7 +77,13 @@ pub struct Site {
 /// A site without files.
 impl Default for Site {
     fn default() -> Self {
-        let configurations = Configurations::read(Vec::new(), &[], true, &|_| false, &mut |_| None);
+        let configurations = Configurations::read(
+            Vec::new(),
+            &[],
+            NodeWithoutDirectory::Assume,
+            &|_| false,
+            &mut |_| None,
+        );
         Self {
             files: BTreeMap::new(),
             configurations: Arc::new(configurations),
@@ -91,19 +97,21 @@ impl Site {
     /// Analyzes the files. An included file is treated as configuration regardless of its name.
     pub fn read(files: &dyn Files) -> io::Result<Self> {
         let known = files.nodes();
-        Self::read_with(files, &known, known.is_empty(), Format::of)?.with_key_files(files)
+        Self::read_with(files, &known, NodeWithoutDirectory::if_none_known(&known), Format::of)?
+            .with_key_files(files)
     }
 
     /// Like [`Self::read`], for validation with nodes that certainly exist. Unlike with [`Files::nodes`], the files are
     /// also checked for a node without a directory.
     pub fn read_with_nodes(files: &dyn Files, nodes: &[NodeProfile]) -> io::Result<Self> {
-        Self::read_with(files, nodes, true, Format::of)?.with_key_files(files)
+        Self::read_with(files, nodes, NodeWithoutDirectory::Assume, Format::of)?
+            .with_key_files(files)
     }
 
     /// Analyzes only the files that some node reads as configuration. This is enough for everything but validation.
     pub fn read_configuration(files: &dyn Files) -> io::Result<Self> {
         let known = files.nodes();
-        Self::read_with(files, &known, known.is_empty(), |_| None)
+        Self::read_with(files, &known, NodeWithoutDirectory::if_none_known(&known), |_| None)
     }
 
     /// The site for `files`, which differ from those of this one only in the content of the `edited` paths. Both share
@@ -146,12 +154,11 @@ impl Site {
             && changed.iter().all(has_same_names)
     }
 
-    /// `has_others` adds a node without a directory.
     /// `checked_format` selects the files to analyze even if no node reads them.
     fn read_with(
         files: &dyn Files,
         known: &[NodeProfile],
-        has_others: bool,
+        node_without_directory: NodeWithoutDirectory,
         checked_format: fn(&str) -> Option<Format>,
     ) -> io::Result<Self> {
         let paths = files.paths();
@@ -187,7 +194,7 @@ impl Site {
         };
         let is_searched = |directory: &str| files.is_searched(directory);
         let configurations =
-            Configurations::read(paths, known, has_others, &is_searched, &mut load);
+            Configurations::read(paths, known, node_without_directory, &is_searched, &mut load);
         if let Some(error) = failure {
             return Err(error);
         }
