@@ -45,7 +45,8 @@ pub use configuration::{
     Configuration, Configurations, FileRead, Gap, GapCause, HiddenFile, Location,
 };
 pub use diff::{
-    ChangedFile, ChangedFileKind, ChangedValue, ChangedValues, changed_values, effective_diff,
+    BySide, ChangedFile, ChangedFileKind, ChangedValue, ChangedValues, changed_values,
+    effective_diff,
 };
 pub use id_set::IdSet;
 pub use nodes::{MAIN_FILE, MANAGER_MAIN_FILE, NodeId, NodeProfile, NodeSet, Nodes};

@@ -19,9 +19,12 @@ impl Side {
     }
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct BySide<T> {
+/// Something as it is before a change and after it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BySide<T> {
+    /// In the earlier revision.
     pub before: T,
+    /// In the later revision.
     pub after: T,
 }
 

@@ -33,7 +33,8 @@ mod values;
 
 use ecconfigd_api::{AffectedNames, DiffNote, EffectiveDiff, StanzaChange, ValueChange};
 
-use self::by_side::{BySide, Side};
+pub use self::by_side::BySide;
+use self::by_side::Side;
 use self::compare::{Occurrences, RowVisitor};
 use self::sides::Sides;
 use self::suspects::Suspects;

@@ -38,18 +38,17 @@ pub struct ChangedValues<'c> {
     pub is_complete: bool,
 }
 
-/// Compares the options whose names in lower case `is_wanted` accepts. Each pair is a node of `before`, and the same
-/// node in `after`.
+/// Finds the effective values that differ between two configurations.
+///
+/// `nodes` are the nodes to compare, each with its ID in both configurations. `is_wanted` selects options by their
+/// names in lower case.
 pub fn changed_values<'c>(
     before: &'c Configuration,
     after: &'c Configuration,
-    pairs: impl Iterator<Item = [NodeId; 2]>,
+    nodes: impl Iterator<Item = BySide<NodeId>>,
     is_wanted: &dyn Fn(&str) -> bool,
 ) -> ChangedValues<'c> {
-    let pairs = pairs.map(|[old, new]| NodePair {
-        label: after.nodes()[new].label(),
-        ids: BySide { before: old, after: new },
-    });
+    let pairs = nodes.map(|ids| NodePair { label: after.nodes()[ids.after].label(), ids });
     let sides = Sides::of_pairs(BySide { before, after }, pairs.collect());
     let mut suspects = suspects::find(&sides);
     let edited = suspects.keys().cloned().collect();
@@ -61,8 +60,8 @@ pub fn changed_values<'c>(
         } else {
             Resolved::Default(subject.default)
         };
-        // No name may exist that matches two regular expressions, and a throttle that is shared differently keeps its
-        // value.
+        // Two kinds of rows are left out: those for names that match two regular expressions, because no such name may
+        // exist, and those for throttles that keep their value and are only shared differently.
         let certain = rows
             .iter()
             .filter(|row| !row.transition.is_overlap && row.transition.buckets.is_none());

@@ -40,7 +40,7 @@ pub use self::listeners::smtp_listeners;
 use self::losses::Losses;
 use self::removals::PolicyScripts;
 use ecconfigd_evaluate::{
-    Configuration, GapCause, Location, MergedStanza, NodeId, NodeSet, Setting, TreeKey,
+    BySide, Configuration, GapCause, Location, MergedStanza, NodeId, NodeSet, Setting, TreeKey,
     changed_values,
 };
 
@@ -163,7 +163,10 @@ impl<'c> Change<'c> {
     /// What worked before the change and no longer does.
     fn effects(&self, policy: &PolicyScripts<'_>) -> Vec<Risk<'c>> {
         let Some(before) = self.before else { return Vec::new() };
-        let pairs = self.nodes.iter().filter_map(|pair| Some([pair.old?, pair.new]));
+        let pairs = self
+            .nodes
+            .iter()
+            .filter_map(|pair| Some(BySide { before: pair.old?, after: pair.new }));
         let changed = changed_values(before, self.after, pairs, &effects::is_examined);
         let mut losses = Losses::new(self);
         let mut risks = effects::find(self, before, &changed.values, &mut losses);
