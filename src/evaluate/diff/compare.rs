@@ -1,5 +1,13 @@
 //! Compares the effective values of one option in one family of scopes.
+//!
+//! The option has a value for each *unit* (such as a binding), *target* (such as a domain) and node. A unit looks for
+//! it in a series of *places*: directly in a stanza, or in the stanza's *selectors* (`Domain`, `Host` or `Peer`
+//! children). A *layer* is what a place contains on some nodes, and a *chain* is a unit's layers, most specific first.
+//! A *row* is one change of value with all that it applies to. The parent module has a worked example.
+//!
+//! `sides.spend` charges the work budget, and returns false once that is exhausted.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 
@@ -9,9 +17,9 @@ use super::layers::{Hit, LayerId, Layers, PlaceLayers};
 use super::notes;
 use super::sides::{CommonNodes, ITEM_COST, Sides, ValueId};
 use super::suspects::Suspect;
-use super::targets::{TargetId, Targets};
+use super::targets::{ArgumentIndex, TargetId, Targets};
 use super::units::{DEFAULT, Fallbacks, Family, Place, UnitId, is_selector};
-use crate::id_set::IdSet;
+use crate::id_set::{IdSet, SetMember};
 use crate::options::OptionScope::Peer;
 use crate::{MergedOption, MergedStanza, TreeKey, normalize};
 
@@ -26,7 +34,7 @@ const BITS_PER_STEP: usize = 512;
 
 /// The cost of keeping sets over so many units and targets. A step for each byte bounds their
 /// memory, which grows with the square of the changed stanzas.
-fn set_cost(indexes: usize) -> usize {
+fn cost_of_sets(indexes: usize) -> usize {
     indexes / 8
 }
 
@@ -47,8 +55,8 @@ struct UnitClass {
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Transition {
     pub values: BySide<ValueId>,
-    /// Set if only the sharing of a throttle changes.
-    pub buckets: Option<ValueId>,
+    /// The former counter of a throttle that keeps its value but is now counted in another stanza.
+    pub replaced_counter: Option<ValueId>,
     /// Whether it applies only to names that match two regular expressions.
     pub is_overlap: bool,
 }
@@ -66,7 +74,7 @@ pub(super) struct Row<'c> {
     pub targets: IdSet<TargetId>,
     pub nodes: CommonNodes,
     /// The number of combinations of a unit, a target and a node that have the change.
-    pub cells: usize,
+    pub combinations: usize,
 }
 
 /// Rows with distinct keys, in the order in which they were found.
@@ -78,7 +86,8 @@ struct Rows<'c, K> {
 /// Receives the rows of one option in one family of scopes. Each row has one cause.
 pub(super) type RowVisitor<'v, 'c> = &'v mut dyn FnMut(&Subject<'_>, &Targets, Vec<Row<'c>>);
 
-/// Passes the changes of the subject to `visit`, and returns what is uncertain about them.
+/// Compares one option for the units of `subject`, and passes the changes to `visit`. Returns the reasons, if any, why
+/// the mail server might behave differently.
 pub(super) fn compare<'c>(
     sides: &Sides<'c>,
     subject: &Subject<'_>,
@@ -94,7 +103,7 @@ pub(super) fn compare<'c>(
     let targets = Targets::new(sides, family, suspect, selectors(family, options).into_iter());
     let layers = Layers::new(sides, subject, &targets, options, &suspect.nodes);
     let normalized = if default.is_empty() { String::new() } else { normalize(name, default) };
-    let default = Hit { value: sides.intern(normalized), bucket: None, setting: None };
+    let default = Hit { value: sides.intern(normalized), counter: None, setting: None };
     let comparison = OptionComparison { sides, targets: &targets, layers: &layers, default };
     let (rows, is_order_uncertain) = comparison.rows(subject, &suspect.nodes);
     // A partial row would misstate where the change applies.
@@ -104,7 +113,9 @@ pub(super) fn compare<'c>(
     visit(subject, &targets, rows);
 
     let mut doubts = Vec::new();
-    if family == Family::Peers && targets.matches.iter().any(|networks| networks.len() > 1) {
+    if family == Family::Peers
+        && targets.arguments_by_target.iter().any(|networks| networks.len() > 1)
+    {
         doubts.push("a Peer stanza may inherit it from one with a shorter prefix");
     }
     if is_order_uncertain {
@@ -131,6 +142,7 @@ fn selectors<'c>(family: Family, options: &Occurrences<'c>) -> Vec<MergedStanza<
     let mut seen = HashSet::new();
     let mut peers = Vec::new();
     for parent in selectors.filter_map(MergedStanza::parent) {
+        // A stanza has the same key on both sides, so the address of the configuration tells them apart.
         if seen.insert((std::ptr::from_ref(parent.configuration()), parent.key())) {
             peers.extend(parent.children_in(Peer));
         }
@@ -138,6 +150,7 @@ fn selectors<'c>(family: Family, options: &Occurrences<'c>) -> Vec<MergedStanza<
     peers
 }
 
+/// Whether either side sets the option in `Binding_Group "default"` or in one of its selectors.
 fn is_set_in_default_group<'c>(sides: &Sides<'c>, options: &Occurrences<'c>) -> bool {
     let mut roots = sides.configurations.iter().map(|configuration| configuration.root());
     let Some(group) = roots.find_map(|root| root.child("binding_group", Some(DEFAULT))) else {
@@ -155,26 +168,32 @@ struct OptionComparison<'a, 'c> {
 }
 
 impl<'c> OptionComparison<'_, 'c> {
-    /// The rows, and whether they depend on an order of scopes that the manuals leave open.
-    fn rows(&self, subject: &Subject<'_>, suspects: &CommonNodes) -> (Vec<Row<'c>>, bool) {
+    /// Finds all changes of the option on `suspect_nodes`. Also returns whether a changed chain has two places whose
+    /// order the manuals leave open.
+    fn rows(&self, subject: &Subject<'_>, suspect_nodes: &CommonNodes) -> (Vec<Row<'c>>, bool) {
         let mut rows = Rows::new();
         let mut inherited_rows = HashMap::new();
         let mut is_uncertain = false;
-        let row_cost = ROW_COST + set_cost(subject.units.len() + self.targets.matches.len());
-        for UnitClass { places, nodes, units } in self.classes(subject, suspects) {
-            for (chains, nodes) in self.chains(&places, &nodes) {
-                if self.is_same(&chains) || !self.sides.spend(ITEM_COST) {
+        let row_cost = ROW_COST + cost_of_sets(subject.units.len() + self.targets.count());
+        for UnitClass { places, nodes, units } in self.group_units(subject, suspect_nodes) {
+            for (chains, nodes) in self.group_nodes(&places, &nodes) {
+                if self.have_same_values(&chains) || !self.sides.spend(ITEM_COST) {
                     continue;
                 }
                 is_uncertain |= chains.iter().any(Fallbacks::has_disputed_order);
 
-                for row in self.all_differences(&chains, &mut inherited_rows) {
+                for row in self.compare_all_targets(&chains, &mut inherited_rows) {
                     if !self.sides.spend(ITEM_COST) {
                         break;
                     }
-                    let cells = row.targets.len() * units.len() * nodes.len();
-                    let row = Row { units: units.clone(), nodes: nodes.clone(), cells, ..row };
-                    if cells > 0 && rows.add((row.transition, row.cause), row) {
+                    let combinations = row.targets.len() * units.len() * nodes.len();
+                    let row =
+                        Row { units: units.clone(), nodes: nodes.clone(), combinations, ..row };
+                    if combinations == 0 {
+                        continue;
+                    }
+                    let is_new = rows.insert_or_merge((row.transition, row.cause), row);
+                    if is_new {
                         self.sides.spend(row_cost);
                     }
                 }
@@ -183,41 +202,51 @@ impl<'c> OptionComparison<'_, 'c> {
         (rows.rows, is_uncertain)
     }
 
-    /// Groups the units, and leaves out those whose places are all unchanged.
-    fn classes(&self, subject: &Subject<'_>, suspects: &CommonNodes) -> Vec<UnitClass> {
+    /// Groups the units that look for the option in the same places on the same nodes, such as all bindings of a group
+    /// that do not set it themselves. Units that the change cannot affect are left out.
+    fn group_units(&self, subject: &Subject<'_>, suspect_nodes: &CommonNodes) -> Vec<UnitClass> {
         let root = self.sides.configurations.before.root().key();
         let mut classes = Vec::new();
-        let mut indexes = HashMap::new();
-        // Units with one name are variants of one thing, which a row must list only once.
-        let mut first_of_name = 0;
+        let mut class_indexes = HashMap::new();
+        let mut unit_id = UnitId(0);
         for (index, unit) in subject.units.iter().enumerate() {
-            if unit.name != subject.units[first_of_name].name {
-                first_of_name = index;
+            // A binding whose group differs between nodes is several adjacent units with one name. All of them get the
+            // ID of the first, so that a row lists the binding only once.
+            if unit.name != subject.units[unit_id.index()].name {
+                unit_id = UnitId(index);
             }
             let places = BySide::from_fn(|side| {
                 self.layers.reachable(side, subject.family.places(unit.ancestry[side], root))
             });
-            if places.before == places.after
-                && places.before.iter().all(|place| self.layers.unchanged.contains(place))
-            {
+            if self.are_unchanged(&places) {
                 continue;
             }
 
-            let nodes = &unit.nodes & suspects;
-            let class = *indexes.entry((places, nodes.clone())).or_insert(classes.len());
-            if class == classes.len() {
-                if !self.sides.spend(set_cost(first_of_name)) {
-                    break;
+            let nodes = &unit.nodes & suspect_nodes;
+            let class_index = match class_indexes.entry((places, nodes.clone())) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => {
+                    // The set of units of the new class needs a bit for every ID up to this one.
+                    if !self.sides.spend(cost_of_sets(unit_id.index())) {
+                        break;
+                    }
+                    classes.push(UnitClass { places, nodes, units: IdSet::default() });
+                    *new.insert(classes.len() - 1)
                 }
-                classes.push(UnitClass { places, nodes, units: IdSet::default() });
-            }
-            classes[class].units.insert(UnitId(first_of_name));
+            };
+            classes[class_index].units.insert(unit_id);
         }
         classes
     }
 
-    /// Partitions the nodes by their layers in these places.
-    fn chains(
+    /// Whether a unit has the same places on both sides, and each of them keeps its values.
+    fn are_unchanged(&self, places: &BySide<Fallbacks<Place>>) -> bool {
+        places.before == places.after
+            && places.before.iter().all(|place| self.layers.unchanged.contains(place))
+    }
+
+    /// Groups the nodes that have the same layers in these places. Returns the chains of each group with its nodes.
+    fn group_nodes(
         &self,
         places: &BySide<Fallbacks<Place>>,
         nodes: &CommonNodes,
@@ -244,90 +273,106 @@ impl<'c> OptionComparison<'_, 'c> {
         groups
     }
 
-    fn is_same(&self, chains: &BySide<LayerChain>) -> bool {
+    fn have_same_values(&self, chains: &BySide<LayerChain>) -> bool {
         let contents =
             chains.map(|chain| chain.filter_map(|layer| Some(self.layers[layer].content)));
         contents.before == contents.after
     }
 
-    /// The rows for all targets, without units and nodes.
+    /// Compares a unit's old and new chain for every target. The caller fills in the units and nodes of the rows.
     ///
-    /// Only the targets that the unit's own selectors match are compared for each unit. The others have inherited
-    /// values, whose rows `cache` shares between units. Otherwise the cost would be bindings times domains.
-    fn all_differences(
+    /// Comparing every domain for every binding would be too slow. So a binding with only `Domain "a.test"` of its own
+    /// is compared just for `a.test`. For the other domains it behaves like a binding without selectors, whose rows are
+    /// computed once and kept in `cache`.
+    fn compare_all_targets(
         &self,
         chains: &BySide<LayerChain>,
         cache: &mut HashMap<BySide<LayerChain>, Vec<Row<'c>>>,
     ) -> impl Iterator<Item = Row<'c>> {
+        // The targets that the unit's own selectors match, on either side, need the whole chains.
         let own_layers = chains.iter().filter_map(|chain| chain.own_selectors);
         let own_arguments = own_layers.flat_map(|layer| self.layers[layer].arguments());
-        let own_targets: IdSet<TargetId> =
-            own_arguments.flat_map(|argument| &self.targets.matched[argument]).copied().collect();
-        let own_rows = self.differences(chains, own_targets.iter());
+        let own_targets: IdSet<TargetId> = own_arguments
+            .flat_map(|argument| &self.targets.targets_by_argument[argument])
+            .copied()
+            .collect();
+        let own_rows = self.compare_targets(chains, own_targets.iter());
 
+        // Without these selectors, many units have equal chains.
         let inherited = chains.map(|chain| Fallbacks { own_selectors: None, ..chain });
         let inherited_rows = cache.entry(inherited).or_insert_with(|| {
-            if self.is_same(&inherited) {
+            if self.have_same_values(&inherited) {
                 Vec::new()
             } else {
-                self.differences(&inherited, self.targets.all())
+                self.compare_targets(&inherited, self.targets.all())
             }
         });
-        inherited_rows
+
+        // The cached rows cover all targets, so those that were compared above must be taken out.
+        let other_rows = inherited_rows
             .iter()
-            .map(move |row| Row { targets: &row.targets - &own_targets, ..row.clone() })
-            .chain(own_rows)
+            .map(move |row| Row { targets: &row.targets - &own_targets, ..row.clone() });
+        other_rows.chain(own_rows)
     }
 
-    /// The rows for these targets, without units and nodes.
-    fn differences(
+    /// Compares the old and the new chain for these targets. Targets with the same change and cause share a row. The
+    /// units and nodes of the rows are left empty.
+    fn compare_targets(
         &self,
         chains: &BySide<LayerChain>,
         targets: impl Iterator<Item = TargetId>,
     ) -> Vec<Row<'c>> {
         let mut rows = Rows::new();
         for target in targets {
-            let arguments = &self.targets.matches[target.0];
-            let cost = ITEM_COST + ARGUMENT_COST * arguments.len() + target.0 / BITS_PER_STEP;
+            let arguments = &self.targets.arguments_by_target[target.index()];
+            let cost = ITEM_COST + ARGUMENT_COST * arguments.len() + target.index() / BITS_PER_STEP;
             if !self.sides.spend(cost) {
                 break;
             }
-            let Some(mut row) = self.difference(chains, arguments) else { continue };
+            let Some(mut row) = self.compare_target(chains, arguments) else { continue };
             if self.targets.is_overlap(target) {
-                // An overlap is worth a row only if neither expression has the same change.
+                // The names that match two regular expressions need no row if either one alone has the same change.
                 let mut singles =
-                    arguments.iter().filter_map(|&pattern| self.difference(chains, &[pattern]));
+                    arguments.iter().filter_map(|&pattern| self.compare_target(chains, &[pattern]));
                 if singles.any(|single| single.transition == row.transition) {
                     continue;
                 }
                 row.transition.is_overlap = true;
             }
             row.targets.insert(target);
-            if rows.add((row.transition, row.cause), row) {
-                self.sides.spend(ROW_COST + set_cost(self.targets.matches.len()));
+            let is_new = rows.insert_or_merge((row.transition, row.cause), row);
+            if is_new {
+                self.sides.spend(ROW_COST + cost_of_sets(self.targets.count()));
             }
         }
         rows.rows
     }
 
-    /// The change for a target that these arguments match, as a row with empty sets.
-    fn difference(&self, chains: &BySide<LayerChain>, arguments: &[usize]) -> Option<Row<'c>> {
+    /// Compares the old and the new value of the target that the selectors with these `arguments` match. Returns `None`
+    /// if nothing changes, and otherwise a row whose units, targets and nodes are still empty.
+    fn compare_target(
+        &self,
+        chains: &BySide<LayerChain>,
+        arguments: &[ArgumentIndex],
+    ) -> Option<Row<'c>> {
         let (old_rank, old) = self.look_up(&chains.before, arguments);
         let (new_rank, new) = self.look_up(&chains.after, arguments);
         let is_same_value = old.value == new.value;
-        let is_reshared = old.bucket.is_some() && new.bucket.is_some() && old.bucket != new.bucket;
-        if is_same_value && !is_reshared {
+        // All who inherit a throttle share its counter, so the same rate from another stanza is a change too.
+        let is_other_counter =
+            old.counter.is_some() && new.counter.is_some() && old.counter != new.counter;
+        if is_same_value && !is_other_counter {
             return None;
         }
 
         // The more specific of the two settings hides the other, so it is the one that came or went.
         let cause = if old_rank < new_rank { old } else { new };
         let hits = BySide { before: old, after: new };
-        let buckets = if is_same_value { old.bucket } else { None };
+        let replaced_counter = if is_same_value { old.counter } else { None };
         Some(Row {
             transition: Transition {
                 values: hits.map(|hit| hit.value),
-                buckets,
+                replaced_counter,
                 is_overlap: false,
             },
             cause: cause.setting.map(|setting| setting.stanza().key()),
@@ -336,12 +381,12 @@ impl<'c> OptionComparison<'_, 'c> {
             units: IdSet::default(),
             targets: IdSet::default(),
             nodes: CommonNodes::default(),
-            cells: 0,
+            combinations: 0,
         })
     }
 
     /// The rank of the first layer that has a value for these arguments, and that value. The default ranks last.
-    fn look_up(&self, chain: &LayerChain, arguments: &[usize]) -> (usize, Hit<'c>) {
+    fn look_up(&self, chain: &LayerChain, arguments: &[ArgumentIndex]) -> (usize, Hit<'c>) {
         for (rank, layer) in chain.in_order().into_iter().enumerate() {
             if let Some(layer) = *layer
                 && let Some(hit) = self.layers[layer].get(arguments)
@@ -358,13 +403,15 @@ impl<'c, K: Hash + Eq> Rows<'c, K> {
         Self { rows: Vec::new(), indexes: HashMap::new() }
     }
 
-    /// Merges the row into the one with this key. Returns whether the key is new.
-    fn add(&mut self, key: K, row: Row<'c>) -> bool {
+    /// Appends the row if its key is new, and otherwise merges it into the row with that key. Returns whether the key
+    /// is new.
+    fn insert_or_merge(&mut self, key: K, row: Row<'c>) -> bool {
         let index = *self.indexes.entry(key).or_insert(self.rows.len());
         let Some(known) = self.rows.get_mut(index) else {
             self.rows.push(row);
             return true;
         };
+        // A row shows one setting for each side, in preference to the default, and only notes that there are others.
         for side in Side::BOTH {
             let differs = known.hits[side].setting != row.hits[side].setting;
             known.has_other_locations[side] |= differs || row.has_other_locations[side];
@@ -375,7 +422,7 @@ impl<'c, K: Hash + Eq> Rows<'c, K> {
         known.units |= &row.units;
         known.targets |= &row.targets;
         known.nodes |= &row.nodes;
-        known.cells += row.cells;
+        known.combinations += row.combinations;
         false
     }
 }
@@ -391,7 +438,7 @@ pub(super) fn condensed(rows: Vec<Row<'_>>) -> Vec<Row<'_>> {
 fn merged<'c, K: Hash + Eq>(rows: Vec<Row<'c>>, sets: impl Fn(&Row<'c>) -> K) -> Vec<Row<'c>> {
     let mut merged = Rows::new();
     for row in rows {
-        merged.add((row.transition, sets(&row)), row);
+        merged.insert_or_merge((row.transition, sets(&row)), row);
     }
     merged.rows
 }

@@ -1,4 +1,7 @@
 //! Puts a changed value into words.
+//!
+//! A *row* is one change of value, with the *units* (such as bindings), *targets* (such as domains) and nodes that have
+//! it.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -11,7 +14,7 @@ use super::by_side::{BySide, Side};
 use super::compare::Row;
 use super::sides::{CommonNode, CommonNodes, Sides};
 use super::targets::{TargetId, Targets};
-use super::units::{Family, Unit, UnitId};
+use super::units::{Family, TOP_LEVEL, Unit, UnitId};
 use crate::Setting;
 
 /// Maximum number of names in a phrase, and in a list.
@@ -32,18 +35,19 @@ pub(super) struct Subject<'a> {
 }
 
 impl Subject<'_> {
+    /// Converts a row into the entry that users see, with a detail if the two values alone do not show the change.
     pub(super) fn describe(
         &self,
         sides: &Sides<'_>,
         targets: &Targets,
         row: &Row<'_>,
     ) -> ValueChange {
-        sides.spend(self.units.len() + targets.matches.len());
+        sides.spend(self.units.len() + targets.count());
         let before = self.compared_value(sides, row, Side::Before);
         let mut after = self.compared_value(sides, row, Side::After);
         let BySide { before: old, after: new } = row.hits;
         let detail = match (old.setting, new.setting) {
-            (Some(old), Some(new)) if row.transition.buckets.is_some() => Some(format!(
+            (Some(old), Some(new)) if row.transition.replaced_counter.is_some() => Some(format!(
                 "counted in {}{} instead of {}",
                 place(new),
                 if after.has_other_locations { " and others" } else { "" },
@@ -54,8 +58,8 @@ impl Subject<'_> {
                 if before.value == after.value {
                     after.value = after.value.map(|text| text.replace(MASK, CHANGED));
                 }
-                let is_hidden = before.value == after.value;
-                list_change(old, new).or_else(|| is_hidden.then(|| "differs further on".into()))
+                let looks_same = before.value == after.value;
+                list_change(old, new).or_else(|| looks_same.then(|| "differs further on".into()))
             }
             _ => None,
         };
@@ -64,13 +68,16 @@ impl Subject<'_> {
             before,
             after,
             detail,
-            scopes: self.scopes(row),
-            targets: self.has_targets.then(|| self.targets(targets, row)),
+            scopes: self.describe_units(row),
+            targets: self.has_targets.then(|| self.describe_targets(targets, row)),
             nodes: nodes(sides, &row.nodes),
-            has_exceptions: row.cells != row.units.len() * row.targets.len() * row.nodes.len(),
+            // Merged rows can list a unit, a target and a node that do not have the change in that combination.
+            has_exceptions: row.combinations
+                != row.units.len() * row.targets.len() * row.nodes.len(),
         }
     }
 
+    /// The value of a row on one side: that of its setting, or else the default if one is documented.
     fn compared_value(&self, sides: &Sides<'_>, row: &Row<'_>, side: Side) -> ComparedValue {
         let setting = row.hits[side].setting;
         ComparedValue {
@@ -84,11 +91,11 @@ impl Subject<'_> {
         }
     }
 
-    /// The affected units, or `None` if that is only the top level.
-    fn scopes(&self, row: &Row<'_>) -> Option<AffectedNames> {
+    /// Names the units of a row, such as `all bindings except a`. Returns `None` if it has only the top level.
+    fn describe_units(&self, row: &Row<'_>) -> Option<AffectedNames> {
         let names: Vec<_> =
             row.units.iter().map(|UnitId(unit)| self.units[unit].name.as_str()).collect();
-        if names == [""] {
+        if names == [TOP_LEVEL] {
             return None;
         }
         let affected: HashSet<_> = names.iter().copied().collect();
@@ -96,7 +103,8 @@ impl Subject<'_> {
         let others = present.map(|unit| unit.name.as_str()).filter(|name| !affected.contains(name));
         let others: BTreeSet<_> = others.collect();
 
-        let label = |name: &'_ str| if name.is_empty() { "the top level" } else { name }.to_owned();
+        let label =
+            |name: &'_ str| if name == TOP_LEVEL { "the top level" } else { name }.to_owned();
         let names: Vec<_> = names.into_iter().map(label).collect();
         let others: Vec<_> = others.into_iter().map(label).collect();
         let text = match self.family {
@@ -109,13 +117,14 @@ impl Subject<'_> {
         Some(affected_names(text, &names))
     }
 
-    fn targets(&self, targets: &Targets, row: &Row<'_>) -> AffectedNames {
+    /// Names the targets of a row, such as `domain a.test` or `all domains except a.test`.
+    fn describe_targets(&self, targets: &Targets, row: &Row<'_>) -> AffectedNames {
         let noun = match self.family {
             Family::Hosts => "host",
             Family::Peers => "peer",
             _ => "domain",
         };
-        let name = |TargetId(target): TargetId| match &targets.matches[target][..] {
+        let name = |TargetId(target): TargetId| match &targets.arguments_by_target[target][..] {
             [] => "*".to_owned(),
             [first, second] if row.transition.is_overlap => {
                 format!("{} and {}", targets.arguments[*first], targets.arguments[*second])
@@ -171,7 +180,7 @@ pub(super) fn value(sides: &Sides<'_>, setting: Setting<'_>) -> String {
     }
 }
 
-/// `others` are the members that `names` lacks.
+/// Describes `names` briefly, such as `nodes a and b` or `all nodes except c`. `others` are all the remaining ones.
 fn phrase(noun: &str, names: &[String], others: &[String]) -> String {
     match (names.len(), others.len()) {
         (_, 0) => format!("all {noun}s"),
@@ -204,14 +213,15 @@ fn place(setting: Setting<'_>) -> String {
     if stanza.parent().is_some() { shown(&stanza.to_string()) } else { "the top level".to_owned() }
 }
 
-/// The items that a long list gains and loses. The values are shortened, and hard to compare anyway.
+/// Summarizes the change of a long list, such as `adds a; removes b`, because the values are shown shortened. Returns
+/// `None` for short lists and for those with a password.
 fn list_change(old: Setting<'_>, new: Setting<'_>) -> Option<String> {
     let items = |setting: Setting<'_>| -> BTreeSet<String> {
         setting.value().items().map(|item| item.to_string()).collect()
     };
     let before = items(old);
     let after = items(new);
-    // A password may be recognizable only from its surroundings.
+    // A password may be recognizable only from its surroundings, so an item that is shown alone could reveal it.
     let has_password = |setting: Setting<'_>| setting.masked() != setting.value().to_string();
     if before.len().max(after.len()) <= MAX_IN_PHRASE || has_password(old) || has_password(new) {
         return None;

@@ -1,4 +1,7 @@
 //! Splits the comparison of one option by the ways in which its stanzas inherit from each other.
+//!
+//! Each way is a *family*: bindings with domains, bindings with hosts, endpoints with peers, and pathways. The
+//! bindings, endpoints and pathways are its *units*. One setting, such as a global one, can matter to several families.
 
 use ecconfigd_api::DiffNote;
 
@@ -8,7 +11,7 @@ use super::describe::{Subject, shown};
 use super::notes;
 use super::sides::Sides;
 use super::suspects::Suspect;
-use super::units::{Ancestry, Family, LISTENERS, Unit, Units, is_selector};
+use super::units::{Ancestry, Family, LISTENERS, TOP_LEVEL, Unit, Units, is_selector};
 use crate::options::OptionScope::{
     self, Binding, BindingGroup, Domain, Global, Host, Listen, Pathway, PathwayGroup, Peer,
 };
@@ -43,7 +46,8 @@ pub(super) fn compare_option<'c>(
         doubts.push("pathways that Peer stanzas select are compared separately");
     }
 
-    // Each remaining stanza is compared with itself. Its scope determines the default.
+    // A stanza that no family uses, such as a module's, inherits nothing and is compared with its own earlier version.
+    // One comparison has one default, so these stanzas are grouped by their defaults.
     let remaining = select(options, |option| {
         !families.iter().any(|&(family, _)| reach.is_used_by(family, option))
     });
@@ -70,6 +74,7 @@ struct Reach<'n> {
 }
 
 impl<'n> Reach<'n> {
+    /// Selects the units for which the manuals allow the option with this name.
     fn of(name: &'n str, sides: &Sides<'_>, units: &Units) -> Self {
         sides.spend(units.endpoints.len() + units.pathways.len());
         let applies_to = |endpoint: &&Unit| {
@@ -80,11 +85,11 @@ impl<'n> Reach<'n> {
         let mut pathways = Vec::new();
         if is_valid_in(name, &[Pathway, PathwayGroup]) {
             pathways.clone_from(&units.pathways);
-            // The top level stands for the listeners that the repository does not have.
+            // On nodes without such an endpoint, the top level is a unit, so that a changed global value is reported.
             let nodes =
                 endpoints.iter().fold(sides.all(), |rest, endpoint| &rest - &endpoint.nodes);
             let ancestry = BySide::same(Ancestry::default());
-            pathways.push(Unit { name: String::new(), listener: None, ancestry, nodes });
+            pathways.push(Unit { name: TOP_LEVEL.to_owned(), listener: None, ancestry, nodes });
         }
         let is_outbound = is_valid_in(name, &[Binding, BindingGroup, Domain]);
         Self { name, is_outbound, endpoints, pathways }

@@ -1,4 +1,9 @@
 //! The values of one option in each place, on each node.
+//!
+//! A *place* is either a stanza itself or all of its *selectors*, which are its `Domain`, `Host` or `Peer` children. A
+//! *layer* is what a place contains on some nodes, on one side of the change. For selectors it maps their arguments to
+//! values, such as `{a.test: 10, /test$/: 20}`. For a stanza itself it has one value for all *targets* (domains, hosts
+//! or peers). The parent module has a worked example.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -9,7 +14,7 @@ use super::compare::Occurrences;
 use super::describe::Subject;
 use super::sides::{CommonNode, CommonNodes, ITEM_COST, Sides, TESTS_PER_STEP, ValueId};
 use super::suspects::{has_one_order, is_member};
-use super::targets::Targets;
+use super::targets::{ArgumentIndex, Targets};
 use super::units::{Fallbacks, Family, Place};
 use crate::options::OptionScope::Peer;
 use crate::options::{ValueType, specs};
@@ -18,15 +23,15 @@ use crate::{MergedOption, MergedStanza, NodeId, Setting, network};
 /// The cost of adding a peer to a place, in steps.
 const PEER_COST: usize = 2 * ITEM_COST;
 
-/// The argument of a value that applies to every target.
-const PLAIN: usize = usize::MAX;
+/// Takes the place of the argument for a value that is not in a selector, and so applies to every target.
+const ALL_TARGETS: ArgumentIndex = ArgumentIndex::MAX;
 
 /// A value in one stanza.
 #[derive(Clone, Copy)]
 pub(super) struct Hit<'c> {
     pub value: ValueId,
     /// For a throttle, identifies the counter, which all who inherit the value share.
-    pub bucket: Option<ValueId>,
+    pub counter: Option<ValueId>,
     /// `None` for the default.
     pub setting: Option<Setting<'c>>,
 }
@@ -37,13 +42,23 @@ pub(super) struct LayerId(usize);
 
 /// The values in one place, as some nodes have them.
 pub(super) struct Layer<'c> {
-    /// By argument, each with its rank. The lowest rank wins, even if it is a peer without a value.
-    hits: HashMap<usize, (usize, Option<Hit<'c>>)>,
-    /// Equal for layers that give the same values.
-    pub content: usize,
+    entries: HashMap<ArgumentIndex, LayerEntry<'c>>,
+    pub content: ContentId,
     /// Whether the value applies to every target.
-    is_plain: bool,
+    covers_all_targets: bool,
 }
+
+/// What a layer has for one argument.
+struct LayerEntry<'c> {
+    /// If several arguments match a target, the lowest rank wins.
+    rank: usize,
+    /// `None` for a `Peer` stanza that does not set the option. It still hides those with shorter prefixes.
+    hit: Option<Hit<'c>>,
+}
+
+/// Equal for layers that give the same values, even if these are written in different files or revisions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct ContentId(usize);
 
 /// The layers of one place.
 pub(super) enum PlaceLayers {
@@ -59,20 +74,21 @@ pub(super) struct Layers<'c> {
     places: HashMap<(Side, Place), PlaceLayers>,
     /// The places that give every node the same values on both sides.
     pub unchanged: HashSet<Place>,
-    contents: HashMap<Vec<Content>, usize>,
+    content_ids: HashMap<Vec<Content>, ContentId>,
 }
 
 /// What a layer gives for one argument, wherever that is written.
 #[derive(PartialEq, Eq, Hash)]
 struct Content {
-    argument: usize,
+    argument: ArgumentIndex,
     value: Option<ValueId>,
-    bucket: Option<ValueId>,
+    counter: Option<ValueId>,
 }
 
-/// A setting that takes effect in its stanza on some nodes.
+/// A possible entry of a layer: a setting with the nodes on which it takes effect in its stanza, or a `Peer` stanza
+/// without a value.
 struct Candidate<'c> {
-    argument: usize,
+    argument: ArgumentIndex,
     stanza: MergedStanza<'c>,
     hit: Option<Hit<'c>>,
     nodes: CommonNodes,
@@ -93,7 +109,7 @@ impl Candidate<'_> {
         Content {
             argument: self.argument,
             value: self.hit.map(|hit| hit.value),
-            bucket: self.hit.and_then(|hit| hit.bucket),
+            counter: self.hit.and_then(|hit| hit.counter),
         }
     }
 }
@@ -109,13 +125,14 @@ impl PlaceLayers {
 
 impl<'c> Layer<'c> {
     /// The value for a target that these arguments match.
-    pub(super) fn get(&self, arguments: &[usize]) -> Option<Hit<'c>> {
-        let hits = arguments.iter().chain(&[PLAIN]).filter_map(|argument| self.hits.get(argument));
-        hits.min_by_key(|(rank, _)| *rank).and_then(|(_, hit)| *hit)
+    pub(super) fn get(&self, arguments: &[ArgumentIndex]) -> Option<Hit<'c>> {
+        let applicable = arguments.iter().chain(&[ALL_TARGETS]);
+        let entries = applicable.filter_map(|argument| self.entries.get(argument));
+        entries.min_by_key(|entry| entry.rank)?.hit
     }
 
-    pub(super) fn arguments(&self) -> impl Iterator<Item = usize> {
-        self.hits.keys().copied().filter(|&argument| argument != PLAIN)
+    pub(super) fn arguments(&self) -> impl Iterator<Item = ArgumentIndex> {
+        self.entries.keys().copied().filter(|&argument| argument != ALL_TARGETS)
     }
 }
 
@@ -128,6 +145,7 @@ impl<'c> Index<LayerId> for Layers<'c> {
 }
 
 impl<'c> Layers<'c> {
+    /// Builds the layers that `nodes` have in every place that sets the option, and finds the unchanged places.
     pub(super) fn new(
         sides: &Sides<'c>,
         subject: &Subject<'_>,
@@ -139,16 +157,8 @@ impl<'c> Layers<'c> {
         for side in Side::BOTH {
             let places = candidates_by_place(sides, side, subject, targets, &options[side], nodes);
             for (place, mut candidates) in places {
-                // Only the peer with the longest prefix counts, whether or not it sets the option.
-                if subject.family == Family::Peers
-                    && let Place::Selectors(parent) = place
-                    && let Some(parent) = sides.configurations[side].stanza(parent)
-                {
-                    for stanza in parent.children_in(Peer).take_while(|_| sides.spend(PEER_COST)) {
-                        let Some(argument) = targets.argument_of(stanza) else { continue };
-                        let nodes = &sides.common(side, stanza.nodes()) & nodes;
-                        candidates.push(Candidate { argument, stanza, hit: None, nodes });
-                    }
+                if subject.family == Family::Peers {
+                    add_peers_without_values(&mut candidates, sides, side, place, targets, nodes);
                 }
                 let found = layers.add_place(sides, side, &candidates, nodes);
                 layers.places.insert((side, place), found);
@@ -176,7 +186,8 @@ impl<'c> Layers<'c> {
                 return None;
             }
             let layers = self.at(side, place)?;
-            is_hidden = matches!(layers, PlaceLayers::Shared(layer) if self[*layer].is_plain);
+            is_hidden =
+                matches!(layers, PlaceLayers::Shared(layer) if self[*layer].covers_all_targets);
             Some(place)
         })
     }
@@ -193,11 +204,12 @@ impl<'c> Layers<'c> {
                 return None;
             }
             let layer = place.on(node)?;
-            is_hidden = self[layer].is_plain;
+            is_hidden = self[layer].covers_all_targets;
             Some(layer)
         })
     }
 
+    /// Whether the place is known to give every node the same values before and after the change.
     fn is_unchanged(&self, place: Place) -> bool {
         let is_same = |old: LayerId, new: LayerId| self[old].content == self[new].content;
         match (self.at(Side::Before, place), self.at(Side::After, place)) {
@@ -223,28 +235,30 @@ impl<'c> Layers<'c> {
         let stanzas = candidates.iter().map(|candidate| candidate.stanza);
         let patterns = stanzas.filter(|stanza| stanza.pattern().is_some());
         let has_one_order = has_one_order(patterns.clone());
+        // If all nodes read the same settings in the same order, one layer serves them all.
         if let Some(node) = nodes.first()
             && has_one_order
             && candidates.iter().all(|candidate| candidate.nodes == *nodes)
         {
-            return PlaceLayers::Shared(self.add(candidates, node, sides.node(side, node)));
+            return PlaceLayers::Shared(self.add_layer(sides, side, candidates, node));
         }
 
-        // Each node has one value for all targets, so thousands of nodes with values of their own need no comparison.
-        if candidates.iter().all(|candidate| candidate.argument == PLAIN) {
+        // Without selectors, a node has at most one candidate, so each candidate is a layer. This avoids testing every
+        // node against every candidate when thousands of nodes have values of their own.
+        if candidates.iter().all(|candidate| candidate.argument == ALL_TARGETS) {
             let mut by_node = HashMap::new();
             for candidate in candidates {
                 let Some(first) = candidate.nodes.first() else { continue };
                 sides.spend(ITEM_COST + candidate.nodes.len());
-                let layer =
-                    self.add(std::slice::from_ref(candidate), first, sides.node(side, first));
+                let layer = self.add_layer(sides, side, std::slice::from_ref(candidate), first);
                 by_node.extend(candidate.nodes.iter().map(|node| (node, layer)));
             }
             return PlaceLayers::ByNode(by_node);
         }
 
-        let varying = if has_one_order { Vec::new() } else { patterns.collect() };
-        self.add_by_node(sides, side, candidates, &varying, nodes)
+        // The first matching regular expression wins, so nodes that read them in different orders need separate layers.
+        let reordered_patterns = if has_one_order { Vec::new() } else { patterns.collect() };
+        self.add_by_node(sides, side, candidates, &reordered_patterns, nodes)
     }
 
     /// Adds one layer for each group of nodes that have the same candidates and read `patterns` in the same order.
@@ -256,56 +270,90 @@ impl<'c> Layers<'c> {
         patterns: &[MergedStanza<'c>],
         nodes: &CommonNodes,
     ) -> PlaceLayers {
+        // Two nodes have the same candidates if they are in the same ones of these sets.
         let sets: HashSet<_> = candidates.iter().map(|candidate| &candidate.nodes).collect();
         let sets = Vec::from_iter(sets);
         let readers = sets.iter().fold(CommonNodes::default(), |readers, set| &readers | set);
         let node_cost = 1 + sets.len() / TESTS_PER_STEP + 2 * patterns.len();
 
-        let mut known = BTreeMap::new();
+        let mut layer_by_group = BTreeMap::new();
         let mut by_node = HashMap::new();
         for node in readers.iter().take_while(|_| sides.spend(node_cost)) {
-            let own = sides.node(side, node);
+            let node_id = sides.node(side, node);
             let mut order: Vec<_> = (0..patterns.len()).collect();
-            order.sort_by_cached_key(|&index| patterns[index].position(own));
-            let members: Vec<_> = sets.iter().map(|set| set.contains(node)).collect();
-            let layer = known.entry((members, order)).or_insert_with(|| {
+            order.sort_by_cached_key(|&index| patterns[index].position(node_id));
+            let memberships: Vec<_> = sets.iter().map(|set| set.contains(node)).collect();
+            let layer = layer_by_group.entry((memberships, order)).or_insert_with(|| {
                 sides.spend(ITEM_COST * candidates.len());
-                self.add(candidates, node, own)
+                self.add_layer(sides, side, candidates, node)
             });
             by_node.insert(node, *layer);
         }
 
-        // Otherwise every binding that falls back to this place would be compared once for each node.
-        if known.len() == 1
+        // A layer that all nodes turn out to have is marked as shared. Otherwise every binding that falls back to this
+        // place would be compared once for each node.
+        if layer_by_group.len() == 1
             && by_node.len() == nodes.len()
-            && let Some(&layer) = known.values().next()
+            && let Some(&layer) = layer_by_group.values().next()
         {
             return PlaceLayers::Shared(layer);
         }
         PlaceLayers::ByNode(by_node)
     }
 
-    /// Adds the layer of a node, which its own side knows as `own`.
-    fn add(&mut self, candidates: &[Candidate<'c>], node: CommonNode, own: NodeId) -> LayerId {
-        let mut read: Vec<_> =
+    /// Builds and stores the layer that `node` has in one place. `candidates` are those of all nodes in that place.
+    fn add_layer(
+        &mut self,
+        sides: &Sides<'c>,
+        side: Side,
+        candidates: &[Candidate<'c>],
+        node: CommonNode,
+    ) -> LayerId {
+        let node_id = sides.node(side, node);
+        let mut ranked: Vec<_> =
             candidates.iter().filter(|candidate| candidate.nodes.contains(node)).collect();
-        read.sort_by_cached_key(|candidate| candidate.precedence(own));
-        read.dedup_by_key(|candidate| candidate.argument);
+        ranked.sort_by_cached_key(|candidate| candidate.precedence(node_id));
+        // A `Peer` stanza that sets the option also has a candidate without a value, which sorts second and is dropped.
+        ranked.dedup_by_key(|candidate| candidate.argument);
 
-        let content = read.iter().map(|candidate| candidate.content()).collect();
-        let next = self.contents.len();
-        let content = *self.contents.entry(content).or_insert(next);
-        let hits = read
-            .iter()
-            .enumerate()
-            .map(|(rank, candidate)| (candidate.argument, (rank, candidate.hit)));
-        let is_plain = read.iter().any(|candidate| candidate.argument == PLAIN);
-        self.all.push(Layer { hits: hits.collect(), content, is_plain });
+        let content = self.intern_content(&ranked);
+        let mut entries = HashMap::with_capacity(ranked.len());
+        for (rank, candidate) in ranked.iter().enumerate() {
+            entries.insert(candidate.argument, LayerEntry { rank, hit: candidate.hit });
+        }
+        let covers_all_targets = ranked.iter().any(|candidate| candidate.argument == ALL_TARGETS);
+        self.all.push(Layer { entries, content, covers_all_targets });
         LayerId(self.all.len() - 1)
+    }
+
+    /// Numbers the distinct contents of layers, so that two layers can be compared without visiting their entries.
+    fn intern_content(&mut self, ranked: &[&Candidate<'c>]) -> ContentId {
+        let content = ranked.iter().map(|candidate| candidate.content()).collect();
+        let unused_id = ContentId(self.content_ids.len());
+        *self.content_ids.entry(content).or_insert(unused_id)
     }
 }
 
-/// The settings that take effect in their stanzas on any of `nodes`.
+/// Adds a candidate without a value for each `Peer` stanza of a place. Only the matching stanza with the longest prefix
+/// counts, so one that does not set the option must still hide the wider ones.
+fn add_peers_without_values<'c>(
+    candidates: &mut Vec<Candidate<'c>>,
+    sides: &Sides<'c>,
+    side: Side,
+    place: Place,
+    targets: &Targets,
+    nodes: &CommonNodes,
+) {
+    let Place::Selectors(parent) = place else { return };
+    let Some(parent) = sides.configurations[side].stanza(parent) else { return };
+    for stanza in parent.children_in(Peer).take_while(|_| sides.spend(PEER_COST)) {
+        let Some(argument) = targets.argument_of(stanza) else { continue };
+        let nodes = &sides.common(side, stanza.nodes()) & nodes;
+        candidates.push(Candidate { argument, stanza, hit: None, nodes });
+    }
+}
+
+/// Groups the settings of the option by place. Settings that take effect on none of `nodes` are left out.
 fn candidates_by_place<'c>(
     sides: &Sides<'c>,
     side: Side,
@@ -325,13 +373,13 @@ fn candidates_by_place<'c>(
             (Some(parent), Some(argument)) if subject.family.selects_by(stanza) => {
                 (Place::Selectors(parent.key()), argument)
             }
-            _ => (Place::Stanza(stanza.key()), PLAIN),
+            _ => (Place::Stanza(stanza.key()), ALL_TARGETS),
         };
         for (setting, winning) in option.winners() {
             // A rate of zero is no limit, so it has no counter to share.
             let is_limit = is_throttle && setting.normalized() != "0";
-            let bucket = is_limit.then(|| sides.intern(bucket_name(stanza)));
-            let hit = Hit { value: sides.value(setting), bucket, setting: Some(setting) };
+            let counter = is_limit.then(|| sides.intern(counter_name(stanza)));
+            let hit = Hit { value: sides.value(setting), counter, setting: Some(setting) };
             let nodes = &sides.common(side, &winning) & nodes;
             if !nodes.is_empty() {
                 let candidate = Candidate { argument, stanza, hit: Some(hit), nodes };
@@ -342,8 +390,9 @@ fn candidates_by_place<'c>(
     places
 }
 
-/// Names a throttle's stanza. A binding keeps its own throttles when it moves to another group.
-fn bucket_name(stanza: MergedStanza<'_>) -> String {
+/// A text that identifies the counter of a throttle in this stanza, on both sides. It names the enclosing stanzas only
+/// up to a binding or pathway, which keeps its counters when it moves to another group.
+fn counter_name(stanza: MergedStanza<'_>) -> String {
     let mut name = String::new();
     for stanza in stanza.ancestors() {
         name += &format!("{:?} {:?} ", stanza.scope(), stanza.normalized_argument());

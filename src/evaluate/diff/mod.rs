@@ -11,6 +11,34 @@
 //! | `describe`, `stanzas`, `notes` | the parts of the result |
 //! | `values` | the same differences as data, for checks |
 //!
+//! # Example
+//!
+//! ```text
+//! Max_Outbound_Connections = 32
+//! Binding_Group "bulk" {
+//!   Domain "a.test" { Max_Outbound_Connections = 10 }    # The change makes this 20.
+//!   Binding "one" { Domain "a.test" { Max_Outbound_Connections = 5 } }
+//!   Binding "two" {}
+//!   Binding "three" {}
+//! }
+//! ```
+//!
+//! - The *sides* are the configurations before and after the change. The edited option is the only *suspect*.
+//! - The *units* are the things that have a value: the bindings `one`, `two`, `three` and the implicit `default`.
+//! - The `Domain` stanzas are *selectors*: their *argument*, `a.test`, selects the mail to which they apply.
+//! - The *targets* are the cases that the selectors tell apart: `a.test`, and any other domain.
+//! - A *place* is where a unit looks for the option: directly in a stanza, or among the selectors of a stanza. Three
+//!   places have it here: the selectors of `one`, the selectors of `bulk`, and the top level. The *family*, here that
+//!   of bindings and domains, determines the places and their order.
+//! - A *layer* is what one place contains on one side. The selectors of `bulk` have the layer `{a.test: 10}` before
+//!   and `{a.test: 20}` after. If nodes read different files, a place can have several layers on one side.
+//!
+//! A unit gets its value for a target from the first layer that has one. So `one` keeps 5 for `a.test`, and all keep 32
+//! for other domains. `two` and `three` have the same places, so they form a *class* that is compared once. The result
+//! is one *row*: 10 becomes 20 for the units `two` and `three` and the target `a.test`, on all nodes.
+//!
+//! # Cost
+//!
 //! The cost does not grow with the product of bindings, domains and nodes. Only suspect options are compared, and
 //! bindings and nodes that get an option from the same stanzas are compared once. The tests check the result against
 //! `resolve` for every combination.
@@ -89,6 +117,7 @@ pub fn effective_diff(
     diff
 }
 
+/// Compares the configurations of one program: first the values, then the stanzas, then what cannot be compared.
 fn compare_all(sides: &Sides<'_>) -> EffectiveDiff {
     let mut diff = EffectiveDiff::default();
     let suspects = suspects::find(sides);
@@ -117,6 +146,7 @@ fn compare_suspects<'c>(
         return Vec::new();
     }
     let units = Units::new(sides);
+    // One pass over each tree finds the stanzas that set any of the suspect options.
     let mut options: KeyMap<Occurrences<'_>> =
         suspects.keys().map(|name| (option_key(name), BySide::default())).collect();
     for side in Side::BOTH {

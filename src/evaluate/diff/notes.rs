@@ -68,6 +68,8 @@ pub(super) fn add_unknown(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
     add_gaps(sides, notes);
 }
 
+/// Adds notes on gaps, which are included text that is unknown. A gap on only one side makes its settings look added or
+/// removed, so it gets a more important note than one on both sides.
 fn add_gaps(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
     let mut gaps: BTreeMap<_, BySide<CommonNodes>> = BTreeMap::new();
     for side in Side::BOTH {
@@ -128,24 +130,29 @@ pub(super) fn add_files(
     let gaps = configurations.flat_map(|configuration| configuration.gaps());
     let unreadable: HashSet<_> = gaps.map(|gap| gap.path).collect();
 
-    let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut paths_by_heading: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for &ChangedFile { path, kind } in changed {
         if node.is_some_and(|node| is_of_other_node(sites.after.mail_server.nodes(), node, path)) {
             continue;
         }
         let is_read = sites.iter().any(|site| site.is_read(path));
-        let kind = match kind {
-            _ if path.ends_with(SUFFIX) => "changed secrets, which were not compared",
-            _ if is_read && unreadable.contains(path) => "changed files that cannot be read",
-            _ if is_read => continue,
-            ChangedFileKind::Script => "changed scripts, which were not compared",
-            ChangedFileKind::Configuration => "changed files that no node is known to include",
-            ChangedFileKind::Other => "other changed files, which were not compared",
+        let heading = if path.ends_with(SUFFIX) {
+            "changed secrets, which were not compared"
+        } else if !is_read {
+            match kind {
+                ChangedFileKind::Script => "changed scripts, which were not compared",
+                ChangedFileKind::Configuration => "changed files that no node is known to include",
+                ChangedFileKind::Other => "other changed files, which were not compared",
+            }
+        } else if unreadable.contains(path) {
+            "changed files that cannot be read"
+        } else {
+            continue;
         };
-        kinds.entry(kind).or_default().push(path.to_owned());
+        paths_by_heading.entry(heading).or_default().push(path.to_owned());
     }
-    for (kind, paths) in &kinds {
-        notes.push(note(FILE, format!("{kind}: {}", listed(paths))));
+    for (heading, paths) in &paths_by_heading {
+        notes.push(note(FILE, format!("{heading}: {}", listed(paths))));
     }
 }
 

@@ -51,7 +51,8 @@ fn conflict(left: &[Option<char>], right: &[Option<char>]) -> bool {
     })
 }
 
-/// The top-level sequence of a pattern, or `None` if it has alternatives or less common syntax.
+/// Splits a pattern into pieces: `^a.(b|c)` is the start, `a`, any character, and a variable piece for the whole group.
+/// Returns `None` if it has `|` outside of groups, or less common syntax.
 fn pieces(pattern: &str) -> Option<Vec<Piece>> {
     if !pattern.is_ascii() || pattern.replace("(?:", "(").replace("(?i)", "").contains("(?") {
         return None;
@@ -72,6 +73,7 @@ fn pieces(pattern: &str) -> Option<Vec<Piece>> {
                     return None;
                 }
                 rest = after.chars();
+                // `[.]` is that character. A larger class counts as any character.
                 Piece::Character(class.chars().next().filter(|_| class.len() == 1))
             }
             '(' => {
@@ -82,6 +84,7 @@ fn pieces(pattern: &str) -> Option<Vec<Piece>> {
                 depth = depth.checked_sub(1)?;
                 Piece::Variable
             }
+            // Inside a group, only the arms above matter, because they determine where it ends.
             _ if depth > 0 => continue,
             '|' | '{' => return None,
             '*' | '+' | '?' => {

@@ -45,12 +45,13 @@ pub(super) struct Sides<'c> {
     is_aligned: bool,
     converted: RefCell<HashMap<(Side, NodeSet), CommonNodes>>,
     /// By file and item, so that a value in a file that both sides share is normalized once.
-    by_place: RefCell<HashMap<(*const Source, u32), ValueId>>,
+    by_statement: RefCell<HashMap<(*const Source, u32), ValueId>>,
     by_text: RefCell<HashMap<String, ValueId>>,
     work: Cell<usize>,
 }
 
 impl<'c> Sides<'c> {
+    /// Pairs the nodes of the two configurations by name. `only` restricts the comparison to the node with that name.
     pub(super) fn new(configurations: BySide<&'c Configuration>, only: Option<&str>) -> Self {
         let nodes = configurations.map(Configuration::nodes);
         let mut profiles = BTreeSet::new();
@@ -66,7 +67,7 @@ impl<'c> Sides<'c> {
         let mut pairs = Vec::new();
         let mut unpaired = Vec::new();
         for (name, label) in profiles {
-            // A node whose directory has nothing to read is like one without a directory.
+            // A side does not know a node whose directory has nothing to read. It behaves like one without a directory.
             let found =
                 nodes.map(|nodes| nodes.find(name).or_else(|| nodes.find(NODE_WITHOUT_DIRECTORY)));
             match (found.before, found.after) {
@@ -80,6 +81,7 @@ impl<'c> Sides<'c> {
         Self { unpaired, is_filtered: only.is_some(), ..Self::of_pairs(configurations, pairs) }
     }
 
+    /// Prepares a comparison of nodes that are already paired, with empty caches and a full budget.
     pub(super) fn of_pairs(
         configurations: BySide<&'c Configuration>,
         pairs: Vec<NodePair<'c>>,
@@ -97,7 +99,7 @@ impl<'c> Sides<'c> {
             is_filtered: false,
             is_aligned,
             converted: RefCell::default(),
-            by_place: RefCell::default(),
+            by_statement: RefCell::default(),
             by_text: RefCell::default(),
             work: Cell::new(0),
         }
@@ -132,7 +134,7 @@ impl<'c> Sides<'c> {
         Some(BySide { before: position(Side::Before)?, after: position(Side::After)? })
     }
 
-    /// Converts a set of one side's nodes.
+    /// Converts a set from the node IDs of one side to those that both sides share. Unpaired nodes are dropped.
     pub(super) fn common(&self, side: Side, nodes: &NodeSet) -> CommonNodes {
         if self.is_aligned {
             return nodes.cast();
@@ -164,13 +166,14 @@ impl<'c> Sides<'c> {
         &self.common(side, stanza.nodes()) - &self.nodes_of(side.opposite(), stanza.key())
     }
 
+    /// The ID of a setting's normalized value.
     pub(super) fn value(&self, setting: Setting<'_>) -> ValueId {
         let value = setting.value();
-        let place = (std::ptr::from_ref(value.source), value.item);
+        let statement = (std::ptr::from_ref(value.source), value.item);
         *self
-            .by_place
+            .by_statement
             .borrow_mut()
-            .entry(place)
+            .entry(statement)
             .or_insert_with(|| self.intern(setting.normalized()))
     }
 

@@ -1,4 +1,6 @@
 //! Lists the stanzas that are added, removed or moved.
+//!
+//! A *member* is a binding or pathway. It keeps its identity when it moves to another group.
 
 use std::collections::HashMap;
 
@@ -39,15 +41,15 @@ pub(super) fn add(sides: &Sides<'_>, diff: &mut EffectiveDiff) {
             for &origin in origins.iter().take_while(|_| sides.spend(1)) {
                 let (from, removed_on) = &mut removed[origin];
                 let moved_on = &added_on & removed_on;
-                list(sides, diff, Edit::MovedFrom(*from), stanza, &moved_on);
+                record_edit(sides, diff, Edit::MovedFrom(*from), stanza, &moved_on);
                 added_on -= &moved_on;
                 *removed_on -= &moved_on;
             }
         }
-        list(sides, diff, Edit::Added, stanza, &added_on);
+        record_edit(sides, diff, Edit::Added, stanza, &added_on);
     }
     for (stanza, removed_on) in &removed {
-        list(sides, diff, Edit::Removed, *stanza, removed_on);
+        record_edit(sides, diff, Edit::Removed, *stanza, removed_on);
     }
 }
 
@@ -56,7 +58,8 @@ fn member_identity(stanza: MergedStanza<'_>) -> Option<String> {
     is_member(stanza).then(|| format!("{:?} {:?}", stanza.scope(), stanza.normalized_argument()))
 }
 
-fn list(
+/// Adds the edit to `diff`, unless no node has it. Beyond the limit, it is only counted.
+fn record_edit(
     sides: &Sides<'_>,
     diff: &mut EffectiveDiff,
     edit: Edit<'_>,
@@ -84,7 +87,8 @@ fn list(
     });
 }
 
-/// The stanzas that some nodes have only on this side. Those inside them are left out, except for a group's members.
+/// The stanzas that some nodes have only on this side, with those nodes. A stanza that comes or goes with its parent is
+/// left out, unless one of the two is a member. `Domain`, `Host` and `Peer` stanzas show only as changed values.
 fn only_on<'c>(sides: &Sides<'c>, side: Side) -> Vec<(MergedStanza<'c>, CommonNodes)> {
     let stanzas = sides.configurations[side].stanzas().filter(|stanza| !is_selector(*stanza));
     let found = stanzas.filter_map(|stanza| {
@@ -101,7 +105,8 @@ fn only_on<'c>(sides: &Sides<'c>, side: Side) -> Vec<(MergedStanza<'c>, CommonNo
     found.collect()
 }
 
-/// What a new stanza sets on these nodes, at any depth.
+/// What a new stanza sets on these nodes, as lines such as `Domain "a.test" > Name = 1`. Members are left out, because
+/// they get their own entries.
 fn statements(sides: &Sides<'_>, stanza: MergedStanza<'_>, nodes: &CommonNodes) -> Vec<String> {
     let mut lines = Vec::new();
     let mut pending = vec![(String::new(), stanza)];
@@ -125,6 +130,7 @@ fn statements(sides: &Sides<'_>, stanza: MergedStanza<'_>, nodes: &CommonNodes) 
             lines.push("...".to_owned());
             break;
         }
+        // `pending` is a stack, so this visits the first child first.
         for child in children.into_iter().rev() {
             let argument = child.argument().map(|text| format!(" \"{text}\"")).unwrap_or_default();
             let heading = shown(&format!("{}{argument}", child.name()));

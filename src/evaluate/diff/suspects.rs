@@ -1,4 +1,7 @@
 //! Finds the options whose effective values may differ, in one pass over both trees.
+//!
+//! These *suspects* are the only options that are compared. One too many only costs time, but a missing one hides a
+//! change. A *member* is a binding or pathway.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -18,17 +21,26 @@ pub(super) struct Suspect<'c> {
 /// The suspects by their names in lower case.
 pub(super) type Suspects<'c> = BTreeMap<String, Suspect<'c>>;
 
+/// Finds the options that were edited, added or removed, and those that changes to the stanzas may affect.
 pub(super) fn find<'c>(sides: &Sides<'c>) -> Suspects<'c> {
     let BySide { before, after } = sides.configurations;
     let mut suspects = Suspects::new();
     for new in after.options() {
         let old = before.option(new.key());
         if !old.is_some_and(|old| is_plainly_same(sides, old, new)) {
-            add(&mut suspects, new, &differing(sides, BySide { before: old, after: Some(new) }));
+            mark_suspect(
+                &mut suspects,
+                new,
+                &nodes_with_changed_value(sides, BySide { before: old, after: Some(new) }),
+            );
         }
     }
     for old in before.options().filter(|old| after.option(old.key()).is_none()) {
-        add(&mut suspects, old, &differing(sides, BySide { before: Some(old), after: None }));
+        mark_suspect(
+            &mut suspects,
+            old,
+            &nodes_with_changed_value(sides, BySide { before: Some(old), after: None }),
+        );
     }
     for parent in after.stanzas() {
         add_reordered(sides, parent, &mut suspects);
@@ -38,9 +50,10 @@ pub(super) fn find<'c>(sides: &Sides<'c>) -> Suspects<'c> {
     suspects
 }
 
-/// Adds the options that may apply to other units or targets than before, even if nobody edited them.
+/// Adds the options that may be inherited differently even if nobody edited them: those in and directly below a stanza
+/// that gains or loses a member or peer, and those of pathways if the option `pathway` changes.
 fn add_inherited<'c>(sides: &Sides<'c>, suspects: &mut Suspects<'c>) {
-    let reselecting =
+    let nodes_with_other_pathway =
         suspects.get("pathway").map(|suspect| suspect.nodes.clone()).unwrap_or_default();
     for side in Side::BOTH {
         for stanza in sides.configurations[side].stanzas() {
@@ -48,7 +61,7 @@ fn add_inherited<'c>(sides: &Sides<'c>, suspects: &mut Suspects<'c>) {
             let mut nodes = CommonNodes::default();
             let scope = stanza.scope();
             if matches!(scope, Some(Pathway | PathwayGroup)) {
-                nodes |= &reselecting;
+                nodes |= &nodes_with_other_pathway;
             }
             if stanza.parent().is_some() {
                 // A peer hides the options of those with shorter prefixes.
@@ -61,7 +74,7 @@ fn add_inherited<'c>(sides: &Sides<'c>, suspects: &mut Suspects<'c>) {
             if !nodes.is_empty() {
                 let inner = stanza.children().filter(|child| !is_member(*child)).chain([stanza]);
                 for option in inner.flat_map(MergedStanza::options) {
-                    add(suspects, option, &nodes);
+                    mark_suspect(suspects, option, &nodes);
                 }
             }
         }
@@ -73,7 +86,7 @@ pub(super) fn is_member(stanza: MergedStanza<'_>) -> bool {
     matches!(stanza.scope(), Some(Binding | Pathway)) && stanza.argument().is_some()
 }
 
-fn add<'c>(suspects: &mut Suspects<'c>, option: MergedOption<'c>, nodes: &CommonNodes) {
+fn mark_suspect<'c>(suspects: &mut Suspects<'c>, option: MergedOption<'c>, nodes: &CommonNodes) {
     if !nodes.is_empty() {
         let suspect = suspects.entry(option.name().to_ascii_lowercase()).or_default();
         suspect.nodes |= nodes;
@@ -98,6 +111,7 @@ fn is_plainly_same(sides: &Sides<'_>, old: MergedOption<'_>, new: MergedOption<'
         if overrides || !is_same_text || !sides.is_same(old.readers(), new.readers()) {
             return false;
         }
+        // A single setting overrides nothing, so the usual case needs no copy of the set.
         if count > 1 {
             seen |= new.readers();
         }
@@ -106,7 +120,10 @@ fn is_plainly_same(sides: &Sides<'_>, old: MergedOption<'_>, new: MergedOption<'
 }
 
 /// The nodes on which an option has different values in its own stanza.
-fn differing(sides: &Sides<'_>, options: BySide<Option<MergedOption<'_>>>) -> CommonNodes {
+fn nodes_with_changed_value(
+    sides: &Sides<'_>,
+    options: BySide<Option<MergedOption<'_>>>,
+) -> CommonNodes {
     let mut by_value: HashMap<ValueId, BySide<CommonNodes>> = HashMap::new();
     for side in Side::BOTH {
         let Some(option) = options[side] else { continue };
@@ -135,6 +152,7 @@ fn add_reordered<'c>(sides: &Sides<'c>, parent: MergedStanza<'c>, suspects: &mut
     let is_uniform = |side| has_one_order(patterns.iter().map(|pattern| pattern[side]));
     let groups = if is_uniform(Side::Before) && is_uniform(Side::After) {
         for side in Side::BOTH {
+            // All patterns have the same nodes here, so the first stands for them.
             nodes = &nodes & &sides.common(side, patterns[0][side].nodes());
         }
         vec![nodes]
@@ -153,7 +171,7 @@ fn add_reordered<'c>(sides: &Sides<'c>, parent: MergedStanza<'c>, suspects: &mut
         new_order.sort_by_key(|(position, _)| position.after);
         for ((_, old), (_, new)) in old_order.into_iter().zip(new_order) {
             if old != new {
-                new.options().for_each(|option| add(suspects, option, group));
+                new.options().for_each(|option| mark_suspect(suspects, option, group));
             }
         }
     }

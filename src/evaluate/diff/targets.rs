@@ -1,4 +1,8 @@
 //! The domains, hosts or peers that the stanzas of one option can tell apart.
+//!
+//! Each case that can have its own value is a *target*. With the stanzas `Domain "a.test"` and `Domain "/test$/"` there
+//! are three: `a.test`, which both *arguments* match, the other names that end in `test`, and all the rest. An
+//! *overlap* is a further target for the names that match two regular expressions.
 
 use std::collections::BTreeSet;
 
@@ -18,14 +22,17 @@ const MATCHED_PER_STEP: usize = 32;
 /// The cost of keeping a target for two regular expressions, which bounds their number.
 const OVERLAP_COST: usize = 300;
 
-/// An index into [`Targets::matches`].
+/// An index into [`Targets::arguments_by_target`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct TargetId(pub usize);
 set_member!(TargetId);
 
+/// An index into [`Targets::arguments`].
+pub(super) type ArgumentIndex = usize;
+
 /// An argument that is a regular expression.
 struct PatternArgument<'a> {
-    index: usize,
+    index: ArgumentIndex,
     text: &'a str,
     ends: FixedEnds,
 }
@@ -38,14 +45,15 @@ pub(super) struct Targets {
     /// The normalized arguments of the stanzas, sorted.
     pub arguments: Vec<String>,
     /// The arguments that match each target.
-    pub matches: Vec<Vec<usize>>,
+    pub arguments_by_target: Vec<Vec<ArgumentIndex>>,
     /// The targets that each argument matches.
-    pub matched: Vec<Vec<TargetId>>,
+    pub targets_by_argument: Vec<Vec<TargetId>>,
     /// Whether a regular expression could not be applied to the names.
     pub has_unusable_pattern: bool,
 }
 
 impl Targets {
+    /// Finds the targets that these `Domain`, `Host` or `Peer` stanzas tell apart, and the arguments that match each.
     pub(super) fn new<'c>(
         sides: &Sides<'_>,
         family: Family,
@@ -54,20 +62,30 @@ impl Targets {
     ) -> Self {
         let arguments: BTreeSet<_> = stanzas.filter_map(argument).collect();
         let arguments = Vec::from_iter(arguments);
-        let mut matches: Vec<_> = (0..arguments.len()).map(|own| vec![own]).collect();
-        matches.push(Vec::new());
-        let matched = vec![Vec::new(); arguments.len()];
-        let mut targets = Self { arguments, matches, matched, has_unusable_pattern: false };
+        // Each argument matches the target with its own index. The next target is the one that nothing matches.
+        let mut arguments_by_target: Vec<_> = (0..arguments.len()).map(|own| vec![own]).collect();
+        arguments_by_target.push(Vec::new());
+        let targets_by_argument = vec![Vec::new(); arguments.len()];
+        let mut targets = Self {
+            arguments,
+            arguments_by_target,
+            targets_by_argument,
+            has_unusable_pattern: false,
+        };
         match family {
             Family::Peers => targets.match_networks(sides),
             _ => targets.match_patterns(sides, suspect),
         }
-        for (target, arguments) in targets.matches.iter().enumerate() {
+        for (target, arguments) in targets.arguments_by_target.iter().enumerate() {
             for &argument in arguments {
-                targets.matched[argument].push(TargetId(target));
+                targets.targets_by_argument[argument].push(TargetId(target));
             }
         }
         targets
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.arguments_by_target.len()
     }
 
     /// The target for everything that no argument matches.
@@ -76,7 +94,7 @@ impl Targets {
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = TargetId> {
-        (0..self.matches.len()).map(TargetId)
+        (0..self.count()).map(TargetId)
     }
 
     /// The targets that stand for one argument each.
@@ -89,7 +107,7 @@ impl Targets {
     }
 
     /// The index of a stanza's argument in `arguments`.
-    pub(super) fn argument_of(&self, stanza: MergedStanza<'_>) -> Option<usize> {
+    pub(super) fn argument_of(&self, stanza: MergedStanza<'_>) -> Option<ArgumentIndex> {
         self.arguments.binary_search(&argument(stanza)?).ok()
     }
 
@@ -103,7 +121,7 @@ impl Targets {
             }
             for (argument, outer) in networks.iter().enumerate() {
                 if argument != target && outer.is_some_and(|outer| outer.contains(inner)) {
-                    self.matches[target].push(argument);
+                    self.arguments_by_target[target].push(argument);
                 }
             }
         }
@@ -136,10 +154,10 @@ impl Targets {
             }
             let mut is_match = pattern.matcher();
             for (target, _) in names.iter().filter(|(_, name)| is_match(name)) {
-                self.matches[*target].push(*index);
+                self.arguments_by_target[*target].push(*index);
             }
         }
-        self.matches.extend(overlaps(sides, suspect, &patterns));
+        self.arguments_by_target.extend(overlaps(sides, suspect, &patterns));
     }
 }
 
@@ -148,7 +166,7 @@ fn overlaps(
     sides: &Sides<'_>,
     suspect: &Suspect<'_>,
     patterns: &[PatternArgument<'_>],
-) -> Vec<Vec<usize>> {
+) -> Vec<Vec<ArgumentIndex>> {
     let mut pairs = Vec::new();
     let suspects = patterns.iter().filter(|pattern| suspect.patterns.contains(pattern.text));
     for first in suspects.take_while(|_| sides.spend(patterns.len())) {

@@ -1,4 +1,8 @@
 //! The things that have effective values: bindings, endpoints and pathways.
+//!
+//! These are called *units*. An endpoint is a `Listen` stanza. The *ancestry* of a unit is the stanzas in which it
+//! looks for options, such as a binding and its group. It can differ between nodes, and between the two *sides* of the
+//! change. *Selectors* are `Domain`, `Host` and `Peer` stanzas. The parent module has a worked example.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,6 +19,9 @@ use crate::{MergedOption, MergedStanza, TreeKey};
 
 /// The binding and the group that exist without a stanza.
 pub(super) const DEFAULT: &str = "default";
+
+/// The name of the unit that stands for the top level.
+pub(super) const TOP_LEVEL: &str = "";
 
 pub(super) const LISTENERS: [OptionScope; 7] = [
     ControlListener,
@@ -208,21 +215,24 @@ impl Ancestry {
 }
 
 impl Units {
+    /// Collects the units that exist both before and after the change. Others have no two values to compare.
     pub(super) fn new(sides: &Sides<'_>) -> Self {
-        let pathways = BySide::from_fn(|side| members(sides, side, Pathway, PathwayGroup));
+        let pathways =
+            BySide::from_fn(|side| member_definitions(sides, side, Pathway, PathwayGroup));
         let endpoints = BySide::from_fn(|side| endpoints(sides, side, &pathways[side]));
         let mut stanzas =
             sides.configurations.iter().flat_map(|configuration| configuration.stanzas());
         Self {
             has_peer_pathways: stanzas
                 .any(|stanza| stanza.scope() == Some(Peer) && stanza.option("pathway").is_some()),
-            bindings: joined(sides, &BySide::from_fn(|side| bindings(sides, side))),
-            endpoints: joined(sides, &endpoints),
-            pathways: joined(sides, &pathways),
+            bindings: join_sides(sides, &BySide::from_fn(|side| bindings(sides, side))),
+            endpoints: join_sides(sides, &endpoints),
+            pathways: join_sides(sides, &pathways),
         }
     }
 
-    /// The nodes that have, on both sides, what this stanza configures.
+    /// The nodes that have this stanza both before and after the change. For a selector, the stanza around it counts. A
+    /// binding or pathway is looked up by name, because it may have moved to another group.
     pub(super) fn on_both_sides(&self, sides: &Sides<'_>, stanza: MergedStanza<'_>) -> CommonNodes {
         let owner = stanza.ancestors().find(|outer| !is_selector(*outer)).unwrap_or(stanza);
         let (units, name) = match (owner.scope(), owner.normalized_argument()) {
@@ -245,7 +255,7 @@ pub(super) fn is_selector(stanza: MergedStanza<'_>) -> bool {
 }
 
 /// One unit for each pair of an old and a new ancestry that some node has, ordered by name.
-fn joined(sides: &Sides<'_>, definitions: &BySide<Definitions>) -> Vec<Unit> {
+fn join_sides(sides: &Sides<'_>, definitions: &BySide<Definitions>) -> Vec<Unit> {
     let mut units = Vec::new();
     for (name, new) in &definitions.after {
         let Some(old) = definitions.before.get(name) else { continue };
@@ -268,8 +278,14 @@ fn joined(sides: &Sides<'_>, definitions: &BySide<Definitions>) -> Vec<Unit> {
     units
 }
 
-/// The bindings or pathways. If a node has one in two groups, which is an error, the first counts.
-fn members(sides: &Sides<'_>, side: Side, scope: OptionScope, group: OptionScope) -> Definitions {
+/// Collects the bindings or pathways (`scope`) of one side, at the top level and in `group` stanzas. If a node defines
+/// a name twice, which is an error, the first definition counts.
+fn member_definitions(
+    sides: &Sides<'_>,
+    side: Side,
+    scope: OptionScope,
+    group: OptionScope,
+) -> Definitions {
     let root = sides.configurations[side].root();
     let grouped = root.children_in(group).flat_map(|group| group.children_in(scope));
     let mut definitions = Definitions::new();
@@ -288,7 +304,7 @@ fn members(sides: &Sides<'_>, side: Side, scope: OptionScope, group: OptionScope
 }
 
 fn bindings(sides: &Sides<'_>, side: Side) -> Definitions {
-    let mut definitions = members(sides, side, Binding, BindingGroup);
+    let mut definitions = member_definitions(sides, side, Binding, BindingGroup);
     // The default binding also exists on the nodes that have no stanza for it.
     let default = &mut definitions.entry(DEFAULT.to_owned()).or_default().variants;
     let rest = default.iter().fold(sides.all(), |rest, (_, nodes)| &rest - nodes);
@@ -296,6 +312,7 @@ fn bindings(sides: &Sides<'_>, side: Side) -> Definitions {
     definitions
 }
 
+/// Collects the `Listen` stanzas of one side, under names such as `ESMTP_Listener > Listen ":25"`.
 fn endpoints(sides: &Sides<'_>, side: Side, pathways: &Definitions) -> Definitions {
     let mut definitions = Definitions::new();
     for listener in sides.configurations[side].root().children() {
@@ -314,7 +331,8 @@ fn endpoints(sides: &Sides<'_>, side: Side, pathways: &Definitions) -> Definitio
                 .extend(split_by_pathway(sides, side, pathways, listener, endpoint, nodes));
         };
 
-        // The listener stands for its endpoints on the nodes that keep none of them.
+        // On nodes where no endpoint exists on both sides, the listener itself is the unit. Otherwise changes to its
+        // options would not be reported.
         let mut without_endpoint = sides.common(side, listener.nodes());
         for endpoint in listener.children_in(Listen).take_while(|_| sides.spend(sides.pairs.len()))
         {
@@ -337,7 +355,8 @@ fn heading(stanza: MergedStanza<'_>) -> String {
     }
 }
 
-/// Partitions the nodes of an endpoint by the pathway that it selects on them.
+/// Partitions the nodes of an endpoint, given as `remaining`, by the pathway that the option `pathway` selects on them.
+/// Nodes that select none, or one that they do not define, get an ancestry without a pathway.
 fn split_by_pathway(
     sides: &Sides<'_>,
     side: Side,
@@ -346,7 +365,7 @@ fn split_by_pathway(
     endpoint: Option<MergedStanza<'_>>,
     mut remaining: CommonNodes,
 ) -> Vec<(Ancestry, CommonNodes)> {
-    let plain = Ancestry::of(endpoint.map(MergedStanza::key), Some(listener.key()));
+    let without_pathway = Ancestry::of(endpoint.map(MergedStanza::key), Some(listener.key()));
     let mut variants = Vec::new();
     // The endpoint comes first, because its selection overrides that of the listener.
     let stanzas = endpoint.into_iter().chain([listener]);
@@ -361,15 +380,18 @@ fn split_by_pathway(
             for (pathway, defining) in &definition.variants {
                 if defining.intersects(&selecting) {
                     undefined -= defining;
-                    let ancestry =
-                        Ancestry { pathway: pathway.own, pathway_group: pathway.parent, ..plain };
+                    let ancestry = Ancestry {
+                        pathway: pathway.own,
+                        pathway_group: pathway.parent,
+                        ..without_pathway
+                    };
                     variants.push((ancestry, &selecting & defining));
                 }
             }
         }
-        variants.push((plain, undefined));
+        variants.push((without_pathway, undefined));
     }
-    variants.push((plain, remaining));
+    variants.push((without_pathway, remaining));
     variants.retain(|(_, nodes)| !nodes.is_empty());
     variants
 }

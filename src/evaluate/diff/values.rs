@@ -64,7 +64,7 @@ pub fn changed_values<'c>(
         // exist, and those for throttles that keep their value and are only shared differently.
         let certain = rows
             .iter()
-            .filter(|row| !row.transition.is_overlap && row.transition.buckets.is_none());
+            .filter(|row| !row.transition.is_overlap && row.transition.replaced_counter.is_none());
         for row in certain.take_while(|row| sides.spend(row.nodes.len() / NODES_PER_STEP)) {
             let BySide { before, after } =
                 row.hits.map(|hit| hit.setting.map_or(unset, Resolved::Set));
