@@ -103,8 +103,8 @@ impl ToMessage for QueryError {
 impl std::error::Error for QueryError {}
 
 impl OptionQuery {
-    /// Parses `[SCOPE NAME]... [OPTION]`. Only the configuration shows whether a module's stanza has a name, so such
-    /// words are paired provisionally and [`Self::answer`] splits them again.
+    /// Parses `[SCOPE NAME]... [OPTION]`, such as `binding a domain a.test max_retries`. A listener, such as
+    /// `esmtp_listener`, is a scope without a name. A query can also lead to any other stanza, such as a module's.
     ///
     /// # Errors
     ///
@@ -116,49 +116,39 @@ impl OptionQuery {
         }
 
         let mut scope = QueryScope::default();
-        let mut option = None;
-        let mut rest = &words[..];
-        while let [word, tail @ ..] = rest {
-            let kind = OptionScope::named(word).filter(|&scope| is_listener(scope));
-            let is_inbound = scope.is_inbound();
-            let is_first = rest.len() == words.len();
-            rest = tail;
-            match (scope.field_mut(word), tail) {
-                (Some(field), [name, tail @ ..]) => {
-                    if field.replace((*name).to_owned()).is_some() {
-                        return Err(QueryError::invalid(format!("\"{word}\" is given twice")));
-                    }
-                    rest = tail;
+        let mut remaining = words.iter().copied().enumerate();
+        while let Some((position, word)) = remaining.next() {
+            let Some(&next) = words.get(position + 1) else {
+                let option = scope.parse_last_word(word)?;
+                return Self::normalized(scope, option);
+            };
+
+            if let Some(field) = scope.field_mut(word) {
+                if field.is_some() {
+                    return Err(QueryError::invalid(format!("\"{word}\" is given twice")));
                 }
-                // `pathway` is also the option with which a listener selects one.
-                (Some(_), []) if !(is_inbound && word.eq_ignore_ascii_case("pathway")) => {
-                    return Err(QueryError::invalid(format!("missing name after \"{word}\"")));
-                }
-                (None, _) if kind.is_some() => {
-                    if std::mem::replace(&mut scope.listener, kind).is_some() {
-                        return Err(QueryError::invalid("only one listener can be given"));
-                    }
-                }
-                (_, []) => option = Some((*word).to_owned()),
-                (_, [next, ..]) if is_option(word) && is_keyword(next) => {
-                    let error = QueryError::invalid(format!("option \"{word}\" precedes a scope"));
-                    return Err(error.note("a query has at most one option, which comes last"));
-                }
-                _ if is_first || OptionScope::named(word).is_some() => {
-                    return Ok(Self::paired(&words));
-                }
-                _ => {
-                    let error = QueryError::invalid(format!("unknown scope \"{word}\""));
-                    let error = error.note("a query has at most one option, which comes last");
-                    return Err(error.suggest(similar(word, KEYWORDS)));
-                }
+                *field = Some(next.to_owned());
+                remaining.next(); // Skips the name.
+            } else if let Some(listener) = listener_named(word) {
+                scope.set_listener(listener)?;
+            } else if is_option(word) && is_keyword(next) {
+                let error = QueryError::invalid(format!("option \"{word}\" precedes a scope"));
+                return Err(error.note("a query has at most one option, which comes last"));
+            } else if position == 0 || OptionScope::named(word).is_some() {
+                // The word names another kind of stanza. An unknown first word may be an undocumented module.
+                return Ok(Self::for_other_stanza(&words));
+            } else {
+                let error = QueryError::invalid(format!("unknown scope \"{word}\""));
+                let error = error.note("a query has at most one option, which comes last");
+                return Err(error.suggest(similar(word, KEYWORDS)));
             }
         }
-        Self::normalized(scope, option)
+        Self::normalized(scope, None)
     }
 
     /// Brings the names into their standard forms, and checks that they belong together.
     fn normalized(mut scope: QueryScope, option: Option<String>) -> Result<Self, QueryError> {
+        // A bare port such as `25` means `:25`.
         if let Some(listen) = &mut scope.listen
             && listen.parse::<u16>().is_ok()
         {
@@ -172,6 +162,7 @@ impl OptionQuery {
                 .note("binding_group, binding, domain and host apply only to outbound mail"));
         }
         match &scope.peer {
+            // A peer that starts with a slash is the path of a socket.
             Some(peer) if !peer.starts_with('/') && network(peer).is_none() => {
                 Err(QueryError::invalid(format!("invalid peer address \"{peer}\""))
                     .note("a peer is an IP address or network, such as 192.0.2.1 or 192.0.2.0/24"))
@@ -180,7 +171,9 @@ impl OptionQuery {
         }
     }
 
-    fn paired(words: &[&str]) -> Self {
+    /// Reads the words as pairs of a stanza and its argument, and a word that is left over as the option. This is
+    /// provisional: only the configuration shows which stanzas have arguments, so [`Self::answer`] splits them again.
+    fn for_other_stanza(words: &[&str]) -> Self {
         let (pairs, rest) = words.as_chunks();
         let stanzas =
             pairs.iter().map(|&[name, argument]| (name.to_owned(), Some(argument.to_owned())));
@@ -189,6 +182,10 @@ impl OptionQuery {
             option: rest.first().map(|&option| option.to_owned()),
         }
     }
+}
+
+fn listener_named(word: &str) -> Option<OptionScope> {
+    OptionScope::named(word).filter(|&scope| is_listener(scope))
 }
 
 fn is_keyword(word: &str) -> bool {
@@ -211,6 +208,28 @@ fn plain_name(name: String) -> String {
 }
 
 impl QueryScope {
+    /// Returns the last word of a query as its option, unless the word is a listener, which is added to the scope.
+    fn parse_last_word(&mut self, word: &str) -> Result<Option<String>, QueryError> {
+        if let Some(listener) = listener_named(word) {
+            self.set_listener(listener)?;
+            return Ok(None);
+        }
+        // `pathway` is a keyword, but also the option with which a listener selects a pathway.
+        let is_pathway_option = self.is_inbound() && word.eq_ignore_ascii_case("pathway");
+        if is_keyword(word) && !is_pathway_option {
+            return Err(QueryError::invalid(format!("missing name after \"{word}\"")));
+        }
+        Ok(Some(word.to_owned()))
+    }
+
+    fn set_listener(&mut self, listener: OptionScope) -> Result<(), QueryError> {
+        if self.listener.is_some() {
+            return Err(QueryError::invalid("only one listener can be given"));
+        }
+        self.listener = Some(listener);
+        Ok(())
+    }
+
     pub(super) fn is_inbound(&self) -> bool {
         self.listener.is_some()
             || self.listen.is_some()
@@ -226,6 +245,7 @@ impl QueryScope {
             || self.host.is_some()
     }
 
+    /// The scope as the words of a query, such as `binding a domain a.test`.
     pub(super) fn words(&self) -> Vec<&str> {
         let mut words = Vec::new();
         if let Some(listener) = self.listener {
