@@ -1,4 +1,8 @@
 //! Answers a query for a set of nodes.
+//!
+//! A *chain* lists the stanzas in which a node looks for an option, most specific first. Nodes with equal chains form a
+//! *class*. A *draft* collects the nodes that get an option from the same statement, and becomes one value of the
+//! answer. A *gap* is included text that is unknown.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -50,9 +54,11 @@ impl<'c> Class<'c> {
 struct Draft<'c> {
     value: Resolved<'c>,
     step: Option<ChainStep<'c>>,
-    chain: Vec<MergedStanza<'c>>,
+    searched: Vec<MergedStanza<'c>>,
     needs_restart: bool,
+    /// The earlier settings in the same stanza.
     overrides: Vec<Setting<'c>>,
+    /// The settings in less specific stanzas.
     hides: Vec<Setting<'c>>,
     notes: Notes,
     nodes: NodeSet,
@@ -63,7 +69,7 @@ struct Evaluator<'a, 'c> {
     scope: &'a QueryScope,
     nodes: &'a NodeSet,
     /// Whether the query names an option.
-    is_detailed: bool,
+    is_single_option: bool,
     steps: usize,
     bytes: usize,
 }
@@ -90,7 +96,7 @@ impl OptionQuery {
             resolver: &resolver,
             scope,
             nodes: &found,
-            is_detailed: option.is_some(),
+            is_single_option: option.is_some(),
             steps: 0,
             bytes: 0,
         };
@@ -100,8 +106,8 @@ impl OptionQuery {
             let text = format!("{scope} is not defined");
             notes.add(EvaluationNoteKind::Scope, text, &(nodes - &found));
         }
-        notes.fatal_gaps(root, nodes);
-        notes.of_scripts(root, scope, &found);
+        notes.add_fatal_gaps(root, nodes);
+        notes.add_for_scripts(root, scope, &found);
 
         let classes = evaluator.classes(&mut notes)?;
         let mut options = BTreeSet::from_iter(option.clone());
@@ -115,7 +121,7 @@ impl OptionQuery {
                     evaluator.spend(
                         class.chain.stanzas().map(|stanza| stanza.options().count()).sum(),
                     )?;
-                    options.extend(class.chain.candidates());
+                    options.extend(class.chain.possible_options());
                 }
             }
         }
@@ -153,12 +159,12 @@ impl<'c> Evaluator<'_, 'c> {
             let group = group & self.nodes;
             let Some(node) = group.first() else { continue };
             let chain = self.resolver.chain(self.scope, node);
-            notes.of_scope(self.resolver, self.scope, &chain, &group);
+            notes.add_for_scope(self.resolver, self.scope, &chain, &group);
             // A query for one option reports only the gaps that could change it, with its value.
-            let gaps = if self.is_detailed { Vec::new() } else { gaps_of(&chain) };
+            let gaps = if self.is_single_option { Vec::new() } else { gaps_of(&chain) };
             self.spend(chain.steps.len() + classes.len() + gaps.len() * VALUE_STEPS)?;
             for (_, gap) in gaps {
-                notes.gap(gap, "these values", &group);
+                notes.add_gap(gap, "these values", &group);
             }
 
             let is_same =
@@ -184,7 +190,7 @@ impl<'c> Evaluator<'_, 'c> {
         for class in classes {
             // Most options are set once for all nodes, so one node can stand for the class. The notes on a value also
             // depend on `adaptive_enabled`, and for a host on stanzas that the chain does not use.
-            let is_uniform = !self.is_detailed
+            let is_uniform = !self.is_single_option
                 && !class.chain.is_host()
                 && class.is_uniform(rule.name)
                 && class.is_uniform("adaptive_enabled");
@@ -195,13 +201,14 @@ impl<'c> Evaluator<'_, 'c> {
             for nodes in parts {
                 self.spend(VALUE_STEPS + settings + chain.steps.len() + drafts.len())?;
                 chain.node = nodes.first().unwrap_or(chain.node);
-                self.add(&mut drafts, &chain, rule, nodes)?;
+                self.add_to_drafts(&mut drafts, &chain, rule, nodes)?;
             }
         }
         drafts.sort_by_key(|draft| (Reverse(draft.nodes.len()), draft.nodes.first()));
         Ok(drafts)
     }
 
+    /// The entries of the answer for one option: one for each statement or default that takes effect on some nodes.
     fn values(
         &mut self,
         classes: &[Class<'c>],
@@ -221,7 +228,7 @@ impl<'c> Evaluator<'_, 'c> {
                 origin: draft.value.setting().map(origin),
                 overrides: draft.overrides.into_iter().map(origin).collect(),
                 hides: draft.hides.into_iter().map(origin).collect(),
-                chain: draft.chain.into_iter().map(label).collect(),
+                chain: draft.searched.into_iter().map(label).collect(),
                 sharing: sharing.describe(draft.value, draft.step, &draft.nodes),
                 needs_restart: draft.needs_restart,
                 notes: draft.notes.finish(names, &draft.nodes),
@@ -236,33 +243,37 @@ impl<'c> Evaluator<'_, 'c> {
         Ok(values)
     }
 
-    /// Adds the value that the chain's node has, for all of `nodes`.
-    fn add(
+    /// Resolves the option on the chain's node, which stands for all of `nodes`. Adds these nodes, the settings that
+    /// lose and the notes to the draft for that value, which is created if necessary.
+    fn add_to_drafts(
         &mut self,
         drafts: &mut Vec<Draft<'c>>,
         chain: &Chain<'c>,
         rule: OptionRule<'_>,
         nodes: &NodeSet,
     ) -> Result<(), QueryError> {
-        let mut found = chain.found(rule).filter(|(step, _)| step.doubt.is_none());
+        let mut found = chain.settings_by_step(rule).filter(|(step, _)| step.doubt.is_none());
         let winner = found.next();
         let is_read = |step: &ChainStep<'_>| step.stanza.get(rule.name, chain.node).is_some();
-        if !self.is_detailed && !chain.steps.iter().any(is_read) {
+        // A list of all options leaves out those that this node does not set.
+        if !self.is_single_option && !chain.steps.iter().any(is_read) {
             return Ok(());
         }
 
         let value = chain.resolve(rule.name);
+        // Only the answer for a single option shows the stanzas that were searched.
         let searched = chain.steps.iter().filter(|step| {
-            self.is_detailed && step.doubt.is_none() && chain.admits_step(rule, step)
+            self.is_single_option && step.doubt.is_none() && chain.admits_step(rule, step)
         });
         let searched: Vec<_> = searched.map(|step| step.stanza).collect();
-        let known = drafts.iter().position(|draft| draft.value == value && draft.chain == searched);
+        let known =
+            drafts.iter().position(|draft| draft.value == value && draft.searched == searched);
         let index = known.unwrap_or(drafts.len());
         if known.is_none() {
             drafts.push(Draft {
                 value,
                 step: winner.map(|(step, _)| step),
-                chain: searched,
+                searched,
                 needs_restart: needs_restart(chain, rule, value),
                 overrides: Vec::new(),
                 hides: Vec::new(),
@@ -277,13 +288,13 @@ impl<'c> Evaluator<'_, 'c> {
             add_distinct(&mut draft.overrides, setting.option().overridden(chain.node));
         }
         add_distinct(&mut draft.hides, found.map(|(_, setting)| setting));
-        draft.notes.of_value(self.resolver, self.scope, chain, rule, nodes);
+        draft.notes.add_for_value(self.resolver, self.scope, chain, rule, nodes);
 
-        let gaps = if self.is_detailed { gaps_of(chain) } else { Vec::new() };
+        let gaps = if self.is_single_option { gaps_of(chain) } else { Vec::new() };
         self.spend(gaps.len() * VALUE_STEPS)?;
         for (step, gap) in gaps {
             if could_change(chain, rule, step, gap, winner) {
-                draft.notes.gap(gap, "the value", nodes);
+                draft.notes.add_gap(gap, "the value", nodes);
             }
         }
         Ok(())
@@ -306,7 +317,7 @@ fn add_distinct<'c>(list: &mut Vec<Setting<'c>>, settings: impl IntoIterator<Ite
 
 /// Whether the option, or everything in a stanza around it, takes effect only at a restart.
 fn needs_restart(chain: &Chain<'_>, rule: OptionRule<'_>, value: Resolved<'_>) -> bool {
-    let is_fixed = |stanza: MergedStanza<'_>| {
+    let is_read_only_at_start = |stanza: MergedStanza<'_>| {
         let outer: Option<OptionScope> = stanza.parent().and_then(MergedStanza::scope);
         let mut specs = specs(stanza.name()).iter();
         specs.any(|spec| {
@@ -315,7 +326,7 @@ fn needs_restart(chain: &Chain<'_>, rule: OptionRule<'_>, value: Resolved<'_>) -
     };
     let stanza = value.setting().map(Setting::stanza).or_else(|| chain.stanzas().next());
     chain.spec(rule).is_some_and(|spec| spec.needs_restart)
-        || stanza.is_some_and(|stanza| stanza.ancestors().any(is_fixed))
+        || stanza.is_some_and(|stanza| stanza.ancestors().any(is_read_only_at_start))
 }
 
 fn label(stanza: MergedStanza<'_>) -> String {

@@ -1,4 +1,8 @@
 //! The stanzas that apply to a scope, and the value that an option gets from them.
+//!
+//! A *chain* lists the stanzas in which a node looks for an option, most specific first. Each *step* is one stanza, and
+//! its *level* is its rank, such as "a domain in a binding". Where the manuals can be read in two ways, a step that
+//! applies only under the other reading has a *doubt*. It never provides the value, only an alternative.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +37,8 @@ pub(super) enum Level {
 }
 
 impl Level {
-    /// Whether text in a stanza of this level can set an option at the level `inner`.
+    /// Whether a stanza of this level is, or can enclose, one of the level `inner` in the same chain. More specific
+    /// levels compare as less.
     pub(super) fn can_hold(self, inner: Self) -> bool {
         if inner == self {
             return true;
@@ -180,7 +185,7 @@ impl<'c> Chain<'c> {
     /// The effective value of an option.
     pub fn resolve(&self, option: &str) -> Resolved<'c> {
         let rule = OptionRule::of(option);
-        match self.found(rule).find(|(step, _)| step.doubt.is_none()) {
+        match self.settings_by_step(rule).find(|(step, _)| step.doubt.is_none()) {
             Some((_, setting)) => Resolved::Set(setting),
             None => self.default(rule).map_or(Resolved::Unset, Resolved::Default),
         }
@@ -188,13 +193,14 @@ impl<'c> Chain<'c> {
 
     /// The setting that takes effect, then those that it hides.
     pub fn settings(&self, option: &str) -> Vec<Setting<'c>> {
-        let certain = self.found(OptionRule::of(option)).filter(|(step, _)| step.doubt.is_none());
+        let certain =
+            self.settings_by_step(OptionRule::of(option)).filter(|(step, _)| step.doubt.is_none());
         certain.map(|(_, setting)| setting).collect()
     }
 
     /// The settings that take effect under another reading of the manuals and have another value.
     pub fn alternatives(&self, option: &str) -> Vec<(Setting<'c>, Doubt)> {
-        let mut found = self.found(OptionRule::of(option));
+        let mut found = self.settings_by_step(OptionRule::of(option));
         let mut others = Vec::new();
         let mut winner = None;
         // Doubtful stanzas that rank above the winner. Only the first of each reading could take effect, but each
@@ -234,21 +240,23 @@ impl<'c> Chain<'c> {
     /// The options that are set for this scope, in lower case and sorted. Those that are valid only at the top level
     /// belong to the global scope alone.
     pub fn options(&self) -> Vec<String> {
-        let mut names = self.candidates();
+        let mut names = self.possible_options();
         names.retain(|name| self.resolve(name).setting().is_some());
         names.into_iter().collect()
     }
 
-    /// Like [`Self::options`], for any node with these stanzas and under any reading of the manuals.
-    pub(super) fn candidates(&self) -> BTreeSet<String> {
+    /// The names of the options that any node may get from these stanzas, under any reading of the manuals. A global
+    /// option counts for a narrower scope only if it is also documented for that scope.
+    pub(super) fn possible_options(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         for step in &self.steps {
             for rule in step.stanza.options().map(|option| OptionRule::of(option.name())) {
                 let is_inherited = |&(level, scope): &(Level, _)| {
                     level != Level::Global && rule.spec(scope).is_some()
                 };
+                let is_global_scope = self.levels.len() == 1;
                 let is_of_scope = step.level != Level::Global
-                    || self.levels.len() == 1
+                    || is_global_scope
                     || self.levels.iter().any(is_inherited);
                 // A misplaced option is listed so that it gets a note.
                 let is_misplaced = !rule.is_valid(step.stanza.scope());
@@ -261,7 +269,7 @@ impl<'c> Chain<'c> {
     }
 
     /// The settings of the option in the steps that admit it, including doubtful steps.
-    pub(super) fn found(
+    pub(super) fn settings_by_step(
         &self,
         rule: OptionRule<'_>,
     ) -> impl Iterator<Item = (ChainStep<'c>, Setting<'c>)> {
@@ -273,7 +281,7 @@ impl<'c> Chain<'c> {
         self.admits(rule, step.level, step.stanza.scope())
     }
 
-    /// Whether the option is looked up at this level.
+    /// Whether the mail server looks for the option in a stanza with this level and scope.
     pub(super) fn admits(
         &self,
         rule: OptionRule<'_>,
@@ -284,13 +292,15 @@ impl<'c> Chain<'c> {
             return true;
         }
         if let Some(&(Level::Own, own)) = self.levels.first() {
-            // A module's option is unrelated to a core option of the same name.
+            // The chain starts at a stanza such as a module's. Its option is unrelated to a core option of the same
+            // name, unless one entry of the manuals covers both scopes.
             let is_core = level == Level::Global || scope.is_some_and(OptionScope::is_core);
             return !is_core || rule.spec(own).is_some_and(|spec| rule.spec(scope) == Some(spec));
         }
         let is_skipped = if rule.is(CLUSTER_CONNECTIONS) {
             matches!(level, Level::GroupHost | Level::GroupDomain)
         } else {
+            // A host falls back only to other `Host` stanzas.
             self.is_host() && level > Level::Host
         };
         !is_skipped && rule.is_valid(scope)

@@ -17,6 +17,8 @@ pub(super) struct Located {
     pub nodes: NodeSet,
 }
 
+/// Finds the stanzas that a query names, fills in the groups and the listener that it leaves out, and narrows `nodes`
+/// to those that have all of these stanzas. Fails if no node is left.
 pub(super) fn locate(
     resolver: &Resolver<'_>,
     query: &OptionQuery,
@@ -32,28 +34,38 @@ pub(super) fn locate(
     if !query.scope.stanzas.is_empty() || is_lone_stanza {
         let words: Vec<_> =
             query.scope.words().into_iter().chain(query.option.as_deref()).collect();
-        located.follow(resolver, &words)?;
+        located.follow_stanza_path(resolver, &words)?;
         return Ok(located);
     }
 
     let scope = &query.scope;
-    located.query.scope.binding_group =
-        located.member(resolver, OptionScope::Binding, &scope.binding_group, &scope.binding)?;
-    located.query.scope.pathway_group =
-        located.member(resolver, OptionScope::Pathway, &scope.pathway_group, &scope.pathway)?;
-    if let Some(kind) = resolver.listener(scope) {
+    located.query.scope.binding_group = located.narrow_to_member(
+        resolver,
+        OptionScope::Binding,
+        &scope.binding_group,
+        &scope.binding,
+    )?;
+    located.query.scope.pathway_group = located.narrow_to_member(
+        resolver,
+        OptionScope::Pathway,
+        &scope.pathway_group,
+        &scope.pathway,
+    )?;
+    if let Some(kind) = resolver.listener_kind(scope) {
         located.query.scope.listener = Some(kind);
-        let listener = located.child(root, kind.label(), None)?;
+        let listener = located.narrow_to_child(root, kind.label(), None)?;
         if scope.listen.is_some() {
-            located.child(listener, "listen", scope.listen.as_deref())?;
+            located.narrow_to_child(listener, "listen", scope.listen.as_deref())?;
         }
     }
     Ok(located)
 }
 
 impl Located {
-    /// Checks a binding or pathway and its group, and returns the group if it is the same on all nodes.
-    fn member(
+    /// Narrows the nodes to those that have the binding or pathway `name` and the `group`, as far as these are given.
+    /// Returns the group for the query: that of the only definition if all remaining nodes have it, or else the given
+    /// one.
+    fn narrow_to_member(
         &mut self,
         resolver: &Resolver<'_>,
         scope: OptionScope,
@@ -65,7 +77,7 @@ impl Located {
         let group_kind = format!("{kind}_group");
         let is_implicit = |name: &str| scope == OptionScope::Binding && name == DEFAULT;
         if let Some(group) = group.as_deref().filter(|group| !is_implicit(group)) {
-            self.child(root, &group_kind, Some(group))?;
+            self.narrow_to_child(root, &group_kind, Some(group))?;
         }
         let Some(name) = name else { return Ok(group.clone()) };
 
@@ -76,7 +88,7 @@ impl Located {
                 return Ok(group.clone());
             }
             let all = root.configuration().stanzas().filter(|stanza| stanza.scope() == Some(scope));
-            return Err(self.undefined(root, &kind, Some(name), all.collect()));
+            return Err(self.undefined_error(root, &kind, Some(name), all.collect()));
         };
         if let Some(group) = group {
             let parent = root.child(&group_kind, Some(group));
@@ -105,20 +117,29 @@ impl Located {
         })
     }
 
-    /// Splits the words into stanzas and an option, according to the stanzas that exist.
-    fn follow(&mut self, resolver: &Resolver<'_>, words: &[&str]) -> Result<(), QueryError> {
+    /// Replaces the query by following `words` down from the top level, and narrows the nodes on the way.
+    ///
+    /// The existing stanzas decide what a word is. In `a b`, `b` is an argument if the stanza `a "b"` exists, and
+    /// otherwise a stanza or the option inside `a`.
+    fn follow_stanza_path(
+        &mut self,
+        resolver: &Resolver<'_>,
+        words: &[&str],
+    ) -> Result<(), QueryError> {
         let mut stanza = resolver.root;
         let mut rest = words;
         self.query = OptionQuery::default();
         while let [name, tail @ ..] = rest {
             let next = tail.first().copied();
-            let same: Vec<_> = stanza.children().filter(|child| child.is(name)).take(2).collect();
-            if tail.is_empty() && (same.is_empty() || stanza.option(name).is_some()) {
+            // Two are enough to tell whether there is none, one or several.
+            let same_name: Vec<_> =
+                stanza.children().filter(|child| child.is(name)).take(2).collect();
+            if tail.is_empty() && (same_name.is_empty() || stanza.option(name).is_some()) {
                 self.query.option = Some((*name).to_owned());
                 break;
             }
 
-            let named = match next {
+            let with_argument = match next {
                 // A binding is found in whichever group it is.
                 Some(argument)
                     if name.eq_ignore_ascii_case("binding") && stanza == resolver.root =>
@@ -129,16 +150,22 @@ impl Located {
                 None => None,
             };
             // The name of the only instance can be left out.
-            let only_instance = match same[..] {
+            let only_instance = match same_name[..] {
                 [only] if next.is_none_or(|word| can_be_inside(only, word)) => Some(only),
                 _ => None,
             };
-            let unnamed = stanza.child(name, None).or(only_instance);
+            let without_argument = stanza.child(name, None).or(only_instance);
 
-            rest = if named.is_some() { &tail[1..] } else { tail };
-            stanza = match named.or(unnamed).filter(|child| child.nodes().intersects(&self.nodes)) {
+            rest = if with_argument.is_some() { &tail[1..] } else { tail };
+            stanza = match with_argument
+                .or(without_argument)
+                .filter(|child| child.nodes().intersects(&self.nodes))
+            {
                 Some(found) => found,
-                None => self.child(stanza, name, next.filter(|_| !same.is_empty()))?,
+                // In an error, the next word counts as an argument only if stanzas of this name exist.
+                None => {
+                    self.narrow_to_child(stanza, name, next.filter(|_| !same_name.is_empty()))?
+                }
             };
             self.nodes = &self.nodes & stanza.nodes();
         }
@@ -151,7 +178,7 @@ impl Located {
     }
 
     /// Finds a child stanza, and narrows the nodes to those that have it.
-    fn child<'c>(
+    fn narrow_to_child<'c>(
         &mut self,
         parent: MergedStanza<'c>,
         name: &str,
@@ -164,11 +191,12 @@ impl Located {
             return Ok(child);
         }
         let others = parent.children().filter(|child| child.is(name)).collect();
-        Err(self.undefined(parent, name, argument, others))
+        Err(self.undefined_error(parent, name, argument, others))
     }
 
-    /// `others` are the stanzas of the same kind, on any node.
-    fn undefined(
+    /// The error for a stanza `KIND "NAME"` that the nodes lack in `parent`. It names the nodes that have it, or else
+    /// suggests other names. `others` are the stanzas of the same kind, on any node.
+    fn undefined_error(
         &self,
         parent: MergedStanza<'_>,
         kind: &str,
@@ -231,10 +259,13 @@ pub(super) fn check_option<'a, 'c: 'a>(
     let is_known = |chain: &Chain<'_>| {
         let is_documented =
             chain.spec(rule).is_some_and(|spec| is_option(&spec) || rule.is("pathway"));
+        // An option that is set where it is not valid gets an answer with a note instead of an error.
         let is_misplaced = |stanza: MergedStanza<'_>| {
             stanza.option(name).is_some() && !rule.is_valid(stanza.scope())
         };
-        is_documented || chain.found(rule).next().is_some() || chain.stanzas().any(is_misplaced)
+        is_documented
+            || chain.settings_by_step(rule).next().is_some()
+            || chain.stanzas().any(is_misplaced)
     };
     if chains.any(is_known) {
         return Ok(());

@@ -1,4 +1,8 @@
 //! The qualifications of an answer. Each is given only if it can affect that answer.
+//!
+//! A *chain* lists the stanzas in which a node looks for an option, most specific first. Each *step* is one stanza, and
+//! its *level* is its rank, such as "a domain in a binding". A *gap* is included text that is unknown, such as a
+//! secret.
 
 use ecconfigd_api::{EvaluationNote, EvaluationNoteKind as Kind, ValueOrigin};
 
@@ -15,40 +19,50 @@ const MAX_NOTES: usize = 10;
 
 /// Distinct notes, each with the nodes that it applies to.
 #[derive(Default)]
-pub(super) struct Notes(Vec<(EvaluationNote, NodeSet)>);
+pub(super) struct Notes {
+    entries: Vec<(EvaluationNote, NodeSet)>,
+}
 
 impl Notes {
     pub(super) fn add(&mut self, kind: Kind, text: String, nodes: &NodeSet) {
-        self.add_with(kind, text, None, nodes);
+        self.add_with_alternative(kind, text, None, nodes);
     }
 
-    fn add_with(&mut self, kind: Kind, text: String, other: Option<ValueOrigin>, nodes: &NodeSet) {
-        let count = self.0.iter().filter(|(note, _)| note.kind == kind).count();
-        let is_known = self.0.iter().any(|(note, _)| note.text == text);
+    /// Adds a note, or adds the nodes to an equal one. `other` is the setting that might take effect instead. Notes
+    /// beyond the limit for their kind become a single one that says so.
+    fn add_with_alternative(
+        &mut self,
+        kind: Kind,
+        text: String,
+        other: Option<ValueOrigin>,
+        nodes: &NodeSet,
+    ) {
+        let count = self.entries.iter().filter(|(note, _)| note.kind == kind).count();
+        let is_known = self.entries.iter().any(|(note, _)| note.text == text);
         let (text, alternative) = if is_known || count < MAX_NOTES {
             (text, other)
         } else {
             ("more notes of this kind are not shown".to_owned(), None)
         };
-        match self.0.iter_mut().find(|(note, _)| note.kind == kind && note.text == text) {
+        match self.entries.iter_mut().find(|(note, _)| note.kind == kind && note.text == text) {
             Some((_, known)) => *known |= nodes,
             None => {
                 let note = EvaluationNote { kind, text, alternative, nodes: Vec::new() };
-                self.0.push((note, nodes.clone()));
+                self.entries.push((note, nodes.clone()));
             }
         }
     }
 
     /// `all` are the nodes of the object that gets the notes.
     pub(super) fn finish(mut self, nodes: &Nodes, all: &NodeSet) -> Vec<EvaluationNote> {
-        self.0.sort_by_key(|(note, _)| note.kind);
+        self.entries.sort_by_key(|(note, _)| note.kind);
         let named =
             |(note, on)| EvaluationNote { nodes: names_unless_all(nodes, &on, all), ..note };
-        self.0.into_iter().map(named).collect()
+        self.entries.into_iter().map(named).collect()
     }
 
     /// Adds the gaps that stop the mail server, wherever they are.
-    pub(super) fn fatal_gaps(&mut self, root: MergedStanza<'_>, nodes: &NodeSet) {
+    pub(super) fn add_fatal_gaps(&mut self, root: MergedStanza<'_>, nodes: &NodeSet) {
         for gap in root.configuration().gaps().filter(|gap| gap.nodes.intersects(nodes)) {
             let (kind, consequence) = match gap.cause {
                 GapCause::Missing => (
@@ -66,7 +80,7 @@ impl Notes {
     }
 
     /// Adds what applies to every option of the chain. `nodes` have the same search path.
-    pub(super) fn of_scope<'c>(
+    pub(super) fn add_for_scope<'c>(
         &mut self,
         resolver: &Resolver<'c>,
         scope: &QueryScope,
@@ -74,24 +88,24 @@ impl Notes {
         nodes: &NodeSet,
     ) {
         let node = chain.node;
-        let at =
+        let stanza_at =
             |level| chain.steps.iter().find(|step| step.level == level).map(|step| step.stanza);
         if let Some(setting) = chain.resolve("enable").setting()
-            && at(Level::Listener).is_some()
+            && stanza_at(Level::Listener).is_some()
             && setting.value().as_bool() == Some(false)
         {
             let text = format!("{} is disabled at {}", setting.stanza(), setting.location());
             self.add(Kind::Scope, text, nodes);
         }
         if let Some(setting) = chain.resolve("pathway").setting()
-            && at(Level::Listener).is_some()
-            && at(Level::Pathway).is_none()
+            && stanza_at(Level::Listener).is_some()
+            && stanza_at(Level::Pathway).is_none()
         {
             let name = setting.masked();
             let location = setting.location();
             self.add(Kind::Scope, format!("pathway {name} at {location} is not defined"), nodes);
         }
-        if let (Some(name), Some(used)) = (&scope.binding, at(Level::Binding)) {
+        if let (Some(name), Some(used)) = (&scope.binding, stanza_at(Level::Binding)) {
             let mut defined = resolver.definitions(OptionScope::Binding, name).into_iter();
             if let Some(other) =
                 defined.find(|&stanza| stanza != used && stanza.nodes().contains(node))
@@ -105,11 +119,11 @@ impl Notes {
                 format!("only the first {MAX_PATTERNS} regular expressions of a scope are used");
             self.add(Kind::Pattern, text, nodes);
         }
-        self.of_local_changes(resolver, node, nodes);
+        self.add_for_local_changes(resolver, node, nodes);
     }
 
     /// Adds that `Local_Changes_File` can override any value, unless it is in the repository and so was read.
-    fn of_local_changes(&mut self, resolver: &Resolver<'_>, node: NodeId, nodes: &NodeSet) {
+    fn add_for_local_changes(&mut self, resolver: &Resolver<'_>, node: NodeId, nodes: &NodeSet) {
         let local = resolver.outbound(None, None, node).resolve("local_changes_file");
         let path = match local {
             Resolved::Set(setting) => setting.value().text(),
@@ -125,7 +139,7 @@ impl Notes {
     }
 
     /// Adds that scripts decide which scope a message has.
-    pub(super) fn of_scripts(
+    pub(super) fn add_for_scripts(
         &mut self,
         root: MergedStanza<'_>,
         scope: &QueryScope,
@@ -143,7 +157,7 @@ impl Notes {
     }
 
     /// Adds what applies to one option.
-    pub(super) fn of_value<'c>(
+    pub(super) fn add_for_value<'c>(
         &mut self,
         resolver: &Resolver<'c>,
         scope: &QueryScope,
@@ -154,8 +168,8 @@ impl Notes {
         let name = rule.name;
         // One more than the maximum results in the note that some are not shown.
         for (setting, doubt) in chain.alternatives(name).into_iter().take(MAX_NOTES + 1) {
-            let (kind, text) = alternative(resolver, scope, setting, doubt);
-            self.add_with(kind, text, Some(origin(setting)), nodes);
+            let (kind, text) = describe_alternative(resolver, scope, setting, doubt);
+            self.add_with_alternative(kind, text, Some(origin(setting)), nodes);
         }
 
         for stanza in chain.stanzas().filter(|stanza| !rule.is_valid(stanza.scope())) {
@@ -201,7 +215,7 @@ impl Notes {
     }
 
     /// Adds a gap that could change a value. Those that stop the mail server are reported separately.
-    pub(super) fn gap(&mut self, gap: Gap<'_>, subject: &str, nodes: &NodeSet) {
+    pub(super) fn add_gap(&mut self, gap: Gap<'_>, subject: &str, nodes: &NodeSet) {
         self.add(Kind::Incomplete, format!("{} and could change {subject}", described(gap)), nodes);
     }
 }
@@ -237,7 +251,8 @@ pub(super) fn gaps_of<'c>(chain: &Chain<'c>) -> Vec<(ChainStep<'c>, Gap<'c>)> {
     gaps
 }
 
-/// Whether unknown text in a step of the chain could override the setting or outrank it.
+/// Whether the unknown text of `gap`, which is in the stanza of `step`, could change the value of the option. `winner`
+/// is the setting that takes effect without it, if there is one.
 pub(super) fn could_change(
     chain: &Chain<'_>,
     rule: OptionRule<'_>,
@@ -245,22 +260,27 @@ pub(super) fn could_change(
     gap: Gap<'_>,
     winner: Option<(ChainStep<'_>, Setting<'_>)>,
 ) -> bool {
-    let mut settable = chain
+    let mut settable_levels = chain
         .levels
         .iter()
         .filter(|&&(level, scope)| step.level.can_hold(level) && chain.admits(rule, level, scope));
-    let Some((won, setting)) = winner else { return settable.next().is_some() };
+    let Some((winning_step, setting)) = winner else { return settable_levels.next().is_some() };
 
     // A literal name, or an earlier pattern, outranks a pattern of the same level.
-    let can_lose_tie = won.stanza.pattern().is_some() && won.stanza != step.stanza;
-    if settable.any(|&(level, _)| level < won.level || (level == won.level && can_lose_tie)) {
+    let can_lose_tie =
+        winning_step.stanza.pattern().is_some() && winning_step.stanza != step.stanza;
+    if settable_levels.any(|&(level, _)| {
+        level < winning_step.level || (level == winning_step.level && can_lose_tie)
+    }) {
         return true;
     }
     // Otherwise the text would have to set the option again in the winner's stanza.
-    won.stanza.ancestors().any(|outer| outer == step.stanza) && gap.follows(setting, chain.node)
+    winning_step.stanza.ancestors().any(|outer| outer == step.stanza)
+        && gap.follows(setting, chain.node)
 }
 
-fn alternative<'c>(
+/// The note that `setting` would provide the value if the open question `doubt` had the other answer.
+fn describe_alternative<'c>(
     resolver: &Resolver<'c>,
     scope: &QueryScope,
     setting: Setting<'c>,
@@ -278,7 +298,7 @@ fn alternative<'c>(
             let name = if stanza.is("host") { &scope.host } else { &scope.domain };
             let reason = if let Some(pattern) = stanza.pattern()
                 && let Some(name) = name
-                && let Err(error) = resolver.test(pattern, name)
+                && let Err(error) = resolver.match_pattern(pattern, name)
             {
                 format!(" ({error})")
             } else {

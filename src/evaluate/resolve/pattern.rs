@@ -36,7 +36,9 @@ const RANGE_ORDER: PatternError = Invalid(
 
 /// A compiled regular expression. It is not anchored and ignores case, as domain names do.
 #[derive(Debug)]
-pub struct DomainPattern(PikeVM);
+pub struct DomainPattern {
+    engine: PikeVM,
+}
 
 /// Why a regular expression cannot be evaluated. `Display` formats the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +80,7 @@ impl DomainPattern {
             .which_captures(thompson::WhichCaptures::Implicit)
             .nfa_size_limit(Some(MAX_SIZE));
         let built = PikeVM::builder().syntax(syntax).thompson(nfa).build(&translate(text)?);
-        built.map(Self).map_err(|error| match error.size_limit() {
+        built.map(|engine| Self { engine }).map_err(|error| match error.size_limit() {
             Some(_) => Unsupported("too large"),
             None => Unsupported("unsupported syntax"),
         })
@@ -86,12 +88,12 @@ impl DomainPattern {
 
     /// Whether the pattern matches any part of the name.
     pub fn is_match(&self, name: &str) -> bool {
-        self.0.is_match(&mut self.0.create_cache(), name)
+        self.engine.is_match(&mut self.engine.create_cache(), name)
     }
 
     /// Like [`Self::is_match`], for many names. What it learns from one name makes the next ones much cheaper.
     pub(crate) fn matcher(&self) -> impl FnMut(&str) -> bool {
-        let automaton = DFA::builder().build_from_nfa(self.0.get_nfa().clone());
+        let automaton = DFA::builder().build_from_nfa(self.engine.get_nfa().clone());
         let mut with_cache = automaton.ok().map(|automaton| (automaton.create_cache(), automaton));
         move |name| {
             if let Some((cache, automaton)) = &mut with_cache
@@ -105,20 +107,22 @@ impl DomainPattern {
 
     /// The number of states, which bounds the steps for each byte of a name.
     pub(crate) fn states(&self) -> usize {
-        self.0.get_nfa().states().len()
+        self.engine.get_nfa().states().len()
     }
 
     pub(super) fn size(&self) -> usize {
-        self.0.get_nfa().memory_usage()
+        self.engine.get_nfa().memory_usage()
     }
 }
 
+/// Converts a PCRE pattern to the syntax of `regex-automata`.
 fn translate(text: &str) -> Result<String, PatternError> {
     if text.len() > MAX_LENGTH {
         return Err(Unsupported("too large"));
     }
     // Sites write both `\.` and `\\.` for a dot. No name contains a backslash, so both mean the same.
     match Translator::run(&text.replace(r"\\", r"\")) {
+        // The replacement can break a valid pattern, such as one that ends with two backslashes.
         Err(Invalid(..)) if text.contains(r"\\") => Translator::run(text),
         result => result,
     }
@@ -135,26 +139,32 @@ struct Translator<'t> {
 }
 
 impl<'t> Translator<'t> {
+    /// Translates a whole pattern, and checks that its groups are balanced and its quantifiers have an operand.
     fn run(text: &'t str) -> Result<String, PatternError> {
         let mut this = Self { rest: text, output: String::new(), unsupported: None, expansion: 1 };
         let mut depth = 0_usize;
         let mut can_repeat = false;
         while let Some(c) = this.next() {
             match c {
-                '(' => depth += usize::from(this.group()?),
+                '(' => {
+                    let is_open = this.group()?;
+                    if is_open {
+                        depth += 1;
+                    }
+                }
                 ')' => {
                     depth = depth.checked_sub(1).ok_or(UNOPENED_GROUP)?;
                     this.output.push(c);
                 }
                 '[' => this.class()?,
                 '\\' => this.escape()?,
-                '*' | '+' | '?' => this.repeat(&c.to_string(), can_repeat)?,
+                '*' | '+' | '?' => this.write_quantifier(&c.to_string(), can_repeat)?,
                 '{' => match this.counts()? {
-                    Some(counts) => this.repeat(&counts, can_repeat)?,
-                    None => this.literal(c),
+                    Some(counts) => this.write_quantifier(&counts, can_repeat)?,
+                    None => this.write_literal(c),
                 },
                 '.' | '^' | '$' | '|' => this.output.push(c),
-                _ => this.literal(c),
+                _ => this.write_literal(c),
             }
             can_repeat = !matches!(c, '(' | '|' | '^');
         }
@@ -184,7 +194,7 @@ impl<'t> Translator<'t> {
         self.unsupported.get_or_insert(reason);
     }
 
-    fn literal(&mut self, c: char) {
+    fn write_literal(&mut self, c: char) {
         if c.is_ascii_alphanumeric() {
             self.output.push(c);
         } else if c.is_ascii() {
@@ -195,7 +205,8 @@ impl<'t> Translator<'t> {
         }
     }
 
-    /// Translates what follows `(`, and returns whether it opens a group.
+    /// Translates what follows `(`. Returns whether a group is now open, which is not so after flags such as `(?i)`.
+    /// Groups do not capture, because it only matters whether there is a match.
     fn group(&mut self) -> Result<bool, PatternError> {
         let is_verb = |text: &str| text.starts_with(|c: char| c.is_alphabetic() || c == ':');
         if self.rest.strip_prefix('*').is_some_and(is_verb) {
@@ -243,6 +254,7 @@ impl<'t> Translator<'t> {
             return Err(COUNT_ORDER);
         }
 
+        // The compiler copies what is repeated, so the counts of nested repetitions multiply.
         if self.output.ends_with([')', '}', '?', '*', '+']) {
             self.expansion = self.expansion.saturating_mul(largest.max(1));
         }
@@ -253,7 +265,8 @@ impl<'t> Translator<'t> {
         Ok(Some(format!("{{{inner}}}")))
     }
 
-    fn repeat(&mut self, operator: &str, can_repeat: bool) -> Result<(), PatternError> {
+    /// Writes a quantifier such as `*` or `{2,3}`, and consumes a `?` (lazy) or `+` (possessive) after it.
+    fn write_quantifier(&mut self, operator: &str, can_repeat: bool) -> Result<(), PatternError> {
         if !can_repeat {
             return Err(NO_OPERAND);
         }
@@ -268,23 +281,24 @@ impl<'t> Translator<'t> {
         Ok(())
     }
 
+    /// Translates what follows a backslash outside of `[...]`.
     fn escape(&mut self) -> Result<(), PatternError> {
         match self.next().ok_or(LAST_BACKSLASH)? {
             'Q' => {
                 let (quoted, rest) = self.rest.split_once(r"\E").unwrap_or((self.rest, ""));
-                quoted.chars().for_each(|c| self.literal(c));
+                quoted.chars().for_each(|c| self.write_literal(c));
                 self.rest = rest;
             }
             'Z' => self.output += r"\z",
             c @ ('d' | 'D' | 'w' | 'W' | 's' | 'S' | 'b' | 'B' | 'A' | 'z') => {
                 self.output.extend(['\\', c]);
             }
-            // A control character can be written with a bracket.
+            // In `\c(`, the bracket is part of the escape, so checking the rest would report a false error.
             'c' => return Err(Unsupported("unsupported escape")),
             c if c.is_ascii_alphanumeric() => {
                 self.mark_unsupported("unsupported escape");
             }
-            c => self.literal(c),
+            c => self.write_literal(c),
         }
         Ok(())
     }
@@ -298,7 +312,7 @@ impl<'t> Translator<'t> {
         while is_first || !self.skip("]") {
             is_first = false;
             let Some(low) = self.member()? else { continue };
-            self.literal(low);
+            self.write_literal(low);
             if !self.rest.starts_with("-]") && self.skip("-") {
                 let end = self.output.len();
                 match self.member()? {
@@ -307,7 +321,7 @@ impl<'t> Translator<'t> {
                     }
                     Some(high) => {
                         self.output.push('-');
-                        self.literal(high);
+                        self.write_literal(high);
                     }
                     // Before a set such as `\d`, the `-` is literal.
                     None => self.output.insert_str(end, r"\x2d"),

@@ -1,4 +1,8 @@
 //! Selects the stanzas that apply to a scope.
+//!
+//! A *chain* lists the stanzas in which a node looks for an option, most specific first. Each *step* is one stanza, and
+//! its *level* is its rank, such as "a domain in a binding". A step with a *doubt* applies only under another reading
+//! of the manuals. Steps can be added in any order of levels, because they are sorted at the end.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -105,23 +109,27 @@ impl<'c> Resolver<'c> {
             let found = path.try_fold(self.root, |parent, (name, argument)| {
                 parent.child(name, argument.as_deref())
             });
-            builder.other(found, OptionScope::named(name));
+            builder.add_other_stanza(found, OptionScope::named(name));
         } else if scope.is_inbound() {
-            let kind = self.listener(scope);
+            let kind = self.listener_kind(scope);
             let listener = kind.and_then(|kind| self.root.child(kind.label(), None));
             if let Some(kind) = kind {
                 let listen = scope.listen.as_deref();
-                builder.listener(kind, listener, listen, scope.peer.as_deref());
+                builder.add_listener(kind, listener, listen, scope.peer.as_deref());
             }
-            builder.pathway(child("pathway_group", &scope.pathway_group), scope.pathway.as_deref());
+            builder.add_pathway(
+                child("pathway_group", &scope.pathway_group),
+                scope.pathway.as_deref(),
+            );
         } else {
             let group = child("binding_group", &scope.binding_group);
             let binding = scope.binding.as_deref().and_then(|name| {
                 let mut defined = self.definitions(OptionScope::Binding, name);
                 defined.retain(|binding| group.is_none() || binding.parent() == group);
+                // If the node defines the binding in several groups, the one that it reads first counts.
                 defined.into_iter().filter(on_node).min_by_key(|binding| binding.position(node))
             });
-            builder.outbound(Outbound {
+            builder.add_outbound(Outbound {
                 owner: binding.or(group),
                 has_binding: scope.binding.is_some(),
                 domain: scope.domain.as_deref(),
@@ -131,7 +139,8 @@ impl<'c> Resolver<'c> {
         builder.finish()
     }
 
-    /// The chain that starts at a stanza. That of a regular expression stands for a name that nothing else matches.
+    /// The chain that starts at a stanza. For a stanza such as `Domain "/test$/"`, it is the chain of a name that
+    /// matches this regular expression and no other.
     pub fn chain_of(&self, stanza: MergedStanza<'c>, node: NodeId) -> Chain<'c> {
         use OptionScope::{Binding, BindingGroup, Domain, Global, Host};
         use OptionScope::{Listen, Pathway, PathwayGroup, Peer};
@@ -140,10 +149,11 @@ impl<'c> Resolver<'c> {
         let listener = stanza.ancestors().find(|outer| outer.scope().is_some_and(is_listener));
         let mut builder = self.builder(node, Presence::OnThisNode);
         match (stanza.scope(), listener.and_then(MergedStanza::scope)) {
+            // `finish` adds the top level.
             _ if stanza.parent().is_none() => {}
             (Some(Global | Binding | BindingGroup | Domain | Host), _) => {
                 let owner = find(Binding).or_else(|| find(BindingGroup));
-                builder.outbound(Outbound {
+                builder.add_outbound(Outbound {
                     owner,
                     has_binding: false,
                     domain: argument(Domain),
@@ -151,13 +161,13 @@ impl<'c> Resolver<'c> {
                 });
             }
             (Some(Pathway | PathwayGroup), _) => {
-                builder.pathway(find(PathwayGroup), argument(Pathway));
+                builder.add_pathway(find(PathwayGroup), argument(Pathway));
             }
             (Some(scope), Some(kind)) if scope == kind || matches!(scope, Listen | Peer) => {
-                builder.listener(kind, listener, argument(Listen), argument(Peer));
-                builder.pathway(None, None);
+                builder.add_listener(kind, listener, argument(Listen), argument(Peer));
+                builder.add_selected_pathway();
             }
-            (scope, _) => builder.other(Some(stanza), scope),
+            (scope, _) => builder.add_other_stanza(Some(stanza), scope),
         }
         builder.finish()
     }
@@ -166,9 +176,9 @@ impl<'c> Resolver<'c> {
     pub fn inbound(&self, listen: MergedStanza<'c>, peer: &str, node: NodeId) -> Chain<'c> {
         let mut builder = self.builder(node, Presence::OnThisNode);
         if let Some(kind) = listen.parent().and_then(MergedStanza::scope) {
-            builder.listener(kind, listen.parent(), listen.argument(), Some(peer));
+            builder.add_listener(kind, listen.parent(), listen.argument(), Some(peer));
         }
-        builder.pathway(None, None);
+        builder.add_selected_pathway();
         builder.finish()
     }
 
@@ -180,7 +190,7 @@ impl<'c> Resolver<'c> {
         node: NodeId,
     ) -> Chain<'c> {
         let mut builder = self.builder(node, Presence::OnThisNode);
-        builder.outbound(Outbound { owner, domain, ..Outbound::default() });
+        builder.add_outbound(Outbound { owner, domain, ..Outbound::default() });
         builder.finish()
     }
 
@@ -188,12 +198,14 @@ impl<'c> Resolver<'c> {
     pub fn matches(&self, stanza: MergedStanza<'c>, name: &str) -> Option<bool> {
         match stanza.pattern() {
             Some(_) if name.starts_with('/') => Some(stanza.argument() == Some(name)),
-            Some(pattern) => self.test(pattern, name).ok(),
+            Some(pattern) => self.match_pattern(pattern, name).ok(),
             None => Some(stanza.argument().is_some_and(|own| own.eq_ignore_ascii_case(name))),
         }
     }
 
-    pub(super) fn test(&self, pattern: &'c str, name: &str) -> Result<bool, PatternError> {
+    /// Whether a regular expression matches the name. Compiled patterns and results are cached. Fails if the pattern
+    /// cannot be compiled or a budget is exhausted.
+    pub(super) fn match_pattern(&self, pattern: &'c str, name: &str) -> Result<bool, PatternError> {
         self.steps.update(|steps| steps + 1 + pattern.len() / BYTES_PER_STEP);
         let mut patterns = self.patterns.borrow_mut();
         let compiled = patterns.entry(pattern).or_insert_with(|| self.compile(pattern));
@@ -209,6 +221,7 @@ impl<'c> Resolver<'c> {
         Ok(*results.entry(name.to_owned()).or_insert(compiled.is_match(name)))
     }
 
+    /// Compiles a pattern, and charges its size to the memory budget of all patterns.
     fn compile(&self, pattern: &str) -> Result<Compiled, PatternError> {
         if self.size.get() > MAX_TOTAL_SIZE {
             return Err(OVER_BUDGET);
@@ -223,6 +236,7 @@ impl<'c> Resolver<'c> {
 
     /// The stanzas that define a binding or pathway on any node, inside groups first.
     pub(super) fn definitions(&self, scope: OptionScope, name: &str) -> Vec<MergedStanza<'c>> {
+        // The names of bindings are case-sensitive, unlike those of pathways.
         let key = match scope {
             OptionScope::Binding => name.to_owned(),
             _ => name.to_ascii_lowercase(),
@@ -233,8 +247,9 @@ impl<'c> Resolver<'c> {
         found
     }
 
-    /// The listener that the scope names, or else the one that has its endpoint.
-    pub(super) fn listener(&self, scope: &QueryScope) -> Option<OptionScope> {
+    /// The listener that the scope names, or else the one that has its endpoint, or else `ESMTP_Listener`. Returns
+    /// `None` if the scope has no listener, endpoint or peer.
+    pub(super) fn listener_kind(&self, scope: &QueryScope) -> Option<OptionScope> {
         if scope.listener.is_some() || (scope.listen.is_none() && scope.peer.is_none()) {
             return scope.listener;
         }
@@ -260,6 +275,7 @@ impl<'c> Resolver<'c> {
 }
 
 impl<'c> Index<'c> {
+    /// Collects the regular expressions, the networks and the members of groups directly below `parent`.
     fn of(parent: MergedStanza<'c>) -> Self {
         let mut index = Self::default();
         for child in parent.children() {
@@ -302,13 +318,15 @@ impl<'c> ChainBuilder<'_, 'c> {
         self.chain
     }
 
-    pub(super) fn outbound(&mut self, scope: Outbound<'_, 'c>) {
+    /// Adds the binding and its group, and the matching `Host` and `Domain` stanzas in these and at the top level.
+    pub(super) fn add_outbound(&mut self, scope: Outbound<'_, 'c>) {
         use OptionScope::{Binding, BindingGroup, Domain, Host};
         let Outbound { owner, has_binding, domain, host } = scope;
         let root = self.resolver.root;
         let find = |scope| owner?.ancestors().find(|outer| outer.scope() == Some(scope));
         let binding = find(Binding);
         let has_binding = has_binding || binding.is_some();
+        // The manuals leave open whether a binding outside of groups inherits from the group `default`.
         let (group, doubt) = match find(BindingGroup) {
             None if has_binding => {
                 (root.child("binding_group", Some(DEFAULT)), Some(Doubt::DefaultGroup))
@@ -318,10 +336,10 @@ impl<'c> ChainBuilder<'_, 'c> {
 
         let mut add_names = |parent, doubt, host_level, domain_level| {
             if let Some(host) = host {
-                self.named(host_level, Host, parent, host, doubt);
+                self.add_matching(host_level, Host, parent, host, doubt);
             }
             if let Some(domain) = domain {
-                self.named(domain_level, Domain, parent, domain, doubt);
+                self.add_matching(domain_level, Domain, parent, domain, doubt);
             }
         };
         add_names(Some(root), None, Level::Host, Level::Domain);
@@ -337,8 +355,9 @@ impl<'c> ChainBuilder<'_, 'c> {
         }
     }
 
-    /// Adds the stanza with exactly this name, then the matching regular expressions in the order of the text.
-    fn named(
+    /// Adds the `Domain` or `Host` stanzas of `parent` that apply to `name`: first the one with exactly this name, then
+    /// the matching regular expressions in the order in which the node reads them.
+    fn add_matching(
         &mut self,
         level: Level,
         scope: OptionScope,
@@ -359,16 +378,18 @@ impl<'c> ChainBuilder<'_, 'c> {
         let start = self.chain.steps.len();
         for &stanza in index.patterns.iter().filter(|stanza| stanza.scope() == Some(scope)) {
             match self.resolver.matches(stanza, name) {
-                Some(true) => self.push(level, stanza, doubt),
+                Some(true) => self.add_step_if_present(level, stanza, doubt),
                 Some(false) => {}
-                None => self.push(level, stanza, Some(Doubt::UnknownPattern)),
+                None => self.add_step_if_present(level, stanza, Some(Doubt::UnknownPattern)),
             }
         }
         let node = self.chain.node;
         self.chain.steps[start..].sort_by_cached_key(|step| step.stanza.position(node));
     }
 
-    fn listener(
+    /// Adds the listener, its `Listen` stanza for the address `listen`, and the `Peer` stanzas of both that match
+    /// `peer`.
+    fn add_listener(
         &mut self,
         kind: OptionScope,
         listener: Option<MergedStanza<'c>>,
@@ -378,9 +399,9 @@ impl<'c> ChainBuilder<'_, 'c> {
         let endpoint = listen.and_then(|address| listener?.child("listen", Some(address)));
         if let Some(peer) = peer {
             if listen.is_some() {
-                self.peers(Level::ListenPeer, endpoint, peer);
+                self.add_peers(Level::ListenPeer, endpoint, peer);
             }
-            self.peers(Level::ListenerPeer, listener, peer);
+            self.add_peers(Level::ListenerPeer, listener, peer);
         }
         if listen.is_some() {
             self.add(Level::Listen, Some(OptionScope::Listen), endpoint, None);
@@ -389,35 +410,37 @@ impl<'c> ChainBuilder<'_, 'c> {
     }
 
     /// Adds the `Peer` stanzas that contain the address, longest prefix first.
-    fn peers(&mut self, level: Level, parent: Option<MergedStanza<'c>>, peer: &str) {
+    fn add_peers(&mut self, level: Level, parent: Option<MergedStanza<'c>>, peer: &str) {
         let Some(address) = network(peer) else {
             let socket = parent.and_then(|parent| parent.child("peer", Some(peer)));
             return self.add(level, Some(OptionScope::Peer), socket, None);
         };
-        self.add(level, Some(OptionScope::Peer), None, None);
+        self.add_level(level, Some(OptionScope::Peer));
         let Some(index) = parent.map(|parent| self.resolver.index(parent)) else { return };
         let start = self.chain.steps.len();
         for network in std::iter::successors(Some(address), IpNet::supernet) {
+            // Only the longest prefix certainly applies.
             let doubt = (self.chain.steps.len() > start).then_some(Doubt::WiderPeer);
             for &stanza in index.peers.get(&network).into_iter().flatten() {
-                self.push(level, stanza, doubt);
+                self.add_step_if_present(level, stanza, doubt);
             }
         }
     }
 
-    /// Adds the named pathway, or else the one that the stanzas so far select.
-    fn pathway(&mut self, mut group: Option<MergedStanza<'c>>, name: Option<&str>) {
+    /// Adds a pathway and its group. Without a `name`, it is the one that the option `pathway` selects in the stanzas
+    /// so far. Without a `group`, the first definition inside a group determines it.
+    fn add_pathway(&mut self, mut group: Option<MergedStanza<'c>>, name: Option<&str>) {
         let selected =
             self.chain.resolve("pathway").setting().and_then(|setting| setting.value().text());
         if let Some(name) = name.or(selected) {
             let node = self.chain.node;
-            self.add(Level::Pathway, Some(OptionScope::Pathway), None, None);
+            self.add_level(Level::Pathway, Some(OptionScope::Pathway));
             for stanza in self.resolver.definitions(OptionScope::Pathway, name) {
                 let parent = stanza.parent().filter(|&parent| parent != self.resolver.root);
                 let is_in_other_group = group.is_some() && parent.is_some() && parent != group;
                 if stanza.nodes().contains(node) && !is_in_other_group {
                     group = group.or(parent);
-                    self.push(Level::Pathway, stanza, None);
+                    self.add_step_if_present(Level::Pathway, stanza, None);
                 }
             }
         }
@@ -426,8 +449,13 @@ impl<'c> ChainBuilder<'_, 'c> {
         }
     }
 
+    /// Adds the pathway that the stanzas so far select, if any.
+    fn add_selected_pathway(&mut self) {
+        self.add_pathway(None, None);
+    }
+
     /// Adds a stanza without fallback rules of its own, and those around it. `scope` is used if it does not exist.
-    fn other(&mut self, stanza: Option<MergedStanza<'c>>, scope: Option<OptionScope>) {
+    fn add_other_stanza(&mut self, stanza: Option<MergedStanza<'c>>, scope: Option<OptionScope>) {
         self.add(Level::Own, stanza.map_or(scope, MergedStanza::scope), stanza, None);
         let Some(stanza) = stanza else { return };
         for outer in stanza.ancestors().skip(1) {
@@ -438,6 +466,11 @@ impl<'c> ChainBuilder<'_, 'c> {
     }
 
     /// Records a level even without a stanza, because it determines defaults and where a gap could set an option.
+    fn add_level(&mut self, level: Level, scope: Option<OptionScope>) {
+        self.chain.levels.push((level, scope));
+    }
+
+    /// Records a level, and adds its stanza if there is one.
     fn add(
         &mut self,
         level: Level,
@@ -445,13 +478,18 @@ impl<'c> ChainBuilder<'_, 'c> {
         stanza: Option<MergedStanza<'c>>,
         doubt: Option<Doubt>,
     ) {
-        self.chain.levels.push((level, scope));
+        self.add_level(level, scope);
         if let Some(stanza) = stanza {
-            self.push(level, stanza, doubt);
+            self.add_step_if_present(level, stanza, doubt);
         }
     }
 
-    fn push(&mut self, level: Level, stanza: MergedStanza<'c>, doubt: Option<Doubt>) {
+    fn add_step_if_present(
+        &mut self,
+        level: Level,
+        stanza: MergedStanza<'c>,
+        doubt: Option<Doubt>,
+    ) {
         if self.presence == Presence::OnAnyNode
             || level == Level::Global
             || stanza.nodes().contains(self.chain.node)

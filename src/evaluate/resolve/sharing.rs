@@ -1,4 +1,7 @@
 //! What a throttle or limit counts together.
+//!
+//! For example, all bindings that inherit a throttle from their group share one rate, instead of each getting that
+//! rate.
 
 use std::collections::HashMap;
 
@@ -31,7 +34,8 @@ pub(super) struct Sharing<'a, 'c> {
 }
 
 impl<'c> Sharing<'_, 'c> {
-    /// `step` is where the value comes from. The result covers the bindings of any of these nodes.
+    /// Says who shares a limit on any of `nodes`. `step` has the stanza that sets `value`, and is `None` for a default.
+    /// Returns `None` if the value means "unlimited", or if no rule for sharing applies.
     pub(super) fn describe(
         &mut self,
         value: Resolved<'c>,
@@ -80,7 +84,7 @@ impl<'c> Sharing<'_, 'c> {
         let node = nodes.first()?;
         let Self { resolver, scope, rule, users } = self;
         let users = users.entry(step.stanza.key());
-        let users = users.or_insert_with(|| bindings(resolver, scope, *rule, step, node));
+        let users = users.or_insert_with(|| bindings_using(resolver, scope, *rule, step, node));
         let users = users.iter().filter(|(_, on)| on.intersects(nodes));
         let mut names: Vec<_> = users.map(|&(name, _)| name).collect();
         names.dedup();
@@ -109,9 +113,9 @@ impl<'c> Sharing<'_, 'c> {
     }
 }
 
-/// The bindings that fall back to the step, ordered by name. It uses sets of nodes, so that the cost does not depend
-/// on the number of nodes.
-fn bindings<'c>(
+/// The bindings that get their throttle from the stanza of `origin`, ordered by name, each with the nodes on which it
+/// does. One chain for each binding serves all nodes, and `node` only determines the order of regular expressions.
+fn bindings_using<'c>(
     resolver: &Resolver<'c>,
     scope: &QueryScope,
     rule: OptionRule<'_>,
@@ -120,9 +124,11 @@ fn bindings<'c>(
 ) -> Vec<(&'c str, NodeSet)> {
     let root = resolver.root;
     let is = |scope| origin.stanza.scope() == Some(scope);
+    // The domain or host of the query matters only if the throttle is in such a stanza.
     let domain = scope.domain.as_deref().filter(|_| is(OptionScope::Domain));
     let host = scope.host.as_deref().filter(|_| is(OptionScope::Host));
     let is_binding = |stanza: &MergedStanza<'_>| stanza.scope() == Some(OptionScope::Binding);
+    // A throttle inside a binding cannot reach other bindings.
     let all: Vec<_> = match origin.stanza.ancestors().find(is_binding) {
         Some(own) => vec![own],
         None => {
@@ -144,7 +150,7 @@ fn bindings<'c>(
             break;
         }
         let mut builder = resolver.builder(node, Presence::OnAnyNode);
-        builder.outbound(Outbound { owner: binding, has_binding: true, domain, host });
+        builder.add_outbound(Outbound { owner: binding, has_binding: true, domain, host });
         let chain = builder.finish();
         let mut nodes = binding.map_or(&implicit, MergedStanza::nodes).clone();
         for step in
