@@ -11,7 +11,7 @@ use ecconfigd_momentum::{GLOBAL, is_node_name};
 
 use super::build::{Detail, build};
 use super::nodes::{DEFAULT, NODE_WITHOUT_DIRECTORY};
-use super::search::{Inventory, Linker, inside, top_directory};
+use super::search::{Inventory, Linker, in_working_copy, top_directory};
 use super::source::narrow;
 use super::tree::Tree;
 use super::{GapCause, MAIN_FILE, MANAGER_MAIN_FILE, NodeProfile, Nodes};
@@ -48,7 +48,8 @@ pub(super) fn candidates<'i>(
     is_searched: &dyn Fn(&str) -> bool,
 ) -> BTreeSet<&'i str> {
     let searched = known.iter().flat_map(|node| &node.search_path);
-    let searched: HashSet<_> = searched.filter_map(|directory| inside(directory)).collect();
+    let searched: HashSet<_> =
+        searched.filter_map(|directory| in_working_copy(directory)).collect();
     let is_candidate = |top: &&str| {
         ![GLOBAL, DEFAULT].contains(top)
             && !searched.contains(top)
@@ -126,7 +127,7 @@ fn examine_includes<'n>(
     for include in includes_and_main_file {
         let directories = directories_with_file(linker, &tree, include);
         node_directories.extend(directories.filter_map(|top| candidates.get(top).copied()));
-        work += linker.resolved.get(link_of(&tree, include)).along.len();
+        work += linker.resolved.get(link_of(&tree, include)).along_search_paths.len();
         if work > MAX_WORK {
             // Any directory could have a file for the remaining includes.
             node_directories.extend(candidates);
@@ -145,7 +146,7 @@ fn examine_includes<'n>(
 fn link_of(tree: &Tree, include: Option<u32>) -> u32 {
     match include {
         Some(include) => tree.includes[include as usize].link,
-        None => tree.walks[0].main, // One node has only one walk.
+        None => tree.walks[0].main_link, // One node has only one walk.
     }
 }
 
@@ -160,9 +161,9 @@ fn directories_with_file<'l>(
         let instance = tree.includes[include as usize].instance;
         top_directory(linker.inventory.path(tree.instances[instance as usize].file))
     });
-    let along = &linker.resolved.get(link_of(tree, include)).along;
+    let along = &linker.resolved.get(link_of(tree, include)).along_search_paths;
     let directories = along.iter().map(|found| &linker.directories[found.directory as usize]);
     directories
-        .filter_map(|directory| inside(directory))
+        .filter_map(|directory| in_working_copy(directory))
         .filter(move |&top| Some(top) != including_directory)
 }

@@ -1,4 +1,15 @@
 //! Builds the merged tree within a budget. What exceeds the budget becomes a gap.
+//!
+//! - A *walk* follows the includes from the main file, for all nodes with the same search path and main file.
+//! - A *link* has all that an include can resolve to. On one search path it gives a *target*: a file, or the files of a
+//!   directory or pattern.
+//! - An *instance* is a file as included in one stanza. The first walk to reach it *expands* it, which adds its
+//!   statements to the tree.
+//! - A *segment* is a run of statements between the includes of an instance. Each walk gives the segments rising
+//!   *ranks* as it reads them, and the setting with the highest rank takes effect.
+//! - A *gap* records included text that is unknown, such as a missing file.
+//!
+//! A `u32` that is named after one of these, or after a file, stanza or include, is an index into their list.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -11,7 +22,7 @@ use super::search::{Inventory, Linker, SearchPath};
 use super::source::{ItemKind, LOCAL_CHANGES_FILE, Source, narrow, option_key};
 use super::tree::{
     Entry, GapData, IncludeData, Instance, InstanceStep, OptionData, ROOT, Read, StanzaData,
-    StatementRun, Tree, Walk, tree_key,
+    StatementRun, Tree, UNREAD, Walk, tree_key,
 };
 use super::{GapCause, NodeSet, Nodes, StatementScope};
 use crate::options::{OptionScope, OptionSpec, specs};
@@ -98,7 +109,7 @@ struct Builder<'l, 'i> {
     /// The instances of each target in each stanza.
     lists: HashMap<(u32, u32), Rc<[u32]>>,
     /// The latest target of each include with its instances, which saves most lookups in `lists`.
-    latest: Vec<Option<(u32, Rc<[u32]>)>>,
+    latest_targets: Vec<Option<(u32, Rc<[u32]>)>>,
     gaps: HashMap<GapKey, u32>,
     /// A site repeats a few dozen names thousands of times.
     documented: HashMap<&'i str, Documented>,
@@ -107,7 +118,8 @@ struct Builder<'l, 'i> {
     items: usize,
     statements: usize,
     max_items: usize,
-    steps: usize,
+    /// The steps of the budget that all walks have used.
+    work: usize,
 }
 
 /// Walks that meet gaps with equal keys share one gap.
@@ -163,43 +175,46 @@ struct Walker<'m> {
     main_file: &'m str,
     nodes: NodeSet,
     /// The files that are being read.
-    open: Vec<u32>,
+    open_files: Vec<u32>,
     rank: u32,
-    /// The value of [`Builder::steps`] at which this walk's budget ends.
-    last_step: usize,
+    /// The value of [`Builder::work`] at which this walk's budget ends.
+    work_limit: usize,
     /// Whether the files since the innermost open include could be a [`SharedReading`]: they have no gap, none was read
     /// before, and none was found along the search path.
     is_shareable: bool,
 }
 
 impl SharedReading {
-    fn steps(&self) -> usize {
+    fn cost(&self) -> usize {
         self.reads.len() + self.segments.len()
     }
 
     /// Gives the walker the ranks and reads that it would get from visiting the files.
-    fn repeat(&mut self, walker: &mut Walker<'_>, all_segments: &[StatementRun]) {
+    fn replay(&mut self, walker: &mut Walker<'_>, all_segments: &[StatementRun]) {
         for segment in self.segments.clone() {
             let rank = walker.rank + all_segments[segment].order - self.order_before;
             walker.set_rank(segment, rank, all_segments.len());
         }
         walker.rank += narrow(self.segments.len());
         walker.walk.reads.push(self.reads.clone());
+        // These reads lie before those of the enclosing include, which therefore has no single range to share.
         walker.is_shareable = false;
         self.readers |= &walker.nodes;
     }
 }
 
 impl Walker<'_> {
+    /// Records when the walk reads a segment. If it reads one repeatedly, the last rank decides which setting wins. The
+    /// first is kept too, because it determines the order of stanzas.
     #[inline]
     fn set_rank(&mut self, segment: usize, rank: u32, segment_count: usize) {
         let ranks = &mut self.walk.ranks;
         if ranks.len() <= segment {
             // The spare room saves a copy when the node's own files add segments.
-            ranks.resize(segment_count + SPARE_RANKS, 0);
+            ranks.resize(segment_count + SPARE_RANKS, UNREAD);
         }
         let earlier = std::mem::replace(&mut ranks[segment], rank);
-        if earlier != 0 {
+        if earlier != UNREAD {
             self.walk.first_ranks.entry(narrow(segment)).or_insert(earlier);
         }
     }
@@ -214,7 +229,7 @@ impl<'l, 'i> Builder<'l, 'i> {
             detail,
             instances: HashMap::new(),
             lists: HashMap::new(),
-            latest: Vec::new(),
+            latest_targets: Vec::new(),
             gaps: HashMap::new(),
             documented: HashMap::new(),
             shared: BTreeMap::new(),
@@ -222,7 +237,7 @@ impl<'l, 'i> Builder<'l, 'i> {
             items: 0,
             statements: 0,
             max_items: 0,
-            steps: 0,
+            work: 0,
         };
         builder.add_stanza(ROOT_KEY, None, StatementScope::Stanza(OptionScope::Global), &[]);
         builder
@@ -230,12 +245,12 @@ impl<'l, 'i> Builder<'l, 'i> {
 
     /// Reads the files of the next group of nodes in the mail server's order, and ranks their statements.
     fn walk(&mut self, path: SearchPath, main_file: &str) {
-        let main = self.linker.main_file(main_file);
-        let target = self.linker.resolved.get(main).resolve(&path);
+        let main_link = self.linker.main_file(main_file);
+        let target = self.linker.resolved.get(main_link).resolve(&path);
         let mut walker = Walker {
             walk: Walk {
                 path,
-                main,
+                main_link,
                 ranks: Vec::new(),
                 first_ranks: HashMap::new(),
                 gap_ranks: HashMap::new(),
@@ -243,9 +258,9 @@ impl<'l, 'i> Builder<'l, 'i> {
             },
             main_file,
             nodes: self.tree.groups[self.tree.walks.len()].clone(),
-            open: Vec::new(),
+            open_files: Vec::new(),
             rank: 0,
-            last_step: MAX_STEPS.min(self.steps + MAX_WALK_STEPS),
+            work_limit: MAX_STEPS.min(self.work + MAX_WALK_STEPS),
             is_shareable: false,
         };
         match target {
@@ -255,16 +270,18 @@ impl<'l, 'i> Builder<'l, 'i> {
         }
         self.read_local_changes(&mut walker);
         // The ranks take memory even for the segments that this walk skipped.
-        self.steps += walker.walk.ranks.len() / RANKS_PER_STEP;
+        self.work += walker.walk.ranks.len() / RANKS_PER_STEP;
         self.tree.walks.push(walker.walk);
     }
 
+    /// Reads the file that the option `Local_Changes_File` names, as if it were included after everything else.
+    ///
     /// The file exists only after `config writeback`, and usually outside the repository, so its absence is no gap.
     fn read_local_changes(&mut self, walker: &mut Walker<'_>) {
         let key = tree_key(ROOT_KEY, option_key(LOCAL_CHANGES_FILE));
         let Some(&option) = self.tree.option_keys.get(&key) else { return };
         let settings = &self.tree.options[option as usize].settings;
-        self.steps += settings.len();
+        self.work += settings.len();
         let Some(entry) = walker.walk.winner(settings).map(|index| settings[index]) else { return };
         let instance = self.tree.segments[entry.segment as usize].instance;
         let file = self.tree.instances[instance as usize].file;
@@ -279,22 +296,27 @@ impl<'l, 'i> Builder<'l, 'i> {
         }
     }
 
+    /// Reads the files that an include names, or records a gap if it finds none.
+    ///
+    /// If these files and all that they include are the same on every search path, the first walk saves the result as a
+    /// [`SharedReading`], and later walks replay it instead of visiting each file.
     fn read_include(&mut self, walker: &mut Walker<'_>, include: u32) {
         let link = self.linker.resolved.get(self.tree.includes[include as usize].link);
         let target = match link.resolve(&walker.walk.path) {
             Ok(target) => target,
             Err(cause) => return self.add_gap(walker, cause, Some(include), None),
         };
+        // The flag is reused for this include below, so its value for the enclosing include is set aside.
         let is_outer_shareable = walker.is_shareable && !link.uses_search_path();
-        let key = ReadingKey { include, target, depth: walker.open.len() };
+        let key = ReadingKey { include, target, depth: walker.open_files.len() };
         if let Some(shared) = self.shared.get_mut(&key)
-            && self.steps + shared.steps() <= walker.last_step
+            && self.work + shared.cost() <= walker.work_limit
         {
-            self.steps += shared.steps();
-            return shared.repeat(walker, &self.tree.segments);
+            self.work += shared.cost();
+            return shared.replay(walker, &self.tree.segments);
         }
 
-        // What the reading appends to the tree from here on is what later walks can repeat.
+        // What the reading appends to the tree from here on is what later walks can replay.
         let first_read = narrow(self.tree.reads.len());
         let first_segment = self.tree.segments.len();
         let order_before = self.segments_read;
@@ -309,16 +331,18 @@ impl<'l, 'i> Builder<'l, 'i> {
         walker.is_shareable &= is_outer_shareable;
     }
 
+    /// Reads each file of a target, and records a gap for those that cannot be read. `include` is `None` for a main
+    /// file.
     fn read_target(&mut self, walker: &mut Walker<'_>, target: u32, include: Option<u32>) {
         let Some(instances) = self.instances_of(target, include) else {
             return self.add_gap(walker, GapCause::Limit, include, None);
         };
         for &instance in &*instances {
-            if self.steps > walker.last_step {
+            if self.work > walker.work_limit {
                 return self.add_gap(walker, GapCause::Limit, include, None);
             }
-            self.steps += 1;
-            if let Err(cause) = self.read(walker, instance, include) {
+            self.work += 1;
+            if let Err(cause) = self.read_instance(walker, instance, include) {
                 let file = self.tree.instances[instance as usize].file;
                 self.add_gap(walker, cause, include, Some(file));
             }
@@ -326,17 +350,17 @@ impl<'l, 'i> Builder<'l, 'i> {
     }
 
     /// Ranks the statements of an instance and follows its includes. The first walk to get here also expands it.
-    fn read(
+    fn read_instance(
         &mut self,
         walker: &mut Walker<'_>,
         id: u32,
         include: Option<u32>,
     ) -> Result<(), GapCause> {
         let Instance { file, ref steps, .. } = self.tree.instances[id as usize];
-        if walker.open.contains(&file) {
+        if walker.open_files.contains(&file) {
             return Err(GapCause::Cycle);
         }
-        if walker.open.len() == MAX_INCLUDE_DEPTH {
+        if walker.open_files.len() == MAX_INCLUDE_DEPTH {
             return Err(GapCause::Limit);
         }
         if steps.is_none() {
@@ -349,28 +373,33 @@ impl<'l, 'i> Builder<'l, 'i> {
 
         let instance = &mut self.tree.instances[id as usize];
         if instance.size == 0 {
-            return self.inventory.source(file).unreadable.map_or(Ok(()), Err);
+            // A file without statements is either unreadable or really empty.
+            return match self.inventory.source(file).unreadable {
+                Some(cause) => Err(cause),
+                None => Ok(()),
+            };
         }
         // The check for cycles ensures that nothing needs the steps until they are put back.
         let steps = instance.steps.take().unwrap_or_default();
-        self.steps += steps.len();
-        walker.open.push(file);
+        self.work += steps.len();
+        walker.open_files.push(file);
         for &step in &steps {
             match step {
-                InstanceStep::Segment(segment) => self.rank(walker, segment as usize),
+                InstanceStep::Segment(segment) => self.assign_next_rank(walker, segment as usize),
                 InstanceStep::Include(include) => self.read_include(walker, include),
             }
         }
-        walker.open.pop();
+        walker.open_files.pop();
         self.tree.instances[id as usize].steps = Some(steps);
         Ok(())
     }
 
-    /// Most walks read the same files in the same order, so they share the records and keep only ranges of them.
+    /// Appends the instance `id` to the files that this walk has read. Most walks read the same files in the same
+    /// order, so they share the records in [`Tree::reads`] and keep only ranges of them.
     fn record_read(&mut self, walker: &mut Walker<'_>, id: u32, include: Option<u32>) {
         let instance = &mut self.tree.instances[id as usize];
         instance.readers |= &walker.nodes;
-        let depth = u8::try_from(walker.open.len()).unwrap_or(u8::MAX);
+        let depth = u8::try_from(walker.open_files.len()).unwrap_or(u8::MAX);
         let read = Read { instance: id, include, depth };
         let index = match instance.latest_read {
             Some(latest) if self.tree.reads[latest as usize] == read => latest,
@@ -383,15 +412,18 @@ impl<'l, 'i> Builder<'l, 'i> {
         }
     }
 
-    fn rank(&mut self, walker: &mut Walker<'_>, segment: usize) {
+    fn assign_next_rank(&mut self, walker: &mut Walker<'_>, segment: usize) {
         walker.rank += 1;
         walker.set_rank(segment, walker.rank, self.tree.segments.len());
-        if self.tree.segments[segment].order == 0 {
+        if self.tree.segments[segment].order == UNREAD {
             self.segments_read += 1;
             self.tree.segments[segment].order = self.segments_read;
         }
     }
 
+    /// Records that the nodes of this walk read unknown text at this point. Walks that meet the same gap share it.
+    ///
+    /// `include` is `None` for a main file. `file` is given if a file was found but cannot be read.
     fn add_gap(
         &mut self,
         walker: &mut Walker<'_>,
@@ -399,11 +431,12 @@ impl<'l, 'i> Builder<'l, 'i> {
         include: Option<u32>,
         file: Option<u32>,
     ) {
-        self.steps += GAP_COST;
+        self.work += GAP_COST;
         walker.is_shareable = false;
         let data = include.map(|include| self.tree.includes[include as usize]);
         let stanza = data.map_or(ROOT, |data| data.stanza);
-        let is_spent = self.steps > walker.last_step || self.tree.gaps.len() > MAX_GAPS;
+        // Beyond the budget, all further gaps of a stanza merge into one, which bounds their number.
+        let is_spent = self.work > walker.work_limit || self.tree.gaps.len() > MAX_GAPS;
         let cause = if is_spent { GapCause::Limit } else { cause };
         let path = match (file, data) {
             (Some(file), _) => self.inventory.path(file),
@@ -417,7 +450,9 @@ impl<'l, 'i> Builder<'l, 'i> {
         let key = match (cause, include) {
             (GapCause::Limit, _) => GapKey::Limit { stanza },
             (_, Some(include)) => GapKey::Include { cause, include, file },
-            (_, None) => GapKey::MainFile { cause, file_or_link: file.unwrap_or(walker.walk.main) },
+            (_, None) => {
+                GapKey::MainFile { cause, file_or_link: file.unwrap_or(walker.walk.main_link) }
+            }
         };
         let gap = *self.gaps.entry(key).or_insert_with(|| {
             let path = gap_path(path);
@@ -437,7 +472,8 @@ impl<'l, 'i> Builder<'l, 'i> {
     /// The instances of a target's files in the stanza of an include, or `None` if there would be too many.
     fn instances_of(&mut self, target: u32, include: Option<u32>) -> Option<Rc<[u32]>> {
         let include = include.map(|include| include as usize);
-        if let Some((latest, list)) = include.and_then(|include| self.latest[include].as_ref())
+        if let Some((latest, list)) =
+            include.and_then(|include| self.latest_targets[include].as_ref())
             && *latest == target
         {
             return Some(Rc::clone(list));
@@ -448,17 +484,19 @@ impl<'l, 'i> Builder<'l, 'i> {
             None => self.add_instances(target, stanza)?,
         };
         if let Some(include) = include {
-            self.latest[include] = Some((target, Rc::clone(&list)));
+            self.latest_targets[include] = Some((target, Rc::clone(&list)));
         }
         Some(list)
     }
 
+    /// Finds or creates an instance in `stanza` for each file of a target, and caches the list. Returns `None` if that
+    /// could exceed the budget.
     fn add_instances(&mut self, target: u32, stanza: u32) -> Option<Rc<[u32]>> {
         let files = &self.linker.resolved.targets[target as usize].files;
-        if self.tree.instances.len() + files.len() > MAX_INSTANCES || self.steps > MAX_STEPS {
+        if self.tree.instances.len() + files.len() > MAX_INSTANCES || self.work > MAX_STEPS {
             return None;
         }
-        self.steps += files.len();
+        self.work += files.len();
         let instance = |&file: &u32| {
             let known = self.instances.entry((file, stanza));
             *known.or_insert_with(|| {
@@ -496,13 +534,13 @@ impl<'l, 'i> Builder<'l, 'i> {
                 ItemKind::Include => {
                     steps.push(InstanceStep::Include(self.add_include(instance, index, parent)))
                 }
-                _ if self.detail == Detail::Includes => {}
-                ItemKind::Option => {
-                    let segment = self.segment(instance, &mut steps);
-                    self.set_option(parent, source, Entry { segment, item: index });
+                ItemKind::Option if self.detail == Detail::Everything => {
+                    let segment = self.current_segment(instance, &mut steps);
+                    self.add_setting(parent, source, Entry { segment, item: index });
                 }
-                ItemKind::Stanza => {
-                    let entry = Entry { segment: self.segment(instance, &mut steps), item: index };
+                ItemKind::Stanza if self.detail == Detail::Everything => {
+                    let entry =
+                        Entry { segment: self.current_segment(instance, &mut steps), item: index };
                     open.push((self.open_stanza(parent, source, entry), item.end));
                 }
                 _ => {}
@@ -515,12 +553,12 @@ impl<'l, 'i> Builder<'l, 'i> {
         Ok(())
     }
 
-    /// The segment for the next statement.
-    fn segment(&mut self, instance: u32, steps: &mut Vec<InstanceStep>) -> u32 {
+    /// The segment for the next statement. A new one starts at the beginning of a file and after each include.
+    fn current_segment(&mut self, instance: u32, steps: &mut Vec<InstanceStep>) -> u32 {
         if let Some(&InstanceStep::Segment(segment)) = steps.last() {
             return segment;
         }
-        let segment = push(&mut self.tree.segments, StatementRun { instance, order: 0 });
+        let segment = push(&mut self.tree.segments, StatementRun { instance, order: UNREAD });
         steps.push(InstanceStep::Segment(segment));
         segment
     }
@@ -528,10 +566,11 @@ impl<'l, 'i> Builder<'l, 'i> {
     fn add_include(&mut self, instance: u32, item: u32, stanza: u32) -> u32 {
         let file = self.tree.instances[instance as usize].file;
         let link = self.linker.include(file, item);
-        self.latest.push(None);
+        self.latest_targets.push(None);
         push(&mut self.tree.includes, IncludeData { instance, item, stanza, link })
     }
 
+    /// Looks up a name in the option table, through a cache of bounded size.
     fn documented(&mut self, name: &'i str) -> Documented {
         if let Some(&known) = self.documented.get(name) {
             return known;
@@ -543,7 +582,8 @@ impl<'l, 'i> Builder<'l, 'i> {
         found
     }
 
-    fn set_option(&mut self, stanza: u32, source: &'i Source, entry: Entry) {
+    /// Adds the statement `name = value` at `entry` to its option in `stanza`. The first setting creates the option.
+    fn add_setting(&mut self, stanza: u32, source: &'i Source, entry: Entry) {
         let name_key = source.item(entry.item).key;
         let specs = self.documented(source.text(entry.item)).specs;
         let parent = &mut self.tree.stanzas[stanza as usize];
@@ -558,6 +598,8 @@ impl<'l, 'i> Builder<'l, 'i> {
         self.tree.options[option as usize].settings.push(entry);
     }
 
+    /// Adds the block at `entry` to its stanza, and returns that stanza. Blocks with the same name, argument and parent
+    /// merge, so only the first creates it.
     fn open_stanza(&mut self, parent: u32, source: &'i Source, entry: Entry) -> u32 {
         let StanzaData { key, scope, .. } = self.tree.stanzas[parent as usize];
         let key = tree_key(key, source.item(entry.item).key);
@@ -574,6 +616,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         stanza
     }
 
+    /// Creates an empty stanza and returns its index. Only the top level has no `parent`.
     fn add_stanza(
         &mut self,
         key: u64,
@@ -624,7 +667,8 @@ impl<'l, 'i> Builder<'l, 'i> {
     }
 }
 
-/// A file is expanded as a whole before the files that it includes, so the statements were added in another order.
+/// Sorts settings, options and stanzas by when any node first reads them. They were added in another order, because a
+/// file is expanded as a whole before the files that it includes.
 fn sort_by_first_reading(tree: &mut Tree) {
     let order = |entry: &Entry| (tree.segments[entry.segment as usize].order, entry.item);
     for option in &mut tree.options {

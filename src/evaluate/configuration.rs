@@ -1,4 +1,8 @@
 //! The configuration of all nodes, and queries about its files.
+//!
+//! Nodes with the same search path and main file form a *group*, and its *walk* records what they read. The *link* of
+//! an include has its *targets*: the files or directories that it can resolve to. A *gap* is included text that is
+//! unknown.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -294,7 +298,7 @@ impl Configuration {
     /// The node's main file, if it is in the repository.
     pub fn main_file(&self, node: NodeId) -> Option<&str> {
         let walk = self.walk(node);
-        let target = self.links.get(walk.main).resolve(&walk.path).ok()?;
+        let target = self.links.get(walk.main_link).resolve(&walk.path).ok()?;
         Some(&self.links.targets[target as usize].path)
     }
 
@@ -306,11 +310,12 @@ impl Configuration {
         })
     }
 
-    /// The files and directories that a main file or an included one hides, ordered by path.
+    /// The files and directories that nodes skip because they find another one first, ordered by path. For example,
+    /// `mta1/a.conf` hides `default/a.conf` on `mta1`.
     pub fn hidden_files(&self) -> Vec<HiddenFile<'_>> {
         let tree = &self.tree;
         let mut hidden = BTreeMap::new();
-        let mut check = |link: u32, walk: usize, include: Option<u32>| {
+        let mut record_hidden = |link: u32, walk: usize, include: Option<u32>| {
             let targets = self.links.get(link).targets(&tree.walks[walk].path);
             let mut paths = targets.map(|target| self.links.targets[target as usize].path.as_str());
             let Some(by) = paths.next() else { return };
@@ -324,7 +329,7 @@ impl Configuration {
         };
 
         for (index, walk) in tree.walks.iter().enumerate() {
-            check(walk.main, index, None);
+            record_hidden(walk.main_link, index, None);
         }
         // One node stands for each walk.
         let first_nodes: NodeSet = tree.groups.iter().filter_map(NodeSet::first).collect();
@@ -332,7 +337,7 @@ impl Configuration {
             if self.links.get(include.link).can_hide() {
                 let readers = &tree.instances[include.instance as usize].readers;
                 for NodeId(node) in (readers & &first_nodes).iter() {
-                    check(include.link, tree.node_walks[node], Some(index));
+                    record_hidden(include.link, tree.node_walks[node], Some(index));
                 }
             }
         }
@@ -347,7 +352,7 @@ impl Configuration {
     /// Partitions the nodes by the result of [`Self::lookup`].
     pub fn lookup_all(&self, nodes: &NodeSet, path: &str) -> Vec<(FileLookup<'_>, NodeSet)> {
         let mut results: Vec<(FileLookup<'_>, NodeSet)> = Vec::new();
-        // All nodes find the same at an absolute path, which is how keys are named.
+        // All nodes find the same at an absolute path, so one lookup is enough. Key files are named that way.
         let groups =
             if path.starts_with('/') { std::slice::from_ref(nodes) } else { self.groups() };
         for group in groups.iter().map(|group| group & nodes) {

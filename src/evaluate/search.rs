@@ -1,4 +1,9 @@
 //! Finds files along a search path.
+//!
+//! A node looks for an included path next to the including file, and then in each directory of its search path. What it
+//! finds is a *target*: a file, or the files of a directory or pattern. A *link* holds the targets of one include for
+//! the directories of all nodes, so that each node only has to pick its first. Files, directories, targets and links
+//! are passed as `u32` indexes. `written` is a path as the configuration spells it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
@@ -71,6 +76,7 @@ fn secrets(paths: &[String]) -> BTreeSet<String> {
 }
 
 impl Inventory {
+    /// Lists the files as a node has them, where the secret `PATH.age` appears as `PATH`. No file is loaded yet.
     pub(super) fn new(mut paths: Vec<String>) -> Self {
         let secrets = secrets(&paths);
         paths.extend(secrets.iter().cloned());
@@ -112,7 +118,7 @@ impl Inventory {
         self.paths.binary_search_by(|other| other.as_str().cmp(path)).ok().map(narrow)
     }
 
-    /// The first file with this path in any top-level directory.
+    /// The first file with this path in any top-level directory, such as `mta1/a.conf` for `a.conf`.
     fn in_any_directory(&self, written: &str) -> Option<u32> {
         let inner = |file: u32| Some(self.path(file).split_once('/')?.1);
         let files = self.by_inner_path.get_or_init(|| {
@@ -141,7 +147,7 @@ impl Inventory {
     /// The file or directory at a path that is absolute, or relative to an absolute directory.
     fn find_in(&self, directory: &str, written: &str) -> Option<FileLookup<'_>> {
         let path = absolute(directory, written)?;
-        let path = inside(&path)?;
+        let path = in_working_copy(&path)?;
         match self.file(path) {
             Some(file) => Some(FileLookup::File(self.path(file))),
             None if self.has_directory(path) => Some(FileLookup::Directory(path.to_owned())),
@@ -151,14 +157,15 @@ impl Inventory {
 
     /// Looks up a path along a node's search path.
     pub(super) fn lookup(&self, node: &NodeProfile, written: &str) -> FileLookup<'_> {
-        if is_opaque(written) || written.contains('*') {
+        if is_unresolvable(written) || written.contains('*') {
             return FileLookup::Unknown;
         }
         if written.starts_with('/') {
             if let Some(found) = self.find_in("", written) {
                 return found;
             }
-            let is_inside = absolute("", written).is_some_and(|path| inside(&path).is_some());
+            let is_inside =
+                absolute("", written).is_some_and(|path| in_working_copy(&path).is_some());
             return if is_inside { FileLookup::Missing } else { FileLookup::Unknown };
         }
 
@@ -167,6 +174,7 @@ impl Inventory {
                 return found;
             }
         }
+        // This node stands for unknown ones, any of which could have the file in a directory of its own.
         if node.name == NODE_WITHOUT_DIRECTORY
             && let Some(file) = self.in_any_directory(written)
         {
@@ -184,7 +192,7 @@ pub(super) fn top_directory(path: &str) -> Option<&str> {
 }
 
 /// The part of a normalized absolute path that is below the working copy.
-pub(super) fn inside(path: &str) -> Option<&str> {
+pub(super) fn in_working_copy(path: &str) -> Option<&str> {
     let rest = path.strip_prefix(WORKING_COPY)?;
     if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
@@ -192,7 +200,7 @@ pub(super) fn inside(path: &str) -> Option<&str> {
 /// Whether a directory on a search path is likely to hold files that are not in the repository. Every node searches
 /// `etc`, so counting it would mean that no file is ever missing.
 fn is_foreign(directory: &str) -> bool {
-    directory != ETC && inside(directory).is_none()
+    directory != ETC && in_working_copy(directory).is_none()
 }
 
 impl NodeProfile {
@@ -203,7 +211,7 @@ impl NodeProfile {
 }
 
 /// Whether a path cannot be resolved here: it is too long, a URL, or has a variable or a wildcard other than `*`.
-fn is_opaque(written: &str) -> bool {
+fn is_unresolvable(written: &str) -> bool {
     written.len() > MAX_PATH || written.contains("://") || written.contains(['%', '$', '?', '['])
 }
 
@@ -228,9 +236,9 @@ pub(super) struct Link {
     /// The target at an absolute path, or next to the including file.
     near: Option<u32>,
     /// The directories of the search paths that have a target, in ascending order, with that target.
-    pub along: Arc<[DirectoryTarget]>,
+    pub along_search_paths: Arc<[DirectoryTarget]>,
     /// The reason if a node finds no target.
-    otherwise: GapCause,
+    cause_if_absent: GapCause,
     is_relative: bool,
 }
 
@@ -245,8 +253,11 @@ impl Link {
     /// The targets on a search path. The first one hides the others.
     pub(super) fn targets(&self, path: &SearchPath) -> impl Iterator<Item = u32> {
         let at = |directory: &u32| {
-            let index = self.along.binary_search_by_key(directory, |found| found.directory).ok()?;
-            Some(self.along[index].target)
+            let index = self
+                .along_search_paths
+                .binary_search_by_key(directory, |found| found.directory)
+                .ok()?;
+            Some(self.along_search_paths[index].target)
         };
         self.near.into_iter().chain(path.directories.iter().filter_map(at))
     }
@@ -258,18 +269,19 @@ impl Link {
 
     /// Whether there can be more than one target.
     pub(super) fn can_hide(&self) -> bool {
-        match *self.along {
+        match *self.along_search_paths {
             [] => false,
             [only] => self.near.is_some_and(|near| near != only.target),
             _ => true,
         }
     }
 
+    /// The first target that a node with this search path finds, or the reason why it finds none.
     pub(super) fn resolve(&self, path: &SearchPath) -> Result<u32, GapCause> {
         if let Some(target) = self.near.or_else(|| self.targets(path).next()) {
             return Ok(target);
         }
-        match self.otherwise {
+        match self.cause_if_absent {
             // The file may be in a directory of the search path that is not in the repository.
             GapCause::Missing if self.is_relative && path.has_foreign => Err(GapCause::Outside),
             cause => Err(cause),
@@ -306,12 +318,13 @@ pub(super) struct Linker<'i> {
     main_files: HashMap<String, u32>,
     /// The results of [`Self::target`].
     by_path: HashMap<String, Option<u32>>,
-    /// The results of [`Self::along`].
+    /// The results of [`Self::targets_in_directories`].
     by_name: HashMap<String, Arc<[DirectoryTarget]>>,
     work: usize,
 }
 
 impl<'i> Linker<'i> {
+    /// Indexes the names directly inside `directories`, which are the absolute directories of all search paths.
     pub(super) fn new(
         inventory: &'i Inventory,
         load: Loader<'i>,
@@ -320,7 +333,7 @@ impl<'i> Linker<'i> {
         directories.sort_unstable();
         directories.dedup();
         // Without the directories that lead to no file, more nodes have equal search paths and share a walk.
-        directories.retain(|directory| match inside(directory) {
+        directories.retain(|directory| match in_working_copy(directory) {
             Some(directory) => inventory.has_directory(directory),
             None => WORKING_COPY.starts_with(directory),
         });
@@ -328,13 +341,13 @@ impl<'i> Linker<'i> {
         let mut entries = HashMap::<_, Vec<_>>::new();
         let mut outside = Vec::new();
         for (index, directory) in (0..).zip(&directories) {
-            let Some(relative) = inside(directory) else {
+            let Some(relative) = in_working_copy(directory) else {
                 outside.push(index);
                 continue;
             };
-            let (prefix, files) = inventory.below(relative);
+            let (prefix_len, files) = inventory.below(relative);
             for path in &inventory.paths[files] {
-                let holders = entries.entry(first_part(&path[prefix..])).or_default();
+                let holders = entries.entry(first_part(&path[prefix_len..])).or_default();
                 if holders.last() != Some(&index) {
                     holders.push(index);
                 }
@@ -368,7 +381,7 @@ impl<'i> Linker<'i> {
         let next = narrow(self.resolved.links.len());
         let index = *self.includes.entry((file, item)).or_insert(next);
         if index == next {
-            let link = self.link(self.inventory.source(file).text(item), Some(file));
+            let link = self.build_link(self.inventory.source(file).text(item), Some(file));
             self.resolved.links.push(link);
         }
         index
@@ -379,7 +392,7 @@ impl<'i> Linker<'i> {
         let next = narrow(self.resolved.links.len());
         let index = *self.main_files.entry(name.to_owned()).or_insert(next);
         if index == next {
-            let link = self.link(name, None);
+            let link = self.build_link(name, None);
             self.resolved.links.push(link);
         }
         index
@@ -393,12 +406,17 @@ impl<'i> Linker<'i> {
         SearchPath { directories: known.map(narrow).collect(), has_foreign }
     }
 
-    /// Resolves a path that is written in the file `from`, or else the name of a main file.
-    fn link(&mut self, written: &str, from: Option<u32>) -> Link {
+    /// Finds all that a path can resolve to on any node, and the cause to report on nodes that find nothing. `from` is
+    /// the file that includes the path, or `None` if the path names a main file.
+    fn build_link(&mut self, written: &str, from: Option<u32>) -> Link {
         let is_relative = !written.starts_with('/');
-        let mut link =
-            Link { near: None, along: Arc::default(), otherwise: GapCause::Outside, is_relative };
-        if is_opaque(written) {
+        let mut link = Link {
+            near: None,
+            along_search_paths: Arc::default(),
+            cause_if_absent: GapCause::Outside,
+            is_relative,
+        };
+        if is_unresolvable(written) {
             return link;
         }
 
@@ -406,14 +424,14 @@ impl<'i> Linker<'i> {
         let directory = file.rsplit_once('/').map_or("", |(directory, _)| directory);
         let near =
             absolute(WORKING_COPY, directory).and_then(|directory| absolute(&directory, written));
-        if let Some(path) = near.as_deref().and_then(inside) {
+        if let Some(path) = near.as_deref().and_then(in_working_copy) {
             // A main file has no including file that it could be next to.
             if from.is_some() || !is_relative {
                 link.near = self.target(path);
             }
-            // A pattern may be meant for files in `etc`.
+            // A relative pattern without matches may be meant for files in `etc`, so it does not count as missing.
             if !(is_relative && written.contains('*')) {
-                link.otherwise = GapCause::Missing;
+                link.cause_if_absent = GapCause::Missing;
             }
         } else if from.is_some() {
             // On the node itself, the inventory also has included files outside the working copy.
@@ -422,17 +440,22 @@ impl<'i> Linker<'i> {
 
         // `../directory/file` means the same file in every top-level directory, so it hides nothing.
         if is_relative && !(link.near.is_some() && written.starts_with("..")) {
-            link.along = self.along(written);
+            link.along_search_paths = self.targets_in_directories(written);
         }
         // An incomplete search could have missed the file that hides the others.
         if self.work > MAX_WORK {
-            link = Link { near: None, along: Arc::default(), otherwise: GapCause::Limit, ..link };
+            link = Link {
+                near: None,
+                along_search_paths: Arc::default(),
+                cause_if_absent: GapCause::Limit,
+                ..link
+            };
         }
         link
     }
 
     /// What a relative path resolves to in each directory of any search path.
-    fn along(&mut self, written: &str) -> Arc<[DirectoryTarget]> {
+    fn targets_in_directories(&mut self, written: &str) -> Arc<[DirectoryTarget]> {
         if let Some(known) = self.by_name.get(written) {
             return Arc::clone(known);
         }
@@ -441,7 +464,7 @@ impl<'i> Linker<'i> {
             self.work += PATH_COST + written.len() / PATH_COST;
             if self.work <= MAX_WORK
                 && let Some(path) = absolute(&self.directories[directory as usize], written)
-                && let Some(path) = inside(&path)
+                && let Some(path) = in_working_copy(&path)
                 && let Some(target) = self.target(path)
             {
                 found.push(DirectoryTarget { directory, target });
@@ -471,7 +494,8 @@ impl<'i> Linker<'i> {
         if let Some(&known) = self.by_path.get(path) {
             return known;
         }
-        let files = self.inventory.file(path).map(|file| vec![file]).or_else(|| self.list(path));
+        let files =
+            self.inventory.file(path).map(|file| vec![file]).or_else(|| self.list_files(path));
         let target = files.map(|files| {
             self.resolved.targets.push(Target { path: path.to_owned(), files });
             narrow(self.resolved.targets.len() - 1)
@@ -480,19 +504,20 @@ impl<'i> Linker<'i> {
         target
     }
 
-    /// The files of a directory or pattern, without hidden files and subdirectories.
-    fn list(&mut self, path: &str) -> Option<Vec<u32>> {
+    /// The files of a directory or pattern, without hidden files and subdirectories. Returns `None` if the directory
+    /// does not exist, the pattern matches nothing, or the budget is exhausted.
+    fn list_files(&mut self, path: &str) -> Option<Vec<u32>> {
         let (directory, pattern) = match path.rsplit_once('/').unwrap_or(("", path)) {
             (directory, pattern) if pattern.contains('*') => (directory, Some(pattern)),
             _ => (path, None),
         };
-        let (prefix, below) = self.inventory.below(directory);
+        let (prefix_len, below) = self.inventory.below(directory);
         self.work += PATH_COST + below.len() * pattern.map_or(1, str::len);
         if below.is_empty() || self.work > MAX_WORK {
             return None;
         }
         let is_read = |&file: &usize| {
-            let name = &self.inventory.paths[file][prefix..];
+            let name = &self.inventory.paths[file][prefix_len..];
             !name.starts_with('.')
                 && !name.contains('/')
                 && pattern.is_none_or(|pattern| matches_stars(pattern, name))

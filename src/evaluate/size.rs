@@ -16,7 +16,7 @@ impl Configuration {
             + total(&tree.instances, |_| SMALL + node_set)
             + total(&tree.segments, |_| 0)
             + total(&tree.includes, |_| 0)
-            + total(&self.links.links, |link| SMALL + size_of_val(&*link.along))
+            + total(&self.links.links, |link| SMALL + size_of_val(&*link.along_search_paths))
             + total(&self.links.targets, |target| {
                 SMALL + target.path.len() + size_of_val(&*target.files)
             })

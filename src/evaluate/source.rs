@@ -1,4 +1,7 @@
 //! The statements of one file, in a compact form that does not borrow from its text.
+//!
+//! The syntax tree is a flat list of *items*. `Domain "a" { X = 1 }` has four: the stanza, its argument, the option and
+//! its value. Each item records the index at which its parts end.
 
 use std::borrow::Cow;
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -88,7 +91,7 @@ impl Source {
             texts: String::new(),
             statements: 0,
         };
-        writer.scope(scope);
+        writer.add_scope(scope);
         Self {
             items: writer.items.into(),
             texts: writer.texts.into(),
@@ -117,8 +120,11 @@ impl Source {
         self.texts.len()
     }
 
-    /// A hash of the includes, `Local_Changes_File`, and the options and whole stanzas that `selects` accepts, given
-    /// their name and whether they are outside any stanza. It depends on their order, but not on the layout.
+    /// A hash that shows whether an edit can affect certain options. It depends on the order of statements, but not on
+    /// the layout.
+    ///
+    /// `selects(name, is_top_level)` chooses the options and whole stanzas to cover. Includes and `Local_Changes_File`
+    /// are always covered, because they determine which other files are read.
     pub fn digest(&self, selects: impl Fn(&str, bool) -> bool) -> u64 {
         let mut open: Vec<OpenStanza> = Vec::new();
         let mut digest = 0;
@@ -189,6 +195,9 @@ impl Source {
     }
 }
 
+/// The key of the items that never merge, which are all but options and stanzas.
+const NO_KEY: u64 = 0;
+
 /// The option that names the file that is read last.
 pub(super) const LOCAL_CHANGES_FILE: &str = "local_changes_file";
 
@@ -247,11 +256,11 @@ struct Writer<'t> {
 }
 
 impl Writer<'_> {
-    fn scope(&mut self, scope: &Scope<'_>) {
+    fn add_scope(&mut self, scope: &Scope<'_>) {
         for statement in &scope.statements {
             self.statements += 1;
             match statement {
-                Statement::Option(option) => self.option(option),
+                Statement::Option(option) => self.add_option(option),
                 Statement::Include(include) => self.add_leaf(ItemKind::Include, include.path),
                 Statement::Stanza(stanza) => {
                     let key = stanza_key(stanza.name.text, stanza.argument.map(|word| word.text));
@@ -259,35 +268,35 @@ impl Writer<'_> {
                         if let Some(argument) = stanza.argument {
                             writer.add_leaf(ItemKind::Argument, argument);
                         }
-                        writer.scope(&stanza.body);
+                        writer.add_scope(&stanza.body);
                     });
                 }
             }
         }
     }
 
-    fn option(&mut self, option: &OptionAssignment<'_>) {
+    fn add_option(&mut self, option: &OptionAssignment<'_>) {
         let key = option_key(option.name.text);
-        self.add(ItemKind::Option, option.name, key, |writer| writer.value(&option.value));
+        self.add(ItemKind::Option, option.name, key, |writer| writer.add_value(&option.value));
     }
 
-    fn value(&mut self, value: &Value<'_>) {
+    fn add_value(&mut self, value: &Value<'_>) {
         let brackets = Word { text: "", span: value.span() };
         match value {
             Value::Text(word) => self.add_leaf(ItemKind::Text, *word),
-            Value::List(values, _) => self.add(ItemKind::List, brackets, 0, |writer| {
-                values.iter().for_each(|value| writer.value(value));
+            Value::List(values, _) => self.add(ItemKind::List, brackets, NO_KEY, |writer| {
+                values.iter().for_each(|value| writer.add_value(value));
             }),
             Value::Dictionary(entries, _) => {
-                self.add(ItemKind::Dictionary, brackets, 0, |writer| {
-                    entries.iter().for_each(|entry| writer.option(entry));
+                self.add(ItemKind::Dictionary, brackets, NO_KEY, |writer| {
+                    entries.iter().for_each(|entry| writer.add_option(entry));
                 })
             }
         }
     }
 
     fn add_leaf(&mut self, kind: ItemKind, word: Word<'_>) {
-        self.add(kind, word, 0, |_| {});
+        self.add(kind, word, NO_KEY, |_| {});
     }
 
     /// Adds an item, followed by those that `parts` adds. Only options and stanzas have a key.

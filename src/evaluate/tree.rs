@@ -1,4 +1,7 @@
 //! The data of the merged tree. Its parts refer to each other by index.
+//!
+//! A *segment* is a run of statements between includes. A *walk* reads the files as one group of nodes does, and gives
+//! each segment a rising *rank*. Of several settings of an option, the one with the highest rank takes effect.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -7,6 +10,9 @@ use std::ops::Range;
 use super::search::SearchPath;
 use super::{GapCause, NodeSet, StatementScope};
 use crate::options::OptionSpec;
+
+/// The rank or order of a segment that has not been read. Real ones start at 1.
+pub(super) const UNREAD: u32 = 0;
 
 /// The index of the top level among the stanzas.
 pub(super) const ROOT: u32 = 0;
@@ -166,9 +172,8 @@ pub(super) struct GapData {
 #[derive(Debug)]
 pub(super) struct Walk {
     pub path: SearchPath,
-    /// The link of the main file.
-    pub main: u32,
-    /// When each segment is last read. Zero or absent if it is not read.
+    pub main_link: u32,
+    /// When each segment is last read. [`UNREAD`] or absent if it is not read.
     pub ranks: Vec<u32>,
     /// When each segment that is read repeatedly is first read.
     pub first_ranks: HashMap<u32, u32>,
@@ -196,7 +201,7 @@ impl Walk {
     /// Orders statements by when they are last read.
     pub(super) fn rank(&self, entry: Entry) -> Option<ReadPosition> {
         let &last = self.ranks.get(entry.segment as usize)?;
-        (last != 0).then_some(ReadPosition { rank: last, item: entry.item })
+        (last != UNREAD).then_some(ReadPosition { rank: last, item: entry.item })
     }
 
     /// The index of the setting that takes effect.

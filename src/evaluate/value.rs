@@ -49,7 +49,8 @@ impl<'c> SettingValue<'c> {
         Location::of(self.file, self.source, self.item)
     }
 
-    /// See [`super::Setting::normalized`]. `option` is empty for the parts of a value.
+    /// The value in a form for comparisons, with dictionary entries sorted by key. The name `option` determines the
+    /// type of a text. It is empty for the parts of a list or dictionary, which have no documented type.
     pub(super) fn normalized(self, option: &str) -> String {
         match self.text() {
             Some(text) => normalize(option, text),
@@ -74,7 +75,8 @@ impl<'c> SettingValue<'c> {
     }
 }
 
-/// The form of a text value that [`super::Setting::normalized`] returns, for comparisons with a default.
+/// Gives equivalent spellings of a value of `option` one form, as [`super::Setting::normalized`] does. For example,
+/// `yes` becomes `true`, and the rate `10/1` becomes `10`. All but booleans and numbers are quoted.
 pub fn normalize(option: &str, text: &str) -> String {
     let value_type = specs(option).first().map_or(ValueType::Unknown, |spec| spec.value_type);
     let is_number = text.parse::<i64>().is_ok();
