@@ -48,7 +48,8 @@ impl<F> Probation<F> {
         Self { time_limit, backoff, last_failure: None }
     }
 
-    /// Decides what follows `signal`. `elapsed` is measured from the end of the reload.
+    /// Keeps the release if the health check has passed. Otherwise waits for another check if that can start within
+    /// the time limit, or else reverts. `elapsed` is measured from the end of the reload.
     pub fn observe(
         &mut self,
         signal: MailServerSignal<F>,
@@ -64,8 +65,12 @@ impl<F> Probation<F> {
             return ProbationVerdict::Wait { pause };
         }
         // A check that the deadline interrupted is less informative than the one before it.
-        let earlier = self.last_failure.take().filter(|_| elapsed >= self.time_limit);
-        ProbationVerdict::Revert { reason: earlier.unwrap_or(reason) }
+        let was_interrupted = elapsed >= self.time_limit;
+        let reason = match self.last_failure.take() {
+            Some(earlier) if was_interrupted => earlier,
+            _ => reason,
+        };
+        ProbationVerdict::Revert { reason }
     }
 }
 

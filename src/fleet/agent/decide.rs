@@ -1,4 +1,9 @@
 //! Chooses the next action of a run. Nothing here changes the memory.
+//!
+//! `current` is the checked-out release. It is *installed* once it has passed the node's check and was handed to
+//! the mail server, which a local commit has not. A *candidate* is a release that is not stable yet. A *trial*
+//! keeps a release only if the mail server is healthy with it, and needs a *baseline*: a health check that passed
+//! before it.
 
 use ecconfigd_api::{AssignmentKind, ReleaseId};
 
@@ -30,12 +35,13 @@ impl AgentRun {
         let (target, outcome) = self.target(memory, files);
         let target = self.detour(memory, current, target).unwrap_or(target);
         // Files that were committed on this node are checked out already, but have not passed its check.
-        let must_adopt =
-            !is_installed && is_usable && (must_reload || self.must_load(files, outcome));
+        let must_adopt = !is_installed
+            && is_usable
+            && (must_reload || self.must_load_local_commit(files, outcome));
         let is_changing = (target != current || must_adopt) && !self.blocked.contains(&target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
-        if is_changing && self.is_retreat(memory, current, target, outcome) {
-            return self.change(memory, files, target, Handover::Direct);
+        if is_changing && self.must_skip_trial(memory, current, target, outcome) {
+            return self.install_action(memory, files, target, Handover::Direct);
         }
 
         // A trial can blame the release only if the mail server was healthy before it.
@@ -45,7 +51,7 @@ impl AgentRun {
         }
         // The stable release may be the cure, but a candidate needs a mail server that works.
         if (!is_changing || self.is_unproven(target))
-            && let Some(action) = self.recovery(memory, current, target)
+            && let Some(action) = self.next_recovery_measure(memory, current, target)
         {
             return action;
         }
@@ -53,16 +59,20 @@ impl AgentRun {
             // A mail server that is already unhealthy would fail every trial, and so could never get a fix.
             let has_baseline = has_mail_server && self.is_healthy == Some(true);
             let handover = if has_baseline { Handover::Trial } else { Handover::Direct };
-            return self.change(memory, files, target, handover);
+            return self.install_action(memory, files, target, handover);
         }
 
-        // The assigned release comes first, because only that one is reported as an obstacle to the rollout.
+        AgentAction::Done(self.blocked_release().map_or(outcome, AgentOutcome::Blocked))
+    }
+
+    /// A release that this run could not apply. The assigned one is preferred, because only that one is reported as
+    /// an obstacle to the rollout.
+    fn blocked_release(&self) -> Option<ReleaseId> {
         let assigned = self.assignment.release.id();
-        let blocked =
-            self.blocked.iter().find(|release| **release == assigned).or(self.blocked.first());
-        match blocked {
-            Some(release) => AgentAction::Done(AgentOutcome::Blocked(*release)),
-            None => AgentAction::Done(outcome),
+        if self.blocked.contains(&assigned) {
+            Some(assigned)
+        } else {
+            self.blocked.first().copied()
         }
     }
 
@@ -82,7 +92,7 @@ impl AgentRun {
 
     /// The next stronger measure, if a revert is blocked or has not made the mail server healthy. Local edits stay until
     /// then, because the user may have loaded them by hand, and mail may depend on them.
-    fn recovery(
+    fn next_recovery_measure(
         &self,
         memory: &AgentMemory,
         current: ReleaseId,
@@ -120,7 +130,7 @@ impl AgentRun {
     }
 
     /// The action that hands `target` to the mail server.
-    fn change(
+    fn install_action(
         &self,
         memory: &AgentMemory,
         files: &impl NodeFiles,
@@ -143,8 +153,9 @@ impl AgentRun {
         }
     }
 
-    /// Whether the change to `target` leaves files to which a failed trial must not return.
-    fn is_retreat(
+    /// Whether to change to `target` at once, without a health check or a trial. That is so if a failed trial would
+    /// return the node to files that it has to leave, or could not tell whether `target` is at fault.
+    fn must_skip_trial(
         &self,
         memory: &AgentMemory,
         current: ReleaseId,
@@ -155,7 +166,7 @@ impl AgentRun {
         if self.request.is_offline {
             return true;
         }
-        if self.is_untested(memory, target) {
+        if self.is_new_without_waves(memory, target) {
             return false;
         }
         // A trial of the installed release could rule out the node's only fallback.
@@ -178,8 +189,8 @@ impl AgentRun {
     fn target(&self, memory: &AgentMemory, files: &impl NodeFiles) -> (ReleaseId, AgentOutcome) {
         let current = files.current();
         // Set by `eccfg pull --now`.
-        let early = self.assignment.newest;
-        let wanted = early.unwrap_or(self.assignment.release).id();
+        let pulled_early = self.assignment.newest;
+        let wanted = pulled_early.unwrap_or(self.assignment.release).id();
         if self.request.is_offline {
             // The stored assignment may have been stopped since, so it is no reason to move forward.
             if !self.must_leave(memory, current) {
@@ -189,7 +200,7 @@ impl AgentRun {
             let way_back = last_stable.or_else(|| self.fallback(memory, current, wanted));
             return (way_back.unwrap_or(current), AgentOutcome::Offline);
         }
-        if early.is_none() && self.stays_ahead(memory, files) {
+        if pulled_early.is_none() && self.stays_ahead(memory, files) {
             return (current, AgentOutcome::Ahead);
         }
 
@@ -199,7 +210,7 @@ impl AgentRun {
         }
         // The release may have caused the crash. Only a trial from other files that are healthy can tell.
         let lacks_baseline =
-            wanted == current || self.request.has_mail_server && self.is_healthy != Some(true);
+            wanted == current || (self.request.has_mail_server && self.is_healthy != Some(true));
         if memory.was_interrupted(files, wanted) && lacks_baseline {
             return (fallback().unwrap_or(current), AgentOutcome::Deferred(wanted));
         }
@@ -207,7 +218,7 @@ impl AgentRun {
         let is_unhealthy_on_unchecked =
             self.is_healthy == Some(false) && memory.installed != Some(current);
         let needs_baseline = self.is_unproven(wanted)
-            || (self.is_untested(memory, wanted) && is_unhealthy_on_unchecked);
+            || (self.is_new_without_waves(memory, wanted) && is_unhealthy_on_unchecked);
         if needs_baseline && !self.is_usable(memory, current) {
             return (fallback().unwrap_or(wanted), AgentOutcome::Current);
         }
@@ -221,10 +232,10 @@ impl AgentRun {
         let is_ahead = self.assignment.kind != AssignmentKind::Newest
             && files.is_newer(current, self.assignment.release.id());
         // Files that the mail server has not loaded can stay, unless it has to reload.
-        let is_idle = memory.installed != Some(current) && !memory.reload_pending;
+        let stays_unloaded = memory.installed != Some(current) && !memory.reload_pending;
         is_ahead
             && memory.withdrawn != Some(current)
-            && (is_idle || self.is_usable(memory, current))
+            && (stays_unloaded || self.is_usable(memory, current))
             && !self.would_reload_unchecked(memory, current)
     }
 
@@ -256,13 +267,14 @@ impl AgentRun {
     }
 
     /// Whether `release` is called stable only because the site has no waves, so that it needs a trial in any case.
-    fn is_untested(&self, memory: &AgentMemory, release: ReleaseId) -> bool {
+    fn is_new_without_waves(&self, memory: &AgentMemory, release: ReleaseId) -> bool {
         self.assignment.kind == AssignmentKind::Newest
             && release == self.assignment.release.id()
             && ![memory.installed, memory.last_stable].contains(&Some(release))
     }
 
-    /// A reload that has failed stays pending, but repeating it at once would keep the run from ending.
+    /// Whether this run still has to reload the mail server. A reload that has failed stays pending, but repeating
+    /// it at once would keep the run from ending.
     fn must_reload(&self, memory: &AgentMemory) -> bool {
         self.request.has_mail_server && memory.reload_pending && !self.has_reload_failed
     }
@@ -278,13 +290,14 @@ impl AgentRun {
     }
 
     /// Whether the mail server has to load files that were committed on this node.
-    fn must_load(&self, files: &impl NodeFiles, outcome: AgentOutcome) -> bool {
+    fn must_load_local_commit(&self, files: &impl NodeFiles, outcome: AgentOutcome) -> bool {
         let is_in_wave = self.assignment.kind == AssignmentKind::Wave;
-        // A local commit moves only the repository that it changes, so the files may hold half of a joint commit.
+        // A local commit moves only one of the two repositories, so the other may still be behind the assignment.
         let is_torn = || files.is_newer(self.assignment.release.id(), files.current());
         match outcome {
             AgentOutcome::Current => true,
-            // A node that is ahead only by a change to the settings counts. Any other change waits for its own rollout.
+            // If the local commit changes only the settings, the files are those of the wave, and the node can take
+            // part in it. Any other change waits for its own rollout.
             AgentOutcome::Ahead => {
                 is_in_wave
                     && self.assignment.newest.is_none()

@@ -101,9 +101,10 @@ impl AgentMemory {
         }
     }
 
-    /// Adapts to the counters of a restored cluster or of another subcluster. Compared with the old ones, they could
-    /// feign a retry or hide a stop.
-    pub(super) fn restart_counters(&mut self, attempt: u32) {
+    /// Resets the stored attempts and generations after a restore of the cluster or a switch of subcluster, where
+    /// the server counts differently. A higher attempt would otherwise look like a retry, and a lower `reverted_at`
+    /// would hide a stop. `attempt` is that of the new assignment.
+    pub(super) fn reset_counters(&mut self, attempt: u32) {
         for failed in self.failures.iter_mut().chain(&mut self.past_failures) {
             if failed.attempt != EVERY_ATTEMPT {
                 failed.attempt = attempt;
@@ -201,11 +202,12 @@ impl AgentMemory {
         let loaded = if has_mail_server && self.reload_pending { None } else { self.installed };
         let is_loaded = loaded == Some(current);
         // Good health with other files must not confirm `current`. Without a mail server, passing the check is enough.
-        let health = match self.health {
-            _ if !has_mail_server && is_loaded => NodeHealth::Healthy,
-            NodeHealth::Unhealthy if has_mail_server => NodeHealth::Unhealthy,
-            health if is_loaded => health,
-            _ => NodeHealth::Unknown,
+        let health = if !has_mail_server {
+            if is_loaded { NodeHealth::Healthy } else { NodeHealth::Unknown }
+        } else if is_loaded || self.health == NodeHealth::Unhealthy {
+            self.health
+        } else {
+            NodeHealth::Unknown
         };
         // The release to revert to may have failed afterwards, which must not hide this failure from the rollout.
         let assigned = self.handled.map(|handled| handled.release);
@@ -259,7 +261,8 @@ impl AgentMemory {
             && self.earlier_options.iter().any(|earlier| !files.may_need_restart(*earlier, release))
     }
 
-    /// Called before `release` becomes the installed one.
+    /// Remembers the installed release if `release` changes an option that needs a restart, so that a later undo of
+    /// that change is recognized. Must be called before `release` becomes the installed one.
     pub(super) fn note_restart_options(&mut self, files: &impl NodeFiles, release: ReleaseId) {
         self.may_have_restarted |= self.restores_options(files, release);
         if let Some(left) = self.installed
@@ -270,7 +273,8 @@ impl AgentMemory {
         keep_last(&mut self.earlier_options, MAX_EARLIER_OPTIONS);
     }
 
-    /// Assumes the worst, because this is what the next run finds if the node crashes during the trial.
+    /// Records the start of a trial. Assumes the worst, because this is what the next run finds if the node crashes
+    /// during the trial.
     pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {
         self.trial = Some(release);
         self.reload_pending = true;
@@ -278,7 +282,7 @@ impl AgentMemory {
     }
 
     /// Drops every record that `release` has failed or was interrupted.
-    pub(super) fn forget(&mut self, release: ReleaseId) {
+    pub(super) fn clear_failures_of(&mut self, release: ReleaseId) {
         self.interrupted.retain(|interrupted| *interrupted != release);
         self.failures.retain(|failed| failed.release != release);
         self.past_failures.retain(|failed| failed.release != release);
@@ -286,7 +290,7 @@ impl AgentMemory {
     }
 
     /// Stops reporting the failures of releases that the current one has replaced.
-    pub(super) fn clear_failures_before(
+    pub(super) fn archive_resolved_failures(
         &mut self,
         files: &impl NodeFiles,
         assignment: &Assignment,
@@ -297,7 +301,8 @@ impl AgentMemory {
         if current != assignment.release.id() && Some(current) != newest {
             return;
         }
-        // A node's placeholder for its own commit, or a commit that a restore has lost, never gets a descendant.
+        // The test is "not newer" instead of "older", because a local commit or one that a restore has lost never
+        // becomes an ancestor of the current release. Its failure would be reported forever.
         let is_resolved = |failed: &mut FailedRelease| {
             failed.release != current && !files.is_newer(failed.release, current)
         };

@@ -3,6 +3,11 @@
 //! An update is a loop. The caller asks [`AgentRun::next`] for an action, stores the [`AgentMemory`], carries out the
 //! action, and passes the result to [`AgentRun::finish`]. Because the memory is stored before each action, the next
 //! run can tell that a trial was interrupted.
+//!
+//! A *trial* has the mail server load a release, and keeps that only if the mail server is then healthy. A release
+//! is *checked out* when its files are in place, and *installed* once it has passed the node's check and was handed
+//! to the mail server. A *recovery* leaves files that may have harmed the mail server. If a plain revert is not
+//! enough, it takes stronger *measures*: it sets local edits aside, or restarts the mail server.
 
 mod action;
 mod decide;
@@ -112,12 +117,12 @@ impl AgentRun {
         }
 
         if is_restored || has_changed_subcluster {
-            memory.restart_counters(assignment.attempt);
+            memory.reset_counters(assignment.attempt);
         }
         memory.seen = Some(SeenAssignment { subcluster: subcluster.to_owned(), epoch, generation });
         // The order to revert stands until it has been carried out, even if there is a local commit in the meantime.
         let must_revert = assignment.reverted_at > memory.reverted_at || memory.withdrawn.is_some();
-        if is_restored || must_revert && assignment.kind != AssignmentKind::Held {
+        if is_restored || (must_revert && assignment.kind != AssignmentKind::Held) {
             memory.withdraw_unproven(files, &assignment, request.has_mail_server);
         }
         // The next candidate can arrive with the news that the previous one is stable.
@@ -147,8 +152,8 @@ impl AgentRun {
         Ok(run)
     }
 
-    /// One crash during a trial may be a coincidence. A second one is a failure, or the release could take the node down
-    /// after every reboot.
+    /// Records that an earlier run ended in the middle of the trial of `release`. One crash during a trial may be a
+    /// coincidence. A second one is a failure, or the release could take the node down after every reboot.
     fn record_interruption(
         &self,
         memory: &mut AgentMemory,
@@ -198,12 +203,13 @@ impl AgentRun {
         let current = files.current();
         let succeeded = result == ActionResult::Succeeded;
         let previous = std::mem::replace(&mut self.checked_out, current);
+        // The actions that install a release share the code below. All others return here.
         let (release, is_trial) = match action {
             AgentAction::CheckHealth => return self.record_health(memory, files, succeeded),
             AgentAction::Reload { .. } => return self.record_reload(memory, succeeded),
             AgentAction::Restart | AgentAction::TryWithoutEdits => {
                 memory.reload_pending = before.reload_pending;
-                return self.record_measure(memory, action, result);
+                return self.record_recovery_measure(memory, action, result);
             }
             AgentAction::Force(release) => {
                 self.measures.push(action);
@@ -223,9 +229,10 @@ impl AgentRun {
         match result {
             ActionResult::Installed { needs_reload } => {
                 // `needs_reload` compares with the previous files, which the mail server may never have loaded.
-                let is_behind = self.request.has_mail_server && before.installed != Some(previous);
+                let skipped_previous =
+                    self.request.has_mail_server && before.installed != Some(previous);
                 memory.reload_pending =
-                    !is_trial && (needs_reload || is_behind || before.reload_pending);
+                    !is_trial && (needs_reload || skipped_previous || before.reload_pending);
                 self.record_installation(memory, before, files, release, is_trial);
             }
             ActionResult::Failed => {
@@ -238,9 +245,11 @@ impl AgentRun {
             }
             ActionResult::Rejected => {
                 self.record_failure(memory, release);
-                // Leaving a local commit takes a reload, which would load any draft too.
+                // A rejected release that stays checked out is a local commit. Leaving it takes a reload, which
+                // also loads any uncommitted edits, and those may harm the mail server.
                 memory.is_recovering |= is_trial && release == current;
             }
+            // These actions never return `Succeeded`.
             ActionResult::Blocked | ActionResult::Succeeded => self.blocked.push(release),
         }
     }
@@ -254,6 +263,7 @@ impl AgentRun {
         memory.last_stable = last_stable;
     }
 
+    /// Records the result of `Reload`. After a failure, the reload stays pending for the next run.
     fn record_reload(&mut self, memory: &mut AgentMemory, succeeded: bool) {
         memory.reload_pending = !succeeded;
         self.has_reload_failed = !succeeded;
@@ -267,6 +277,8 @@ impl AgentRun {
         }
     }
 
+    /// Makes `release` the installed one, now that it has passed the check and any trial. `before` is the memory
+    /// from before the action.
     fn record_installation(
         &mut self,
         memory: &mut AgentMemory,
@@ -292,10 +304,10 @@ impl AgentRun {
         memory.recovery_runs = 0;
         memory.installed = Some(release);
         memory.withdrawn = None;
-        memory.forget(release);
+        memory.clear_failures_of(release);
         // Returning to an older release does not resolve a failure.
         if is_trial || !self.request.has_mail_server {
-            memory.clear_failures_before(files, &self.assignment);
+            memory.archive_resolved_failures(files, &self.assignment);
         }
 
         // Only a trial includes a health check.
@@ -304,17 +316,20 @@ impl AgentRun {
         memory.health = if is_trial { NodeHealth::Healthy } else { NodeHealth::Unknown };
     }
 
+    /// Records that `release` has failed on this node, so that it is reported and not installed again until a
+    /// retry.
     fn record_failure(&self, memory: &mut AgentMemory, release: ReleaseId) {
         let Assignment { attempt, generation, stable, kind, .. } = self.assignment;
         // Without waves, every release is called stable, and a retry must still reach it.
         let is_stable = release == stable.id() && kind != AssignmentKind::Newest;
         let attempt = if is_stable { EVERY_ATTEMPT } else { attempt };
-        memory.forget(release);
+        memory.clear_failures_of(release);
         memory.failures.push(FailedRelease { release, attempt, generation });
         keep_last(&mut memory.failures, MAX_FAILURES);
     }
 
-    /// Unlike the check, which is harmless to repeat, the mail server must not see the same change again.
+    /// Records that the mail server has failed with `release`, and starts a recovery. Also records the change from
+    /// the last release that worked, so that later releases with the same change do not harm the mail server again.
     fn record_mail_server_failure(&self, memory: &mut AgentMemory, release: ReleaseId) {
         self.record_failure(memory, release);
         memory.reload_pending = true;
@@ -329,7 +344,8 @@ impl AgentRun {
         }
     }
 
-    /// A mail server that was healthy on an unproven release and no longer is has failed that release.
+    /// Records the result of `CheckHealth`. If the mail server turns unhealthy on a release that is not stable yet,
+    /// that release has failed.
     fn record_health(
         &mut self,
         memory: &mut AgentMemory,
@@ -346,7 +362,7 @@ impl AgentRun {
         {
             self.record_mail_server_failure(memory, installed);
         } else if is_healthy && is_loaded && self.is_usable(memory, files.current()) {
-            memory.clear_failures_before(files, &self.assignment);
+            memory.archive_resolved_failures(files, &self.assignment);
         }
 
         memory.health = if is_healthy { NodeHealth::Healthy } else { NodeHealth::Unhealthy };
@@ -357,29 +373,44 @@ impl AgentRun {
         }
     }
 
-    /// Records the result of `Restart` or `TryWithoutEdits`.
-    fn record_measure(
+    /// Records the result of `Restart` or `TryWithoutEdits`, which try to bring back a mail server that is still
+    /// unhealthy after a revert. `Blocked` means that the measure was not taken.
+    fn record_recovery_measure(
         &mut self,
         memory: &mut AgentMemory,
         action: AgentAction,
         result: ActionResult,
     ) {
         self.measures.push(action);
-        // Either measure can start the mail server with the options of an unproven release.
-        memory.may_have_restarted |= result != ActionResult::Blocked;
-        // After a failed attempt, the mail server may not be running the files that are in place.
-        let must_reload = action == AgentAction::TryWithoutEdits && result == ActionResult::Failed;
-        if must_reload || matches!(result, ActionResult::Succeeded | ActionResult::Installed { .. })
-        {
-            memory.reload_pending = must_reload;
-            self.has_reload_failed = false;
+        if result != ActionResult::Blocked {
+            // Either measure may have restarted the mail server. If the files are not stable, leaving them may then
+            // take another restart.
+            memory.may_have_restarted = true;
         }
-        // The edits were at fault, so later releases with the same change deserve a trial.
-        if let ActionResult::Installed { .. } = result
-            && let Some(failed) = memory.failures.last()
-        {
+
+        match result {
+            // The measure has worked, so the mail server runs the files that are in place.
+            ActionResult::Succeeded | ActionResult::Installed { .. } => {
+                memory.reload_pending = false;
+                self.has_reload_failed = false;
+            }
+            // The attempt has changed the files, so the mail server may not be running those that are in place now.
+            // It has to reload, even if an earlier reload in this run has failed.
+            ActionResult::Failed if action == AgentAction::TryWithoutEdits => {
+                memory.reload_pending = true;
+                self.has_reload_failed = false;
+            }
+            ActionResult::Failed | ActionResult::Rejected | ActionResult::Blocked => {}
+        }
+
+        // Only `TryWithoutEdits` has this result. The change that failed last is no longer blamed then, so that later
+        // releases with the same change get a trial.
+        let were_edits_at_fault = matches!(result, ActionResult::Installed { .. });
+        if were_edits_at_fault && let Some(failed) = memory.failures.last() {
             memory.failed_changes.retain(|change| change.after != failed.release);
         }
+
+        // The run checks the health again, unless a failed reload still makes the mail server count as unhealthy.
         if !self.has_reload_failed {
             self.is_healthy = None;
         }
@@ -387,6 +418,21 @@ impl AgentRun {
 
     /// Ends a run: notes whether a recovery goes on, what to report, and which release to return to in the future.
     fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
+        self.advance_recovery(memory, current, outcome);
+        // An offline run has not tried to follow the assignment, so it must not report it as handled.
+        if !self.request.is_offline {
+            self.record_handled(memory, current, outcome);
+            self.record_last_stable(memory, current);
+        }
+    }
+
+    /// Ends a recovery that has succeeded or has used up its runs. Otherwise counts this run.
+    fn advance_recovery(
+        &self,
+        memory: &mut AgentMemory,
+        current: ReleaseId,
+        outcome: AgentOutcome,
+    ) {
         let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
         let is_healthy = self.is_healthy == Some(true) || !self.request.has_mail_server;
         let is_well = is_healthy && !self.must_leave(memory, current);
@@ -397,12 +443,11 @@ impl AgentRun {
             memory.is_recovering = false;
         }
         memory.recovery_runs = if memory.is_recovering { runs.min(MAX_RECOVERY_RUNS) } else { 0 };
+    }
 
-        // An offline run has not tried to follow the assignment, so it must not report it as handled.
-        if self.request.is_offline {
-            return;
-        }
-        let Assignment { epoch, generation, release, stable, kind, .. } = self.assignment;
+    /// Records for the report that the node has acted on its assignment, and what kept it from the assigned release.
+    fn record_handled(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
+        let Assignment { epoch, generation, release, .. } = self.assignment;
         let obstacle = match outcome {
             AgentOutcome::Blocked(blocked) if blocked == release.id() => Some(Obstacle::Blocked),
             AgentOutcome::Ahead => Some(Obstacle::Ahead),
@@ -411,7 +456,14 @@ impl AgentRun {
         };
         memory.handled =
             Some(HandledAssignment { epoch, generation, release: release.id(), obstacle });
-        memory.is_undoing &= is_blocked;
+        if !matches!(outcome, AgentOutcome::Blocked(_)) {
+            memory.is_undoing = false;
+        }
+    }
+
+    /// Makes `current` the release that later reverts return to, if it is stable and installed, and has not failed.
+    fn record_last_stable(&self, memory: &mut AgentMemory, current: ReleaseId) {
+        let Assignment { stable, kind, .. } = self.assignment;
 
         // Without waves, the release may yet stop, and its health is all that the node knows about it.
         let is_suspect = kind == AssignmentKind::Newest && self.is_healthy == Some(false);
