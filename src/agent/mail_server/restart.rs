@@ -105,9 +105,9 @@ pub fn preview(context: Context<'_>, working_copy: &WorkingCopy, change: &FileCh
     }
 }
 
-/// If `change` needs a restart, the record that applies once the mail server has been restarted and the change is
-/// reverted.
-pub fn after_revert(
+/// `None` if `change` needs no restart. Otherwise the record of the opposite restart, which is needed if the mail
+/// server is restarted with the new files and these are then reverted.
+pub fn needed_after_revert(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     change: &FileChange,

@@ -1,4 +1,8 @@
 //! The I/O behind each [`AgentAction`].
+//!
+//! A *trial* has the mail server load new files, and restores the previous ones unless it is then healthy. A
+//! parameter called `before` is the memory from before the state machine chose the action and noted its start. An
+//! action that is *blocked* has changed nothing, and leaves its reason in `events.obstacle`.
 
 use std::time::Duration;
 
@@ -13,13 +17,14 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
+use super::trial::{self, TrialEnd, TrialOptions};
 use super::{Checks, Execution, older_error, probe, recovery, reserve, secrets};
 use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
 use crate::mail_server::check::TreeCheck;
-use crate::mail_server::confirm::{LoadMethod, MailServerTrial};
+use crate::mail_server::confirm::LoadMethod;
 use crate::mail_server::reload::may_load_node_files;
-use crate::mail_server::restart::{PendingRestart, RestartWarning};
+use crate::mail_server::restart::RestartWarning;
 use crate::mail_server::{check, restart};
 use crate::node::moment::Moment;
 use crate::rejection::{IncomingRevisions, failure_of, reject};
@@ -30,44 +35,9 @@ use crate::{AgentEvent, Error};
 /// Maximum number of conflicting files that an error names.
 const MAX_LISTED: usize = 3;
 
-/// The fields that [`AgentAction::Install`] and [`AgentAction::Adopt`] share.
-#[derive(Clone, Copy)]
-struct TrialOptions {
-    is_trial: bool,
-    may_restart: bool,
-}
-
-/// What has become of the files that a trial was prepared for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum TrialEnd {
-    /// The mail server got them, and they are still checked out.
-    Kept,
-    /// The mail server got them, but the previous files are back.
-    Reverted,
-    NotRun,
-}
-
-impl TrialEnd {
-    fn of(outcome: &Result<UpdateOutcome, Error>) -> Self {
-        match outcome {
-            Ok(UpdateOutcome::Updated(updated)) if was_validated(updated) => Self::Kept,
-            Ok(UpdateOutcome::Rejected { cause, .. }) if cause.by == RejectedBy::MailServer => {
-                Self::Reverted
-            }
-            _ => Self::NotRun,
-        }
-    }
-}
-
-/// A trial that is about to start.
-struct PreparedTrial<'a> {
-    trial: MailServerTrial<'a>,
-    /// The pending restart from before the trial, if the trial restarts the mail server.
-    replaced: Option<PendingRestart>,
-}
-
-impl<'a> Execution<'a> {
-    /// Carries out an action. `None` if the memory has been corrected instead, so that the next action differs.
+impl Execution<'_> {
+    /// Carries out an action. `None` means that there is no result to record: the action is `Done`, or a reload was
+    /// called off, and the state machine has to decide again.
     pub(super) fn perform(
         &mut self,
         action: AgentAction,
@@ -97,7 +67,7 @@ impl<'a> Execution<'a> {
         // Taken after a failure too, or the next trial would reuse this release's baseline.
         let baseline = self.events.baseline.take();
         if matches!(result, Some(ActionResult::Installed { .. })) {
-            self.note_committed_files(before.installed, checked_out);
+            self.add_local_commits_to_hook(before.installed, checked_out);
             probe::start_guard(self, baseline);
             self.update.context.warn_if_hidden(check::VARIABLE);
         }
@@ -105,6 +75,8 @@ impl<'a> Execution<'a> {
         Ok(result)
     }
 
+    /// Carries out [`AgentAction::CheckHealth`], including the SMTP probe. If the monitor has just found a failure,
+    /// that is the result, and nothing runs again.
     fn check_health(&mut self) -> ActionResult {
         // The health says nothing about another working copy, which therefore never gets a trial.
         let mail_server = self.commands.mail_server.as_ref().filter(|_| self.is_node);
@@ -120,7 +92,8 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// `None` if the files fail the check. They then no longer count as installed, so the run decides again.
+    /// Carries out [`AgentAction::Reload`]. Returns `None` without a reload if the files fail the check. They then
+    /// no longer count as installed, so the state machine chooses another action.
     fn reload(&mut self, may_restart: bool) -> Result<Option<ActionResult>, Error> {
         let context = self.update.context;
         let commands = self.commands;
@@ -148,7 +121,7 @@ impl<'a> Execution<'a> {
 
         let may_restart = may_restart && mail_server.can_restart();
         if may_restart {
-            self.record_restart(RestartWarning::Suppress);
+            self.record_restart_needed(RestartWarning::Suppress);
         }
         let restarts = may_restart && restart::is_pending(&self.working_copy.paths);
         let result = if restarts {
@@ -171,19 +144,19 @@ impl<'a> Execution<'a> {
     pub(super) fn switch_without_change(&mut self) -> Result<(), Error> {
         if self.working_copy.is_moving() && self.response.assignment.release.id() == self.current {
             self.working_copy.ensure_no_conflicts()?;
-            self.swap(self.current, Validators::default())?;
+            self.check_out(self.current, Validators::default())?;
         }
         Ok(())
     }
 
-    /// Carries out [`AgentAction::Install`]. `before` is the memory from before the run chose the action.
+    /// Carries out [`AgentAction::Install`]: fetches `release`, checks it out, and has it validated.
     fn install(
         &mut self,
         release: ReleaseId,
         options: TrialOptions,
         before: &AgentMemory,
     ) -> Result<ActionResult, Error> {
-        if !self.prepare(release)? {
+        if !self.fetch_unless_blocked(release)? {
             return Ok(ActionResult::Blocked);
         }
         if let Some(cause) = self.repeated_failure(release) {
@@ -191,7 +164,7 @@ impl<'a> Execution<'a> {
         }
 
         let files = CheckedOutFiles::new(self.working_copy, self.current);
-        let is_way_back = !options.is_trial && before.has_worked(&files, release);
+        let is_revert = !options.is_trial && before.has_worked(&files, release);
         // The mail server does not read the settings, so a change to them alone needs no reload.
         let is_loaded = before.installed == Some(self.current);
         let is_settings_only = is_loaded
@@ -201,45 +174,27 @@ impl<'a> Execution<'a> {
         let is_trial = options.is_trial && !is_settings_only;
         let options = TrialOptions { is_trial, ..options };
 
-        // An earlier change in this run is recorded now, because this one is about to replace it.
-        self.record_restart(RestartWarning::Show);
         let previous = self.current;
-        let mut change = self.change_to(release, before)?;
-        let prepared = self.prepare_trial(release, options, &change)?;
-
-        let skips_check = !is_trial && recovery::may_skip_check(self, before, release);
-        let checks = if skips_check { Checks::default() } else { self.commands.checks() };
-        let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
-        // The check comes first, so that the mail server never loads files that fail it.
-        let live: Vec<&dyn TreeValidator> = checks.live.into_iter().chain(trial).collect();
-        let outcome = match self.swap(release, Validators { staged: checks.staged, live: &live }) {
-            // The disk may be full, and the prepared revert needs no space.
-            Err(error) if is_way_back => recovery::apply_standby(self, release).ok_or(error),
-            outcome => outcome,
-        };
-        let has_restarted = self.end_trial(prepared, TrialEnd::of(&outcome));
-
-        let updated = match outcome? {
+        let updated = match self.check_out_and_validate(release, options, is_revert, before)? {
             UpdateOutcome::Updated(updated) => updated,
-            UpdateOutcome::Conflicted(conflicts) => return Ok(self.block_on(release, &conflicts)),
+            UpdateOutcome::Conflicted(conflicts) => {
+                return Ok(self.block_on_conflicts(release, &conflicts));
+            }
             UpdateOutcome::Rejected { cause, set_aside } => {
                 self.update.context.emit(AgentEvent::EditsSetAside(&set_aside));
                 // Reverting a switch to another subcluster reopens the working copy, which forgets the switch.
                 self.update.follow_cluster_boot(self.working_copy)?;
-                if is_way_back && cause.by == RejectedBy::Check {
+                if is_revert && cause.by == RejectedBy::Check {
                     return Ok(recovery::block_on_check(self, &cause));
                 }
-                // Nothing must keep the mail server from returning to the files that it had accepted.
+                // If the restored files are the installed ones, their reload skips the check, which could only keep
+                // the mail server from returning to them.
                 self.events.is_checked = is_loaded;
                 return Ok(self.note_rejection(release, &cause));
             }
         };
 
-        if !updated.files.is_empty() && !has_restarted {
-            change.moment = Moment::now();
-            self.events.change = Some(change);
-        }
-        self.note_files(release, &updated)?;
+        self.record_updated_files(release, &updated)?;
         if !updated.files.is_empty() {
             self.events.is_checked = true;
             self.events.reload_failure = None;
@@ -248,6 +203,8 @@ impl<'a> Execution<'a> {
             });
         }
 
+        // No file has changed, so neither the check nor the trial has run. They are not needed if the release has
+        // the same content as the installed one.
         let has_reload_to_try = is_trial && before.reload_pending;
         if is_loaded
             && has_same_trees(self.working_copy, self.current, previous)
@@ -255,8 +212,47 @@ impl<'a> Execution<'a> {
         {
             return Ok(ActionResult::Installed { needs_reload: false });
         }
-        // The files were already there, as local edits or a local commit, so no validator has run.
+        // The new content was already there, as local edits or a local commit, or the mail server has yet to load
+        // it.
         self.adopt(options, before)
+    }
+
+    /// Checks out `release`, and keeps it if it passes the node's check and any trial. `is_revert` means that its
+    /// files have worked on this node before and get no trial.
+    fn check_out_and_validate(
+        &mut self,
+        release: ReleaseId,
+        options: TrialOptions,
+        is_revert: bool,
+        before: &AgentMemory,
+    ) -> Result<UpdateOutcome, Error> {
+        // This empties `events.change`, where an earlier change in this run would be overwritten below.
+        self.record_restart_needed(RestartWarning::Show);
+        let mut change = self.describe_change(release, before)?;
+        let prepared = trial::prepare(self, release, options, &change)?;
+
+        let skips_check = !options.is_trial && recovery::may_skip_check(self, before, release);
+        let checks = if skips_check { Checks::default() } else { self.commands.checks() };
+        let trial = prepared.as_ref().map(|prepared| &prepared.trial as &dyn TreeValidator);
+        // The check comes first, so that the mail server never loads files that fail it.
+        let live: Vec<&dyn TreeValidator> = checks.live.into_iter().chain(trial).collect();
+        let validators = Validators { staged: checks.staged, live: &live };
+        let outcome = match self.check_out(release, validators) {
+            // The disk may be full, and the prepared revert needs no space.
+            Err(error) if is_revert => recovery::apply_standby(self, release).ok_or(error),
+            outcome => outcome,
+        };
+
+        // Unless the trial has restarted the mail server, the new files may have options that still need a restart.
+        let has_restarted = trial::finish(self, prepared, TrialEnd::of(&outcome));
+        if let Ok(UpdateOutcome::Updated(updated)) = &outcome
+            && !updated.files.is_empty()
+            && !has_restarted
+        {
+            change.moment = Moment::now();
+            self.events.change = Some(change);
+        }
+        outcome
     }
 
     /// Carries out [`AgentAction::Adopt`]: checks and tries files that are already in place, such as a local commit.
@@ -283,12 +279,12 @@ impl<'a> Execution<'a> {
             return Ok(ActionResult::Installed { needs_reload: false });
         }
 
-        let change = self.change_to(self.current, before)?;
-        let prepared = self.prepare_trial(self.current, options, &change)?;
+        let change = self.describe_change(self.current, before)?;
+        let prepared = trial::prepare(self, self.current, options, &change)?;
         let tree = &self.working_copy.paths.tree;
         let verdict = prepared.as_ref().map(|prepared| prepared.trial.validate(tree));
         // The files stay in place, so the mail server has been started with them in either case.
-        let has_restarted = self.end_trial(prepared, TrialEnd::Kept);
+        let has_restarted = trial::finish(self, prepared, TrialEnd::Kept);
         if !has_restarted && change.before != change.after {
             self.events.change = Some(change);
         }
@@ -323,7 +319,7 @@ impl<'a> Execution<'a> {
     }
 
     /// Fetches a release, if local changes allow an update. Returns false if it is blocked.
-    fn prepare(&mut self, release: ReleaseId) -> Result<bool, Error> {
+    fn fetch_unless_blocked(&mut self, release: ReleaseId) -> Result<bool, Error> {
         let context = self.update.context;
         if let Err(error) = self.working_copy.ensure_no_conflicts() {
             self.events.obstacle = Some(error.into());
@@ -392,13 +388,14 @@ impl<'a> Execution<'a> {
             if is_unrelated && !self.update.mode.allows_older {
                 return Err(older_error(self.remote.as_deref(), &checkout.subcluster));
             }
-            if is_unrelated || !self.is_expected(checkout, commit, is_withdrawn)? {
+            if is_unrelated || !self.fits_known_history(checkout, commit, is_withdrawn)? {
                 older.push(checkout.subcluster.clone());
             }
         }
         Ok(older)
     }
 
+    /// Fetches the commits of `release` that the node lacks. Does nothing in a run without a server.
     pub(super) fn fetch_commits(&mut self, release: ReleaseId) -> Result<(), Error> {
         let Some(remote) = self.remote.as_deref_mut() else { return Ok(()) };
         let commits = commits_of(self.working_copy, release);
@@ -408,9 +405,10 @@ impl<'a> Execution<'a> {
         Ok(())
     }
 
-    /// Whether a server with the node's history can have assigned this commit. Only a rollout goes back, and not even
-    /// that leaves the history.
-    fn is_expected(
+    /// Whether a server that has lost no history can have assigned `commit`. That is so if it follows the node's
+    /// commit, or if a rollout or a hold sends the node back to an ancestor. `is_withdrawn` means that the node has
+    /// been told to leave its release.
+    fn fits_known_history(
         &self,
         checkout: &Checkout,
         commit: Oid,
@@ -427,7 +425,9 @@ impl<'a> Execution<'a> {
         Ok((is_managed || is_withdrawn) && !self.is_restored && known.any(is_ancestor))
     }
 
-    fn swap(
+    /// Updates the files to `release`, unless a validator rejects them. If the server has named the release, also
+    /// records its commits as the upstream ones.
+    fn check_out(
         &mut self,
         release: ReleaseId,
         validators: Validators<'_>,
@@ -438,9 +438,10 @@ impl<'a> Execution<'a> {
             let lock = run.lock.as_ref().expect("files change only under the lock");
             run.working_copy.updater(lock).update(&commits, run.update.mode.strategy, validators)
         })?;
-        // After a failed switch, the commits belong to the other subcluster.
-        let is_own = !was_moving || matches!(outcome, UpdateOutcome::Updated(_));
-        if is_own && self.response.find(release).is_some() {
+        // After a failed switch of subcluster, the commits are those of the other subcluster, and must not be
+        // recorded as the upstream of this one.
+        let is_same_subcluster = !was_moving || matches!(outcome, UpdateOutcome::Updated(_));
+        if is_same_subcluster && self.response.find(release).is_some() {
             for (checkout, commit) in self.working_copy.checkouts.iter().zip(commits) {
                 if let Err(error) = checkout.set_upstream(commit) {
                     tracing::debug!("cannot record the server's revision: {error}");
@@ -450,11 +451,12 @@ impl<'a> Execution<'a> {
         Ok(outcome)
     }
 
-    /// Records and reports the changed files.
+    /// Makes `release` the current one after it has been checked out. Queues the changed files for the hook, and
+    /// shows them to the user.
     ///
     /// # Errors
     /// [`Error::Refused`] if they contain conflict markers.
-    pub(super) fn note_files(
+    pub(super) fn record_updated_files(
         &mut self,
         release: ReleaseId,
         updated: &UpdatedFiles,
@@ -467,7 +469,8 @@ impl<'a> Execution<'a> {
             }
         }
 
-        // An update does not add local changes, and another scan would take longer than the update itself.
+        // If the last scan found no local edits, that also holds for the new commits, because an update adds none.
+        // Carrying the result over saves a scan, which would take longer than the update itself.
         let is_merged = |(status, _): &(FileStatus, _)| {
             matches!(status, FileStatus::Merged | FileStatus::Conflict)
         };
@@ -480,7 +483,7 @@ impl<'a> Execution<'a> {
 
         context.emit(AgentEvent::FilesUpdated { updated, is_new_release: previous != release });
         if updated.conflicts.is_empty() {
-            self.report_revisions();
+            self.show_revisions();
         }
         if updated.is_new_tree
             && let Some(directory) = &self.directory
@@ -503,7 +506,7 @@ impl<'a> Execution<'a> {
     }
 
     /// Adds the files of the node's own commits to the hook's input, because no update has written them.
-    fn note_committed_files(&mut self, installed: Option<ReleaseId>, committed: ReleaseId) {
+    fn add_local_commits_to_hook(&mut self, installed: Option<ReleaseId>, committed: ReleaseId) {
         let Some(installed) = installed else { return };
         if self.commands.hook.is_none() {
             return;
@@ -517,7 +520,12 @@ impl<'a> Execution<'a> {
         }
     }
 
-    fn block_on(&mut self, release: ReleaseId, conflicts: &[MergeConflict]) -> ActionResult {
+    /// Shows the local edits that conflict with `release`, and records them as the reason why it is blocked.
+    fn block_on_conflicts(
+        &mut self,
+        release: ReleaseId,
+        conflicts: &[MergeConflict],
+    ) -> ActionResult {
         self.update.context.emit(AgentEvent::Conflicts(conflicts));
         self.events.obstacle = Some(Error::refused(
             Message::new(format!(
@@ -534,6 +542,8 @@ impl<'a> Execution<'a> {
         ActionResult::Blocked
     }
 
+    /// Records why the check or the mail server has rejected `release`, and returns the matching result of the
+    /// action.
     pub(super) fn note_rejection(
         &mut self,
         release: ReleaseId,
@@ -557,122 +567,47 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// The change from the release that the mail server has loaded.
-    pub(super) fn change_to(
+    /// Describes the step from the release that the mail server has loaded to `release`, from which [`restart`]
+    /// works out whether a restart is needed. Must be called before `release` is checked out, or a new node
+    /// directory would not look new.
+    pub(super) fn describe_change(
         &self,
         release: ReleaseId,
         memory: &AgentMemory,
     ) -> Result<restart::FileChange, Error> {
-        // A failed trial of the checked-out files has left them in the mail server.
-        let has_failed = memory.failures.iter().any(|failed| failed.release == self.current)
-            && memory.reload_pending;
-        let loaded = if has_failed {
+        // The mail server normally runs the installed release. But if it has failed with the checked-out files and
+        // has not reloaded since, it still has those.
+        let runs_failed_files = memory.reload_pending
+            && memory.failures.iter().any(|failed| failed.release == self.current);
+        let loaded = if runs_failed_files {
             self.current
         } else {
+            // A node that has just been bootstrapped has installed nothing yet.
             memory.installed.or(memory.last_stable).unwrap_or(self.current)
         };
-        let before = commits_of(self.working_copy, loaded);
-        let after = commits_of(self.working_copy, release);
-
-        let is_new = |name: &String| {
-            let tree = self.working_copy.checkouts[0]
-                .repository
-                .find_commit(after[0])
-                .and_then(|commit| commit.tree());
-            !self.working_copy.exists(name.as_bytes())
-                && tree.is_ok_and(|tree| tree.get_name(name).is_some())
-        };
-        let new_directory = node_name(self.update.context)?.filter(is_new);
-        Ok(restart::FileChange { before, after, new_directory, moment: Moment::now() })
+        Ok(restart::FileChange {
+            before: commits_of(self.working_copy, loaded),
+            after: commits_of(self.working_copy, release),
+            new_directory: new_node_directory(self, release)?,
+            moment: Moment::now(),
+        })
     }
 
-    /// Stores the memory, so that a crash is noticed, and decides whether the trial restarts the mail server.
-    fn prepare_trial(
-        &mut self,
-        release: ReleaseId,
-        options: TrialOptions,
-        change: &restart::FileChange,
-    ) -> Result<Option<PreparedTrial<'a>>, Error> {
-        let context = self.update.context;
-        let commands = self.commands;
-        let Some(mail_server) = &commands.mail_server else { return Ok(None) };
-        let TrialOptions { is_trial, may_restart } = options;
-
-        // Taken first, because a crash during the baseline has not interrupted a trial.
-        if is_trial && self.events.baseline.is_none() {
-            self.events.baseline = probe::baseline(self, release)?;
-        }
-        // The trial of a local commit has no previous tree to swap back.
-        if is_trial && self.state.memory.installed != Some(self.current) {
-            recovery::prepare_standby(self);
-        }
-        if let Err(error) = self.store() {
-            // A revert must go ahead even if the bad release has filled the disk.
-            let is_revert = !is_trial && self.state.memory.is_recovering;
-            if !is_revert {
-                return Err(error);
-            }
-            tracing::debug!("{error}");
-        }
-
-        if !is_trial {
-            if let Some(failure) = self.events.health_failure.take()
-                && self.events.failed.is_none()
-            {
-                context.emit(AgentEvent::UnhealthyBeforeUpdate(&failure));
-            }
-            return Ok(None);
-        }
-
-        let pending = if may_restart && mail_server.can_restart() {
-            restart::after_revert(context, self.working_copy, change)?
-        } else {
-            None
-        };
-        let trial = MailServerTrial {
-            mail_server,
-            method: LoadMethod::restart_if(pending.is_some()),
-            time_limit: self.time_limit(),
-            baseline: self.events.baseline.clone(),
-            was_disk_full: self.events.uses_reserve,
-        };
-        // Stored first, so that the revert after a crash restarts the mail server too.
-        let replaced = if trial.method == LoadMethod::Restart {
-            restart::replace(&self.working_copy.paths, pending)?
-        } else {
-            None
-        };
-        Ok(Some(PreparedTrial { trial, replaced }))
-    }
-
-    /// Updates the pending restart. Returns whether the mail server was restarted with the files that are checked out.
-    fn end_trial(&self, prepared: Option<PreparedTrial<'_>>, end: TrialEnd) -> bool {
-        let Some(prepared) = prepared else { return false };
-        if prepared.trial.method != LoadMethod::Restart {
-            return false;
-        }
-
-        let paths = &self.working_copy.paths;
-        let recorded = match end {
-            TrialEnd::Kept => restart::clear(paths),
-            TrialEnd::Reverted => restart::renew(paths),
-            TrialEnd::NotRun => restart::replace(paths, prepared.replaced).map(drop),
-        };
-        if let Err(error) = recorded {
-            tracing::debug!("cannot record the restart: {error}");
-        }
-        end == TrialEnd::Kept
-    }
-
+    /// How long the mail server has to become healthy.
     pub(super) fn time_limit(&self) -> Duration {
         let settings = self.response.assignment.settings.as_ref();
         Duration::from_secs(settings.map_or(0, |settings| settings.confirm).into())
     }
 }
 
-/// Validators run only if files change and have no conflict markers.
-fn was_validated(updated: &UpdatedFiles) -> bool {
-    !updated.files.is_empty() && updated.conflicts.is_empty()
+/// This node's own directory, if `release` has it and the working copy does not have it yet.
+fn new_node_directory(run: &Execution<'_>, release: ReleaseId) -> Result<Option<String>, Error> {
+    let Some(name) = node_name(run.update.context)? else { return Ok(None) };
+    let repository = &run.working_copy.checkouts[0].repository;
+    let tree = repository.find_commit(release.own.into()).and_then(|commit| commit.tree());
+    let is_new = !run.working_copy.exists(name.as_bytes())
+        && tree.is_ok_and(|tree| tree.get_name(&name).is_some());
+    Ok(is_new.then_some(name))
 }
 
 fn conflicting_paths(conflicts: &[MergeConflict]) -> String {

@@ -1,10 +1,14 @@
 //! Carries out the actions of an [`AgentRun`], which makes all decisions. [`actions`] has one function for each.
+//!
+//! A *run* is one update of the working copy. It starts without the lock, and takes it before it changes files. If
+//! another eccfg has acted by then, the run is *overtaken*, and the caller starts a new one.
 
 mod actions;
 mod probe;
 mod recovery;
 mod reserve;
 mod secrets;
+mod trial;
 
 use std::env;
 use std::path::PathBuf;
@@ -41,6 +45,20 @@ pub enum RunEnd {
     Finished(UpdateResult),
     /// Another eccfg has changed the node, or may be changing it. The run has changed nothing.
     Overtaken,
+}
+
+/// Whether a run could store its state.
+enum StoreOutcome {
+    Stored,
+    /// The run does not hold the lock, and another eccfg has changed the state first.
+    Overtaken,
+}
+
+/// When a release has failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FailedIn {
+    ThisRun,
+    EarlierRun,
 }
 
 /// The node's commands, from the process environment and the `environment` file.
@@ -111,7 +129,7 @@ struct RunEvents {
     has_acted: bool,
     /// Whether the checked-out files are known to pass the check.
     is_checked: bool,
-    has_reported_revisions: bool,
+    has_shown_revisions: bool,
     /// Whether the disk was full before the current action, which therefore spends the reserve.
     uses_reserve: bool,
     /// The release that has failed in this run.
@@ -194,13 +212,15 @@ pub fn execute(
     };
     let mut run = execution.start(is_trusted)?;
     match invalid {
-        Some(error) => execution.abandon(&run, error),
+        Some(error) => Err(execution.abandon(&run, error)),
         None => execution.drive(&mut run),
     }
 }
 
 impl Execution<'_> {
-    /// Applies the assignment to the state. One that is older than the node has seen is accepted only if `is_trusted`.
+    /// Starts the state machine, and copies the assignment into the state. An assignment that is older than one
+    /// that the node has seen is accepted only if `is_trusted`: a majority of the servers or the user has confirmed
+    /// it.
     fn start(&mut self, is_trusted: bool) -> Result<AgentRun, Error> {
         // The mail server does not read another working copy, so a commit in it leaves nothing to load.
         if !self.is_node && !self.state.memory.reload_pending {
@@ -214,19 +234,21 @@ impl Execution<'_> {
         let files = CheckedOutFiles::new(self.working_copy, self.current);
         let memory = &mut self.state.memory;
         let subcluster = &self.working_copy.checkouts[0].subcluster;
-        let mut start = |is_confirmed| {
-            let has_mail_server = self.commands.mail_server.is_some();
-            let retries = self.update.mode.retries_rejected;
-            let is_offline = self.remote.is_none();
-            let request = AgentRequest { has_mail_server, is_confirmed, retries, is_offline };
+        let request = AgentRequest {
+            has_mail_server: self.commands.mail_server.is_some(),
+            is_confirmed: false,
+            retries: self.update.mode.retries_rejected,
+            is_offline: self.remote.is_none(),
+        };
+        let mut start = |request| {
             AgentRun::start(memory, &files, subcluster, self.response.assignment.clone(), request)
         };
 
         // The first attempt is never confirmed, because only its failure shows that the assignment is older.
-        let mut started = start(false);
+        let mut started = start(request);
         self.is_restored = started.is_err();
         if self.is_restored && is_trusted {
-            started = start(true);
+            started = start(AgentRequest { is_confirmed: true, ..request });
         }
         let run = started.map_err(|_| {
             // The error names `global` if the node is ahead there.
@@ -236,7 +258,8 @@ impl Execution<'_> {
             older_error(self.remote.as_deref(), name)
         })?;
 
-        // No server has issued these counters, so later assignments must not be compared with them.
+        // The node has derived this assignment from the heads. No server has issued its counters, so later
+        // assignments must not be compared with them.
         if self.response.is_derived {
             memory.seen.clone_from(&self.stored.memory.seen);
             memory.reverted_at = self.stored.memory.reverted_at;
@@ -248,17 +271,7 @@ impl Execution<'_> {
         probe::update_guard(self);
         recovery::record_working_edits(self);
 
-        // `AgentRun::start` has given up on an interrupted trial, which has left no cause to report.
-        if let Some(release) = self.stored.memory.trial
-            && self.state.memory.failures.last().is_some_and(|failed| failed.release == release)
-        {
-            let reason =
-                "the update was interrupted twice, for example by a crash or a reboot".to_owned();
-            self.note_failure(
-                release,
-                &TreeRejection { by: RejectedBy::MailServer, reason, failure: None },
-            );
-        }
+        explain_interrupted_trial(self);
         Ok(run)
     }
 
@@ -268,14 +281,14 @@ impl Execution<'_> {
         if let Some(end) = secrets::repair_secrets(self)? {
             return Ok(end);
         }
-        // Whether a release repeats an interrupted change or restores options depends on its files.
+
+        // The state machine needs the files of the assigned release in advance, to tell whether it repeats an
+        // interrupted change or restores options that need a restart.
         let assigned = self.response.assignment.release.id();
         let memory = &self.state.memory;
         if (memory.is_undoing || !memory.interrupted.is_empty()) && assigned != self.current {
-            match self.ensure_locked() {
-                Ok(None) => {}
-                Ok(Some(end)) => return Ok(end),
-                Err(error) => return self.abandon(run, error),
+            if let Some(end) = self.ensure_locked().map_err(|error| self.abandon(run, error))? {
+                return Ok(end);
             }
             if let Err(error) = self.fetch_commits(assigned) {
                 tracing::debug!("cannot fetch the assigned release yet: {error}");
@@ -283,53 +296,62 @@ impl Execution<'_> {
         }
 
         loop {
-            let before = self.state.memory.clone();
-            let previous = self.current;
-            let files = CheckedOutFiles::new(self.working_copy, self.current);
-            let action = run.next(&mut self.state.memory, &files);
-            if needs_lock(self, action) {
-                match self.ensure_locked() {
-                    Ok(None) => {}
-                    Ok(Some(end)) => return Ok(end),
-                    Err(error) => {
-                        // The action never starts, so a trial that `next` has noted must not be stored.
-                        self.state.memory = before;
-                        return self.abandon(run, error);
-                    }
-                }
+            if let Some(end) = self.step(run)? {
+                return Ok(end);
             }
-            if let AgentAction::Done(outcome) = action {
-                return self.conclude(outcome);
-            }
+        }
+    }
 
-            let result = match self.perform(action, &before) {
-                Ok(Some(result)) => result,
-                Ok(None) => continue,
-                // There may be another way back.
-                Err(error)
-                    if before.is_recovering && self.is_intact_after(action, previous, &error) =>
-                {
-                    self.events.obstacle.get_or_insert(error);
-                    ActionResult::Blocked
-                }
-                Err(error) => return self.fail(run, action, before, previous, error),
-            };
-            let files = CheckedOutFiles::new(self.working_copy, self.current);
-            run.finish(&mut self.state.memory, &before, &files, action, result);
-            recovery::update_watch(self);
-
-            let failed = newly_failed(&self.state.memory, &before);
-            if action == AgentAction::CheckHealth {
-                self.note_health(failed, before.health);
-            }
-            if failed.is_some() {
-                match self.ensure_locked() {
-                    Ok(None) => self.report_failure(),
-                    Ok(Some(end)) => return Ok(end),
-                    Err(error) => return self.abandon(run, error),
+    /// Gets the next action from `run`, carries it out, and records its result. Returns `None` if the run continues.
+    fn step(&mut self, run: &mut AgentRun) -> Result<Option<RunEnd>, Error> {
+        let before = self.state.memory.clone();
+        let previous = self.current;
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
+        let action = run.next(&mut self.state.memory, &files);
+        if needs_lock(self, action) {
+            match self.ensure_locked() {
+                Ok(None) => {}
+                Ok(Some(end)) => return Ok(Some(end)),
+                Err(error) => {
+                    // The action never starts, so a trial that `next` has noted must not be stored.
+                    self.state.memory = before;
+                    return Err(self.abandon(run, error));
                 }
             }
         }
+        if let AgentAction::Done(outcome) = action {
+            return self.conclude(outcome).map(Some);
+        }
+
+        let result = match self.perform(action, &before) {
+            Ok(Some(result)) => result,
+            // The action was called off, so the next step decides again.
+            Ok(None) => return Ok(None),
+            // A revert that has failed without effect does not end the run, which may find another way back.
+            Err(error)
+                if before.is_recovering && self.is_intact_after(action, previous, &error) =>
+            {
+                self.events.obstacle.get_or_insert(error);
+                ActionResult::Blocked
+            }
+            Err(error) => return self.fail(run, action, before, previous, error).map(Some),
+        };
+        let files = CheckedOutFiles::new(self.working_copy, self.current);
+        run.finish(&mut self.state.memory, &before, &files, action, result);
+        recovery::update_health_monitoring(self);
+
+        let failed = newly_failed(&self.state.memory, &before);
+        if action == AgentAction::CheckHealth {
+            self.explain_failed_health_check(failed, before.health);
+        }
+        if failed.is_some() {
+            // A health check runs without the lock, so another eccfg may have caused its failure.
+            if let Some(end) = self.ensure_locked().map_err(|error| self.abandon(run, error))? {
+                return Ok(Some(end));
+            }
+            self.report_failure();
+        }
+        Ok(None)
     }
 
     /// Whether a change of the files without a trial has failed before it had any effect.
@@ -357,16 +379,11 @@ impl Execution<'_> {
         Ok((!is_unchanged).then_some(RunEnd::Overtaken))
     }
 
-    /// Stores the state if it has changed. Without the lock, returns false if another eccfg has changed it first.
-    fn store(&mut self) -> Result<bool, Error> {
-        let AgentState { memory, causes, .. } = &mut self.state;
-        let failures = || memory.failures.iter().chain(&memory.past_failures);
-        causes.retain(|(release, _)| {
-            failures().any(|failed| failed.release == *release)
-                || memory.failed_changes.iter().any(|change| change.after == *release)
-        });
+    /// Writes the state to disk, if it has changed or the last write has failed.
+    fn store(&mut self) -> Result<StoreOutcome, Error> {
+        drop_unused_causes(&mut self.state);
         if self.state == self.stored && self.stored.write_error.is_none() {
-            return Ok(true);
+            return Ok(StoreOutcome::Stored);
         }
 
         let state = &self.state;
@@ -380,10 +397,12 @@ impl Execution<'_> {
         });
         self.state.write_error = written.as_ref().err().map(Error::to_string);
         self.stored = self.state.clone();
-        written.map(|()| is_stored)
+        written?;
+        Ok(if is_stored { StoreOutcome::Stored } else { StoreOutcome::Overtaken })
     }
 
-    /// Ends the run after an action has returned an error.
+    /// Ends the run after `action` has returned `error`, and always returns an error. `before` and `previous` are
+    /// the memory and the checked-out release from before the action.
     fn fail(
         &mut self,
         run: &mut AgentRun,
@@ -417,22 +436,23 @@ impl Execution<'_> {
         }
         // Files with conflict markers are checked and loaded once they are resolved.
         self.state.memory.reload_pending |= current != previous && self.update.reloads();
-        self.abandon(run, error)
+        Err(self.abandon(run, error))
     }
 
-    /// Stores the error for the node's report, and returns it.
-    fn abandon(&mut self, run: &AgentRun, error: Error) -> Result<RunEnd, Error> {
+    /// Ends the run as blocked by `error`. Stores the error for the node's report, and returns it.
+    fn abandon(&mut self, run: &AgentRun, error: Error) -> Error {
         run.abandon(&mut self.state.memory, &CheckedOutFiles::new(self.working_copy, self.current));
         record_failure(&mut self.state, Some(&error));
         if let Err(error) = self.store() {
             tracing::debug!("{error}");
         }
-        self.record_restart(RestartWarning::Show);
-        Err(error)
+        self.record_restart_needed(RestartWarning::Show);
+        error
     }
 
-    /// Attributes a failed health check to the release that has `failed`, or else warns if the failure is new.
-    fn note_health(&mut self, failed: Option<ReleaseId>, before: NodeHealth) {
+    /// If the last health check has failed, records it as the cause for `failed`, the release that the state
+    /// machine blames. If none is blamed, warns when a mail server that was healthy `before` no longer is.
+    fn explain_failed_health_check(&mut self, failed: Option<ReleaseId>, before: NodeHealth) {
         let Some(failure) = self.events.health_failure.clone() else { return };
         match failed {
             Some(release) => {
@@ -450,7 +470,9 @@ impl Execution<'_> {
     fn note_failure(&mut self, release: ReleaseId, cause: &TreeRejection) {
         // The run ends with the last failure, which must not hide the one that led to it.
         if let Some(earlier) = self.events.failed.filter(|earlier| *earlier != release) {
-            self.update.context.emit(AgentEvent::FailedEarlier(&self.rejection(earlier, false)));
+            self.update
+                .context
+                .emit(AgentEvent::FailedEarlier(&self.rejection(earlier, FailedIn::ThisRun)));
         }
         let cause = &recovery::with_suspects(self, cause);
         let failure = UpdateRejection::new(cause, self.incoming(release)).failure;
@@ -492,26 +514,25 @@ impl Execution<'_> {
     fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
         recovery::prepare_standby(self);
         recovery::record_working_edits(self);
-        recovery::update_watch(self);
+        recovery::update_health_monitoring(self);
         let context = self.update.context;
         // A health check alone neither retries nor resolves what the last update has left.
         let is_update =
             self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;
         let mut result = self.result_of(outcome);
-        self.report_outcome(outcome);
+        self.show_outcome(outcome);
         retry_announcement(self);
 
         if is_update && self.is_hook_due() {
             // Stored first, so that a crash in the hook repeats the hook and not the update.
             self.store()?;
-            let hook_result = match &self.commands.hook {
-                Some(line) => reload::run_hook(context, line, &self.state.hook_paths),
-                None => Ok(()),
-            };
-            match hook_result {
-                Ok(()) => self.state.hook_paths.clear(),
-                Err(error) if self.events.failed.is_none() => result = Err(error),
-                Err(error) => context.emit(AgentEvent::HookFailed(&error)),
+            if let Err(error) = run_hook(self) {
+                // A release that has failed is the more important error.
+                if self.events.failed.is_some() {
+                    context.emit(AgentEvent::HookFailed(&error));
+                } else {
+                    result = Err(error);
+                }
             }
             self.events.has_acted = true;
         }
@@ -520,8 +541,8 @@ impl Execution<'_> {
             record_failure(&mut self.state, result.as_ref().err());
         }
         match self.store() {
-            Ok(true) => {}
-            Ok(false) => return Ok(RunEnd::Overtaken),
+            Ok(StoreOutcome::Stored) => {}
+            Ok(StoreOutcome::Overtaken) => return Ok(RunEnd::Overtaken),
             Err(error) if self.events.has_acted && self.commands.mail_server.is_some() => {
                 result = result.and(Err(error))
             }
@@ -532,7 +553,7 @@ impl Execution<'_> {
         }
 
         attribute_traffic(self);
-        self.record_restart(RestartWarning::Show);
+        self.record_restart_needed(RestartWarning::Show);
         secrets::prune_secrets(self);
         if self.events.has_acted {
             combine_packs(self.working_copy);
@@ -565,7 +586,7 @@ impl Execution<'_> {
             if let Some(error) = &obstacle {
                 context.emit(AgentEvent::Failed(error));
             }
-            return Err(self.rejection(release, false));
+            return Err(self.rejection(release, FailedIn::ThisRun));
         }
         if let Some(error) = obstacle {
             return Err(error);
@@ -577,13 +598,14 @@ impl Execution<'_> {
             return Err(ReloadError::Reload(failure).into());
         }
         if let AgentOutcome::Failed(release) = outcome {
-            return Err(self.rejection(release, true));
+            return Err(self.rejection(release, FailedIn::EarlierRun));
         }
         self.events.take_secret_failure(self.current).map_or(Ok(()), Err)
     }
 
-    /// The error for a failed release. `is_repeat` means that it failed in an earlier run, so the stored cause applies.
-    fn rejection(&self, release: ReleaseId, is_repeat: bool) -> Error {
+    /// The error for a failed release. For a failure in an earlier run, only the stored, shortened output is left.
+    fn rejection(&self, release: ReleaseId, failed_in: FailedIn) -> Error {
+        let is_repeat = failed_in == FailedIn::EarlierRun;
         let unknown = reject(NodeFailure::default());
         let cause = self.events.cause.as_ref().filter(|_| !is_repeat).or(self.state.cause(release));
         let mut rejection = UpdateRejection::new(cause.unwrap_or(&unknown), self.incoming(release));
@@ -591,14 +613,16 @@ impl Execution<'_> {
         Error::Rejected { rejection: Box::new(rejection), is_repeat }
     }
 
-    fn report_outcome(&mut self, outcome: AgentOutcome) {
+    /// Shows the closing messages of a run: the node's revisions, a stopped rollout that holds it back, and a
+    /// one-time warning if it has no reload command.
+    fn show_outcome(&mut self, outcome: AgentOutcome) {
         let context = self.update.context;
         // An automatic update stays silent, because the timer would print this every minute.
         if matches!(outcome, AgentOutcome::Current | AgentOutcome::Ahead)
             && !self.update.mode.is_automatic
-            && !self.events.has_reported_revisions
+            && !self.events.has_shown_revisions
         {
-            self.report_revisions();
+            self.show_revisions();
         }
         let subcluster = &self.working_copy.checkouts[0].subcluster;
         // A node that has just reverted has already said why.
@@ -617,15 +641,17 @@ impl Execution<'_> {
         }
     }
 
-    fn report_revisions(&mut self) {
-        self.events.has_reported_revisions = self.events.failed.is_none();
-        if self.events.has_reported_revisions {
+    /// Shows which revisions are checked out, unless a release has failed in this run.
+    fn show_revisions(&mut self) {
+        self.events.has_shown_revisions = self.events.failed.is_none();
+        if self.events.has_shown_revisions {
             let heads = self.response.heads_at(self.working_copy, self.current);
             self.update.context.emit(AgentEvent::AtRevisions(&heads));
         }
     }
 
-    /// The hook follows the reload, and must not see a local commit that waits for its wave.
+    /// Whether to run `ECCFG_HOOK` now. The hook follows the reload, and must not see a local commit that waits for
+    /// its wave.
     fn is_hook_due(&self) -> bool {
         let memory = &self.state.memory;
         !self.state.hook_paths.is_empty()
@@ -634,13 +660,23 @@ impl Execution<'_> {
     }
 
     /// Records whether the last change of the files needs a restart. Delayed, so that it does not delay the reload.
-    fn record_restart(&mut self, warning: RestartWarning) {
+    fn record_restart_needed(&mut self, warning: RestartWarning) {
         if let Some(change) = self.events.change.take() {
             restart::record(self.update.context, self.working_copy, &change, warning);
         }
     }
 }
 
+/// Passes the changed paths to `ECCFG_HOOK`, if that is set. After a failure, they stay queued for the next run.
+fn run_hook(run: &mut Execution<'_>) -> Result<(), Error> {
+    if let Some(line) = &run.commands.hook {
+        reload::run_hook(run.update.context, line, &run.state.hook_paths)?;
+    }
+    run.state.hook_paths.clear();
+    Ok(())
+}
+
+/// Whether the working copy must be locked before `action` is carried out.
 fn needs_lock(run: &Execution<'_>, action: AgentAction) -> bool {
     match action {
         AgentAction::CheckHealth => false,
@@ -649,6 +685,31 @@ fn needs_lock(run: &Execution<'_>, action: AgentAction) -> bool {
             !run.state.hook_paths.is_empty() || recovery::has_obsolete_standby(run)
         }
         _ => true,
+    }
+}
+
+/// Drops the causes of the failures that the memory no longer lists.
+fn drop_unused_causes(state: &mut AgentState) {
+    let AgentState { memory, causes, .. } = state;
+    let failures = || memory.failures.iter().chain(&memory.past_failures);
+    causes.retain(|(release, _)| {
+        failures().any(|failed| failed.release == *release)
+            || memory.failed_changes.iter().any(|change| change.after == *release)
+    });
+}
+
+/// Supplies the cause if [`AgentRun::start`] has just failed a release whose trial was interrupted again. No command
+/// has failed then, so the report would have none.
+fn explain_interrupted_trial(run: &mut Execution<'_>) {
+    if let Some(release) = run.stored.memory.trial
+        && run.state.memory.failures.last().is_some_and(|failed| failed.release == release)
+    {
+        let reason =
+            "the update was interrupted twice, for example by a crash or a reboot".to_owned();
+        run.note_failure(
+            release,
+            &TreeRejection { by: RejectedBy::MailServer, reason, failure: None },
+        );
     }
 }
 
@@ -686,7 +747,7 @@ fn attribute_traffic(run: &Execution<'_>) {
     }
 }
 
-/// Fetches add packs, and libgit2 gets slower with each one.
+/// Combines the small packs of each repository. Fetches add packs, and libgit2 gets slower with each one.
 fn combine_packs(working_copy: &WorkingCopy) {
     for checkout in &working_copy.checkouts {
         if let Err(error) = combine_small_packs(&checkout.repository) {
@@ -724,7 +785,8 @@ fn needs_server() -> Error {
     )
 }
 
-/// Ignores the other fields, because a report that has merely stored a scan must not make a run start over.
+/// Whether two states lead an update to the same decisions. Ignores the other fields, because a report that has
+/// merely stored a scan must not make a run start over.
 fn is_same_for_updates(one: &AgentState, other: &AgentState) -> bool {
     one.memory == other.memory && one.hook_paths == other.hook_paths
 }

@@ -1,4 +1,7 @@
 //! The steps of a run that take, verify and store the baseline of the SMTP probe.
+//!
+//! The *baseline* lists the checks that passed before a release was loaded, which must keep passing with it. The
+//! *guard* stores that baseline until the release is stable, so that each health check can repeat them.
 
 use ecconfigd_api::{NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_fleet::probe::ProbeBaseline;

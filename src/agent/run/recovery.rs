@@ -1,4 +1,7 @@
 //! The steps of a run that bring the mail server back when a plain revert is not enough.
+//!
+//! The *standby* is a tree of the last stable release that is built in advance, so that a revert works on a full
+//! disk. A local edit is *new* if it is not among `stable_edits`, with which that release has worked.
 
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
@@ -17,6 +20,8 @@ use crate::{AgentEvent, Error};
 const MAX_LISTED: usize = 5;
 /// Maximum number of edits that are left out one at a time to find the one that fails the check.
 const MAX_CHECKED_ALONE: usize = 8;
+/// Has [`update_without`] set aside only the edits that conflict with the release.
+const NO_EDITS: &[NewEdit] = &[];
 
 /// Carries out `AgentAction::Force`: checks out `release`, and sets aside the local edits that prevent that.
 pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<ActionResult, Error> {
@@ -24,30 +29,26 @@ pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<Actio
         return Ok(ActionResult::Blocked);
     }
     run.store()?;
-    run.record_restart(RestartWarning::Suppress);
-    let change = run.change_to(release, &run.state.memory)?;
+    run.record_restart_needed(RestartWarning::Suppress);
+    let change = run.describe_change(release, &run.state.memory)?;
     let files = CheckedOutFiles::new(run.working_copy, run.current);
     let has_worked = run.state.memory.has_worked(&files, release);
 
     let Checks { staged, live } = run.commands.checks();
     let checks = Validators { staged, live: live.as_slice() };
-    let mut outcome = update_without(run, release, &[], checks);
+    let mut outcome = update_without(run, release, NO_EDITS, checks);
     if is_rejected(&outcome) {
         let edits = run.working_copy.edits_since(&run.state.stable_edits)?;
-        // Usually one draft is at fault, and the other edits may be in use.
-        for suspect in edits.chunks(1).take(MAX_CHECKED_ALONE) {
-            outcome = update_without(run, release, suspect, checks);
+        for suspects in suspect_sets(&edits) {
+            outcome = update_without(run, release, suspects, checks);
             if !is_rejected(&outcome) {
                 break;
             }
         }
-        if is_rejected(&outcome) && edits.len() > 1 {
-            outcome = update_without(run, release, &edits, checks);
-        }
     }
     // The check rejects what it has accepted before, so it is broken and says nothing about the edits.
     if has_worked && is_rejected(&outcome) {
-        outcome = update_without(run, release, &[], Validators::default());
+        outcome = update_without(run, release, NO_EDITS, Validators::default());
     }
 
     // The disk may be full, and the prepared revert needs no space.
@@ -59,8 +60,16 @@ pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<Actio
     run.events.change = Some(change);
     run.events.is_checked = true;
     run.events.is_postponed = false;
-    run.note_files(release, &updated)?;
+    run.record_updated_files(release, &updated)?;
     Ok(ActionResult::Installed { needs_reload: true })
+}
+
+/// The sets of edits to leave out until the check passes: each one alone, and then all of them. Usually one edit is
+/// at fault, and the others may be in use.
+fn suspect_sets(edits: &[NewEdit]) -> impl Iterator<Item = &[NewEdit]> {
+    let each_alone = edits.chunks(1).take(MAX_CHECKED_ALONE);
+    let all_together = (edits.len() > 1).then_some(edits);
+    each_alone.chain(all_together)
 }
 
 /// Carries out `AgentAction::TryWithoutEdits`: tests whether new local edits keep the mail server unhealthy.
@@ -79,7 +88,7 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
     }
     run.store()?;
 
-    // A dead mail server fails both commands, and one of them has just failed.
+    // A dead mail server fails both the reload and the health check. One has just failed, so this tries the other.
     let response = if has_reloaded {
         mail_server.load(LoadMethod::Reload, time_limit)
     } else {
@@ -88,7 +97,8 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
     let is_dead = response.is_err();
     let restarts = is_dead && mail_server.can_restart();
     let current = run.current;
-    // It has just died, and nothing can be tried. Whoever starts it must get the files that are known to work.
+    // The mail server has died in this run and cannot be restarted, so no trial is possible. The edits are set
+    // aside anyway, because whoever starts it must get the files that are known to work.
     if is_dead && !restarts && (has_reloaded || run.events.failed.is_some()) {
         update_without(run, current, &edits, Validators::default())?;
         return Ok(ActionResult::Failed);
@@ -114,7 +124,7 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
         }
     };
     run.events.reload_failure = None;
-    run.note_files(current, &updated)?;
+    run.record_updated_files(current, &updated)?;
     Ok(ActionResult::Installed { needs_reload: false })
 }
 
@@ -122,6 +132,8 @@ fn is_rejected(outcome: &Result<UpdateOutcome, Error>) -> bool {
     matches!(outcome, Ok(UpdateOutcome::Rejected { .. }))
 }
 
+/// Checks out `release` without `edits` and without the local edits that conflict with it, and shows where they
+/// were saved.
 fn update_without(
     run: &mut Execution<'_>,
     release: ReleaseId,
@@ -139,7 +151,8 @@ fn update_without(
     Ok(outcome)
 }
 
-/// Carries out `AgentAction::Restart`.
+/// Carries out `AgentAction::Restart`. The result is `Blocked` if the mail server turns out to be healthy, or the
+/// node cannot restart it.
 pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, Error> {
     let mail_server =
         run.commands.mail_server.as_ref().filter(|server| run.is_node && server.can_restart());
@@ -152,7 +165,7 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
     if health.is_ok() {
         return Ok(ActionResult::Blocked);
     }
-    run.record_restart(RestartWarning::Suppress);
+    run.record_restart_needed(RestartWarning::Suppress);
     run.events.reload_failure =
         mail_server.load_and_wait(LoadMethod::Restart, run.time_limit(), None).err();
     if run.events.reload_failure.is_some() {
@@ -163,7 +176,7 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
 }
 
 /// Records whether the installed release needs frequent health checks, and until when if the node loses the servers.
-pub(super) fn update_watch(run: &mut Execution<'_>) {
+pub(super) fn update_health_monitoring(run: &mut Execution<'_>) {
     let files = CheckedOutFiles::new(run.working_copy, run.current);
     let memory = &run.state.memory;
     let assignment = &run.response.assignment;
@@ -198,6 +211,7 @@ pub(super) fn prepare_standby(run: &mut Execution<'_>) {
     }
 }
 
+/// Whether there is a standby that cannot serve a revert to the last stable release.
 pub(super) fn has_obsolete_standby(run: &Execution<'_>) -> bool {
     let is_prepared = |release| {
         run.working_copy.has_standby(&commits_of(run.working_copy, release)).unwrap_or(false)
@@ -218,7 +232,8 @@ pub(super) fn apply_standby(run: &mut Execution<'_>, release: ReleaseId) -> Opti
     }
 }
 
-/// The check has rejected a release that has worked. As a failure, that would rule out the node's way back.
+/// Blocks the action, because the check has rejected a release that has worked before. Recording a failure instead
+/// would leave the node without a release to revert to.
 pub(super) fn block_on_check(run: &mut Execution<'_>, cause: &TreeRejection) -> ActionResult {
     run.events.obstacle = Some(Error::StableRejected(with_suspects(run, cause)));
     ActionResult::Blocked
@@ -237,7 +252,8 @@ pub(super) fn with_suspects(run: &Execution<'_>, cause: &TreeRejection) -> TreeR
     TreeRejection { by: cause.by, ..reject(failure) }
 }
 
-/// Records the local edits that the mail server has loaded in this run, and those that have become stable.
+/// Tracks which local edits are known to work, so that a recovery does not suspect them. Edits that a healthy mail
+/// server has loaded become `loaded_edits`, and those become `stable_edits` once their release is stable.
 pub(super) fn record_working_edits(run: &mut Execution<'_>) {
     let memory = &run.state.memory;
     let is_working = memory.installed == Some(run.current)
@@ -259,7 +275,8 @@ pub(super) fn record_working_edits(run: &mut Execution<'_>) {
     }
 }
 
-/// See [`AgentMemory::may_skip_check`]. A tree that cannot be scanned may have any edit.
+/// Whether this is a revert to files that have passed the check before, with no new edits: see
+/// [`AgentMemory::may_skip_check`]. A tree that cannot be scanned may have any edit.
 pub(super) fn may_skip_check(
     run: &Execution<'_>,
     memory: &AgentMemory,

@@ -25,7 +25,7 @@ pub(super) fn before_action(run: &mut Execution<'_>, action: AgentAction) {
     let is_going_back = run.state.memory.is_recovering || run.state.memory.is_undoing;
     run.events.uses_reserve = is_going_back && (paths.is_space_short() || paths.is_disk_full());
     if run.events.uses_reserve {
-        release(paths);
+        free_part(paths);
     } else if let Err(error) = paths.reserve_space() {
         tracing::debug!("cannot reserve disk space: {error}");
     }
@@ -41,7 +41,7 @@ pub(super) fn around_update<'a, T>(
         return update(run, validators);
     }
     let paths = run.working_copy.paths.clone();
-    release(&paths);
+    free_part(&paths);
     let check = validators.staged.map(|check| ReleasingCheck { check, paths });
     let staged = check.as_ref().map(|check| check as &dyn TreeValidator);
     update(run, Validators { staged, live: validators.live })
@@ -55,12 +55,12 @@ struct ReleasingCheck<'a> {
 impl TreeValidator for ReleasingCheck<'_> {
     fn validate(&self, tree: &Path) -> Result<(), TreeRejection> {
         self.check.validate(tree)?;
-        release(&self.paths);
+        free_part(&self.paths);
         Ok(())
     }
 }
 
-fn release(paths: &WorkingCopyPaths) {
+fn free_part(paths: &WorkingCopyPaths) {
     // The next write reports what is wrong with the disk.
     if let Err(error) = paths.release_space() {
         tracing::debug!("cannot free the reserved disk space: {error}");

@@ -51,13 +51,15 @@ pub(super) fn repair_secrets(run: &mut Execution<'_>) -> Result<Option<RunEnd>, 
     if let Some(end) = run.ensure_locked()? {
         return Ok(Some(end));
     }
-    if let Err(error) = fetch_and_sync(run) {
+    if let Err(error) = fetch_and_rewrite_plaintexts(run) {
         run.events.secret_failure = Some((run.current, error));
     }
     Ok(None)
 }
 
-fn fetch_and_sync(run: &mut Execution<'_>) -> Result<(), Error> {
+/// Fetches the missing plaintexts of the checked-out secrets, and rewrites the files that do not match them. If any
+/// file changes, a reload and the hook become due.
+fn fetch_and_rewrite_plaintexts(run: &mut Execution<'_>) -> Result<(), Error> {
     let context = run.update.context;
     let working_copy = &*run.working_copy;
     let lock = run.lock.as_ref().expect("files change only under the lock");
@@ -74,15 +76,16 @@ fn fetch_and_sync(run: &mut Execution<'_>) -> Result<(), Error> {
     run.store()?;
     let lock = run.lock.as_ref().expect("files change only under the lock");
     let repaired = run.working_copy.editor(lock).sync_secrets();
-    let repaired = match repaired {
-        Ok(repaired) if !repaired.is_empty() => repaired,
+    let has_repaired = repaired.as_ref().is_ok_and(|paths| !paths.is_empty());
+    if !has_repaired {
         // A lasting failure must not reload the mail server at every pull.
-        other => {
-            run.state.memory.reload_pending = was_pending;
-            other?;
-            return fetched;
-        }
-    };
+        run.state.memory.reload_pending = was_pending;
+    }
+    let repaired = repaired?;
+    if repaired.is_empty() {
+        return fetched;
+    }
+
     context.emit(AgentEvent::PlaintextsRepaired(&repaired));
     if run.commands.hook.is_some() {
         for path in &repaired {
