@@ -2,6 +2,9 @@
 //!
 //! It long-polls the server, so it is idle while nothing changes. Each update is the same as `eccfg pull --auto`.
 //! [`jitter`] spreads the requests of many nodes over time.
+//!
+//! A server is *impaired* if it reports a problem of its own. A connection has `avoids_impaired` turned off when
+//! the node has had to settle for such a server.
 
 pub mod jitter;
 mod periodic;
@@ -176,17 +179,50 @@ struct Watch<'a> {
     origin: Option<Address>,
 }
 
-/// The server's last response.
+/// What one poll of a server leaves for the next.
 #[derive(Default)]
-struct ServerState {
+struct PollState {
     heads: Vec<SubclusterHead>,
     etag: Option<String>,
     /// The time until the next update, if that is due before the long poll ends.
     update_after: Option<Duration>,
     /// When the next update is due, while polls end earlier to report the traffic.
     update_due: Option<Instant>,
-    /// The working copy as the last update left it, and the number of updates since it was opened.
-    opened: Option<(WorkingCopy, u32)>,
+    /// The working copy as the last update left it.
+    opened: Option<OpenedWorkingCopy>,
+}
+
+/// A working copy that stays open between polls.
+struct OpenedWorkingCopy {
+    working_copy: WorkingCopy,
+    /// The number of updates since it was opened.
+    updates: u32,
+}
+
+impl PollState {
+    /// Takes the working copy of the last poll, or opens it if there is none or another eccfg has replaced it.
+    fn take_working_copy(&mut self, context: Context<'_>) -> Result<OpenedWorkingCopy, Error> {
+        match self.opened.take() {
+            Some(opened) if opened.working_copy.is_current() => Ok(opened),
+            _ => {
+                Ok(OpenedWorkingCopy { working_copy: working_copy_to_update(context)?, updates: 0 })
+            }
+        }
+    }
+
+    /// Stores a response, and returns the delay before the next poll. That is zero if the server supports long polls.
+    /// If it sends no ETag, or `is_early` without anything new, it does not, and polling at once would be a busy loop.
+    fn record_response(&mut self, response: HeadsResponse, is_early: bool) -> Duration {
+        let supports_long_polls = match response {
+            HeadsResponse::Heads { heads, etag } if etag.is_none() || etag != self.etag => {
+                self.heads = heads;
+                self.etag = etag;
+                self.etag.is_some()
+            }
+            _ => !is_early,
+        };
+        if supports_long_polls { Duration::ZERO } else { at_least_half(POLL_INTERVAL) }
+    }
 }
 
 impl Watch<'_> {
@@ -199,11 +235,11 @@ impl Watch<'_> {
         let servers = host.servers(&working_copy)?;
         self.origin = Some(working_copy.origin()?);
         drop(working_copy);
-        let mut state = ServerState::default();
+        let mut state = PollState::default();
         let mut delay = Duration::ZERO;
         let mut remote = host.with_failover(&servers, Login::Service, &mut |remote| {
             // The ETag and the heads of a server that has failed do not apply to the next one.
-            state = ServerState::default();
+            state = PollState::default();
             delay = self.poll_and_update(remote, &mut state)?;
             Ok(())
         })?;
@@ -217,11 +253,12 @@ impl Watch<'_> {
         }
     }
 
-    /// Polls once and updates the working copy. Returns the delay before the next poll.
+    /// Polls once, and updates the working copy if the response is new or an update is due anyway, as for a retry
+    /// or a health check. Returns the delay before the next poll.
     fn poll_and_update(
         &mut self,
         remote: &mut Remote,
-        state: &mut ServerState,
+        state: &mut PollState,
     ) -> Result<Duration, Error> {
         let start = Instant::now();
         let update_due = match state.update_due.take() {
@@ -231,21 +268,52 @@ impl Watch<'_> {
         let until_update = update_due.saturating_duration_since(start).max(MIN_WAIT);
         let wait = self.poll_timeout(remote, until_update);
 
-        let (mut working_copy, updates) = match state.opened.take() {
-            Some((working_copy, updates)) if working_copy.is_current() => (working_copy, updates),
-            _ => (working_copy_to_update(self.context)?, 0),
-        };
+        let mut opened = state.take_working_copy(self.context)?;
+        let response = self.poll(remote, &opened.working_copy, state.etag.as_deref(), wait)?;
+        let has_new_members = self.context.host.learn_members(remote);
+        if matches!(response, HeadsResponse::Unchanged { is_closing: true }) {
+            return Ok(up_to(RECONNECT_SPREAD));
+        }
+
+        // A new member list is a good reason for the server to end the long poll early.
+        let is_early = start.elapsed() < wait / 2 && !has_new_members;
+        let is_unchanged = matches!(response, HeadsResponse::Unchanged { .. });
+        if is_unchanged && !is_early && wait < until_update {
+            // The poll was cut short by `poll_timeout`, and no update is due yet.
+            state.update_due = Some(update_due);
+            state.opened = Some(opened);
+            return Ok(Duration::ZERO);
+        }
+        let delay = state.record_response(response, is_early);
+
+        // Scan for local edits while the node is idle. The scan would otherwise fall due during the next long poll,
+        // and compete with an update.
+        if start.elapsed() >= MAX_WAIT / 2 && is_unchanged {
+            expire_scan(&opened.working_copy);
+        }
+        state.update_after = self.update(remote, &mut opened.working_copy, &state.heads)?;
+        // After an error or a postponed update, cluster.boot may name another subcluster, so it is opened again.
+        if state.update_after.is_none() && opened.updates < UPDATES_PER_OPENING {
+            opened.updates += 1;
+            state.opened = Some(opened);
+        }
+        Ok(delay)
+    }
+
+    /// Sends one long poll, which the server holds for up to `wait`. Fails if the node has been relocated to another
+    /// server meanwhile, so that the caller connects again.
+    fn poll(
+        &mut self,
+        remote: &mut Remote,
+        working_copy: &WorkingCopy,
+        etag: Option<&str>,
+        wait: Duration,
+    ) -> Result<HeadsResponse, Error> {
         if self.announcement.is_none() {
             self.announcement = announce_watch(self.context);
         }
-        let response = poll_heads(
-            self.context,
-            remote,
-            &working_copy,
-            state.etag.as_deref(),
-            wait,
-            MODE.skips_waves,
-        )?;
+        let response =
+            poll_heads(self.context, remote, working_copy, etag, wait, MODE.skips_waves)?;
         let origin = working_copy.origin()?;
         if self.origin.as_ref() != Some(&origin) {
             return Err(Error::refused(
@@ -257,45 +325,9 @@ impl Watch<'_> {
             ));
         }
         self.context.reread_environment();
-        self.report_recovery(remote);
+        self.report_reconnection(remote);
 
-        // A new member list ends the long poll, too.
-        let has_new_members = self.context.host.learn_members(remote);
-        let is_early = start.elapsed() < wait / 2 && !has_new_members;
-        let is_idle = matches!(response, HeadsResponse::Unchanged { .. });
-        let delay = match response {
-            HeadsResponse::Unchanged { is_closing: true } => {
-                return Ok(up_to(RECONNECT_SPREAD));
-            }
-            HeadsResponse::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
-                state.heads = heads;
-                state.etag = etag;
-                // Without an ETag there can be no long poll.
-                match state.etag {
-                    None => at_least_half(POLL_INTERVAL),
-                    Some(_) => Duration::ZERO,
-                }
-            }
-            // The server does not hold the request, so polling again at once would be a busy loop.
-            _ if is_early => at_least_half(POLL_INTERVAL),
-            HeadsResponse::Unchanged { .. } if wait < until_update => {
-                // The poll was cut short by `poll_timeout`, and no update is due yet.
-                state.update_due = Some(update_due);
-                state.opened = Some((working_copy, updates));
-                return Ok(Duration::ZERO);
-            }
-            _ => Duration::ZERO,
-        };
-
-        // Scan while idle. The scan would otherwise fall due during the next long poll, and compete with an update.
-        if start.elapsed() >= MAX_WAIT / 2 && is_idle {
-            expire_scan(&working_copy);
-        }
-        state.update_after = self.update(remote, &mut working_copy, &state.heads)?;
-        // After an error or a postponed update, cluster.boot may name another subcluster.
-        let is_reusable = state.update_after.is_none() && updates < UPDATES_PER_OPENING;
-        state.opened = is_reusable.then_some((working_copy, updates + 1));
-        Ok(delay)
+        Ok(response)
     }
 
     /// How long the server may hold the next poll: until an update, a report or a try of another server is due.
@@ -382,7 +414,7 @@ impl Watch<'_> {
         }
     }
 
-    fn report_recovery(&mut self, remote: &Remote) {
+    fn report_reconnection(&mut self, remote: &Remote) {
         if self.current_error.take().is_some() {
             self.context.emit(AgentEvent::Reconnected(remote.address()));
         }
