@@ -27,7 +27,8 @@ pub fn product_of(version: &Output) -> Option<Product> {
     version_line(&answer_of(version)).map(Product::of)
 }
 
-/// `version` is `None` if the console is not installed.
+/// Tests that the console responds and identifies its program. `version` is its response to `version`, or `None` if
+/// it is not installed.
 pub fn check_console(
     examination: &Examination<'_>,
     version: Option<&Result<Output, NoAnswer>>,
@@ -117,6 +118,7 @@ pub fn check_health(
     })
 }
 
+/// Tests that `line`, the site's own health check, succeeds and does not poll the console's counters.
 fn check_health_command(examination: &Examination<'_>, line: &str) -> DoctorResult {
     let check = DoctorCheck::Health;
     if runs_summary(line) {
@@ -142,6 +144,7 @@ pub fn check_process(product: Product) -> DoctorResult {
     process_result(product, |name| oldest_start(name).is_some())
 }
 
+/// Tests that the process of `product` runs under its usual name, by which eccfg notices a restart.
 fn process_result(product: Product, is_running: impl Fn(&str) -> bool) -> DoctorResult {
     let check = DoctorCheck::Process;
     let expected = if product == Product::Manager { MANAGER_PROCESS } else { MAIL_SERVER_PROCESS };
@@ -161,7 +164,7 @@ fn process_result(product: Product, is_running: impl Fn(&str) -> bool) -> Doctor
     }
 }
 
-/// Shows what the last update has recorded.
+/// Evaluates the console's recorded response to the last reload, because the doctor must not cause one itself.
 pub fn check_reload(examination: &Examination<'_>) -> DoctorResult {
     let check = DoctorCheck::Reload;
     let context = examination.context;
@@ -169,7 +172,11 @@ pub fn check_reload(examination: &Examination<'_>) -> DoctorResult {
         return DoctorResult::unknown(check, "eccfg has not reloaded the mail server yet");
     };
     let request = format!("{CONSOLE_PROGRAM} {RELOAD_REQUEST}");
-    examination.keep(&request, "recorded by an earlier update", examination.masker.mask(&answer));
+    examination.record_answer(
+        &request,
+        "recorded by an earlier update",
+        examination.masker.mask(&answer),
+    );
 
     let retry = "run `eccfg pull`, which tries again and shows the error";
     if confirms_reload(&answer) && duravip::is_due(context) {

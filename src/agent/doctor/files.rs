@@ -37,6 +37,7 @@ pub fn invalid_settings(context: Context<'_>) -> Option<DoctorResult> {
     )
 }
 
+/// Tests that eccfg can use the mail server's variables in the `environment` file, which it reads without a shell.
 pub fn check_environment(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Environment;
     let context = examination.context;
@@ -94,7 +95,8 @@ pub fn check_files(examination: &Examination<'_>, product: Product) -> Result<Do
     Ok(result.with_details(found.iter().map(|found| describe(live, found))))
 }
 
-/// A failure if the mail server does not start from a file of the working copy, so that commits would have no effect.
+/// A failure if the mail server does not start from a file of the working copy, so that commits would have no
+/// effect. `is_found` says whether the evaluator has found the main file among the live files.
 fn check_main_file(
     examination: &Examination<'_>,
     live: &LiveFiles,
@@ -127,6 +129,7 @@ fn check_main_file(
     }
 }
 
+/// Formats a diagnostic as `FILE:LINE: error[CODE]`, followed by its message unless the file may hold secrets.
 fn describe(live: &LiveFiles, found: &FileDiagnostic) -> String {
     let FileDiagnostic { file, diagnostic } = found;
     let content = read_bounded(&live.locate(file)).unwrap_or_default();
@@ -187,6 +190,7 @@ pub fn check_with_vendor(
     Ok(result.with_output(&answer_of(&output)))
 }
 
+/// Tests that the mail server's user can read all live files. The result is unknown if another user runs the test.
 pub fn check_permissions(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Permissions;
     let layout = examination.context.layout;
@@ -235,6 +239,7 @@ pub fn check_permissions(examination: &Examination<'_>) -> Result<DoctorResult, 
     Ok(DoctorResult::failed(check, summary, fix).with_details(unreadable))
 }
 
+/// Tests that the file system can swap two directories atomically, which is how an update installs a new tree.
 pub fn check_exchange(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Exchange;
     let paths = WorkingCopyPaths::of(&examination.context.layout.working_copy())?;

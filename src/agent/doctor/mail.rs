@@ -12,6 +12,8 @@ use crate::Error;
 use crate::mail_server::traffic::{self, CounterSource};
 use crate::probe::{NodeProbe, installed_listeners, survey};
 
+/// Tests that the traffic counters can be read, are complete, and do not come from the console, which is dangerous
+/// to poll. A command that visibly uses the console is not even run.
 pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
     let check = DoctorCheck::Counters;
     let stats_listener = || LoadSummary::of(examination.site.as_ref()?).stats_listener;
@@ -47,7 +49,7 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
 
     // The output of a site's own command can be anything, so it stays out of the bundle.
     if let (CounterSource::Stats(_), Ok(text)) = (&source, &text) {
-        examination.keep(
+        examination.record_answer(
             &source.to_string(),
             "succeeded",
             examination.masker.mask(&String::from_utf8_lossy(text)),
@@ -68,6 +70,7 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
     check_completeness(&source, &reading)
 }
 
+/// Tests that a reading has all five message counts.
 fn check_completeness(source: &CounterSource, reading: &CounterReading) -> DoctorResult {
     let check = DoctorCheck::Counters;
     let totals = &reading.totals;
@@ -91,6 +94,7 @@ fn check_completeness(source: &CounterSource, reading: &CounterReading) -> Docto
     )
 }
 
+/// Runs the SMTP probe once, with the default rules if the settings have no `probe` stanza.
 pub fn check_probe(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Probe;
     let stanza = rules_for(&examination.settings, &examination.subcluster);

@@ -24,6 +24,8 @@ pub struct Masker {
 }
 
 impl Masker {
+    /// Collects what to mask: the node's secrets, and the passwords in `environment`, cluster.boot and the live
+    /// files.
     pub fn new(context: Context<'_>, live: Option<&LiveFiles>) -> Self {
         let mut files = vec![context.layout.environment(), context.layout.cluster_boot()];
         if let Some(live) = live {
@@ -66,6 +68,8 @@ pub fn mask_arguments(line: &str, output: &[u8]) -> Vec<u8> {
     Redactor::new(&arguments, &[]).redact_secrets(output)
 }
 
+/// Replaces each quoted string and each word that is not [public](is_public_word) with [`MASK`]. White space and
+/// punctuation stay.
 fn keep_layout(text: &str) -> String {
     let is_syntax = |letter: char| letter.is_ascii_whitespace() || "{}()[]=,\"".contains(letter);
     let mut kept = String::new();

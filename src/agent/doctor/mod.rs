@@ -178,6 +178,8 @@ impl<'a> Examination<'a> {
         Ok(Output { stdout: mask(&output.stdout), stderr: mask(&output.stderr), ..output })
     }
 
+    /// Runs a command, and records its output for the bug report after passing it through `mask`. The output that
+    /// is returned is not masked.
     fn run_masked(
         &self,
         request: &str,
@@ -189,17 +191,19 @@ impl<'a> Examination<'a> {
         let result =
             result.map_err(|failure| NoAnswer(failure.at_stage(FailureStage::Unknown).outcome()));
         match &result {
-            Ok(output) => self.keep(
+            Ok(output) => self.record_answer(
                 request,
                 &output.status.to_string(),
                 mask(&self.masker, &answer_of(output)),
             ),
-            Err(NoAnswer(outcome)) => self.keep(request, &self.masker.mask(outcome), String::new()),
+            Err(NoAnswer(outcome)) => {
+                self.record_answer(request, &self.masker.mask(outcome), String::new())
+            }
         }
         result
     }
 
-    fn keep(&self, request: &str, outcome: &str, output: String) {
+    fn record_answer(&self, request: &str, outcome: &str, output: String) {
         let request = self.masker.mask(request);
         self.answers.borrow_mut().push(RawAnswer { request, outcome: outcome.to_owned(), output });
     }

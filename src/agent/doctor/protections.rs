@@ -25,6 +25,8 @@ pub struct DisabledProtection {
     pub fix: String,
 }
 
+/// The protections that are off on this node. `carries_mail` is false on the cluster manager, to which the
+/// counters, the probe and the restart do not apply.
 pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<DisabledProtection> {
     let Examination { context, settings, subcluster, site, .. } = examination;
     let context = *context;

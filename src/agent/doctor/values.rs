@@ -40,6 +40,7 @@ pub enum Running {
     Unusable(String),
 }
 
+/// Requests the running configuration from the console and parses it, if the console has responded to `version`.
 pub fn read_running(examination: &Examination<'_>, version: Option<&Output>) -> Running {
     let Ok(line) = console_command(examination.context, RUNNING_REQUEST) else {
         return Running::NotAsked;
@@ -64,6 +65,7 @@ pub fn read_running(examination: &Examination<'_>, version: Option<&Output>) -> 
     }
 }
 
+/// Tests that the running options have the values in the live files, so that the next reload changes nothing.
 pub fn check_running(
     examination: &Examination<'_>,
     running: &Running,
@@ -111,6 +113,7 @@ pub fn check_running(
     Ok(result.with_details(gaps).with_details(names))
 }
 
+/// Has the console evaluate a sample of options, and tests that eccfg's evaluator gets the same values.
 pub fn check_eval(examination: &Examination<'_>, running: &Running) -> DoctorResult {
     let check = DoctorCheck::Eval;
     let Running::Parsed(running) = running else {
@@ -165,19 +168,20 @@ struct Query {
     expected: String,
 }
 
-/// Combines the bindings and domains that set an option, because the fallback rules matter where they overlap. Only
-/// numbers and booleans are queried, which are no secrets.
+/// Builds queries such as `binding b1 domain example.com max_outbound_connections`, each with the value that the
+/// evaluator expects. Combines the bindings and domains that set an option, because the fallback rules matter where
+/// they overlap. Only numbers and booleans are queried, which are no secrets.
 fn queries(configuration: &Configuration) -> Vec<Query> {
     let Some(node) = configuration.nodes().all().first() else { return Vec::new() };
     let resolver = Resolver::new(configuration);
     let mut queries = Vec::new();
     for (option, stanzas) in queryable_options(configuration) {
-        let bindings = sample(
+        let bindings = scopes_to_query(
             option,
             OptionScope::Binding,
             stanzas.iter().filter_map(|stanza| binding_of(*stanza)),
         );
-        let domains = sample(option, OptionScope::Domain, stanzas.iter().copied());
+        let domains = scopes_to_query(option, OptionScope::Domain, stanzas.iter().copied());
         for binding in &bindings {
             for domain in &domains {
                 let chain =
@@ -227,8 +231,9 @@ fn binding_of(stanza: MergedStanza<'_>) -> Option<MergedStanza<'_>> {
     })
 }
 
-/// Some of the stanzas with this scope, and `None` for a query without it.
-fn sample<'c>(
+/// Up to [`MAX_SCOPES`] differently named stanzas of the kind `scope`, if `option` is valid there. The last element
+/// is always `None`, which stands for a query that leaves this scope out.
+fn scopes_to_query<'c>(
     option: &str,
     scope: OptionScope,
     stanzas: impl Iterator<Item = MergedStanza<'c>>,

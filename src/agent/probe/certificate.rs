@@ -8,7 +8,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// More names would only enlarge the node's state.
 const MAX_NAMES: usize = 100;
 
-/// `None` if the first certificate is missing or malformed.
+/// Summarizes the first certificate of a chain. `None` if it is missing or malformed.
 pub fn describe(chain: &[CertificateDer<'_>]) -> Option<ServerCertificate> {
     let (leaf, rest) = chain.split_first()?;
     let (_, leaf) = X509Certificate::from_der(leaf).ok()?;
@@ -26,6 +26,7 @@ pub fn describe(chain: &[CertificateDer<'_>]) -> Option<ServerCertificate> {
     })
 }
 
+/// The host names of a certificate in lower case: its alternative DNS names, or its common names if it has none.
 fn names(certificate: &X509Certificate<'_>) -> Vec<String> {
     let mut names = Vec::new();
     if let Ok(Some(extension)) = certificate.subject_alternative_name() {

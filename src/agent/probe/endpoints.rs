@@ -38,6 +38,7 @@ pub enum NodeProbe {
 }
 
 impl NodeProbe {
+    /// Reads `ECCFG_PROBE`. A cluster manager is probed only if that names endpoints.
     pub fn of(context: Context<'_>) -> Result<Self, Error> {
         let value = context.variable(VARIABLE)?.unwrap_or_default();
         if value.trim().is_empty() && is_manager(context) {

@@ -8,6 +8,9 @@
 //! | `certificate` | reads the mail server's certificate |
 //! | `command` | runs the site's own probe command |
 //! | `status` | finds the failing checks for the node's report, with or without a `probe` stanza |
+//!
+//! A *round* runs each check once. The *baseline* lists the checks that passed before a change, and only those can
+//! fail the new release.
 
 mod certificate;
 mod command;
@@ -145,7 +148,7 @@ pub fn verify_again(
     }
 }
 
-/// Repeats the rounds while any check fails.
+/// Runs the SMTP checks of the baseline, and repeats them until all pass or one has failed too often.
 fn verify_sessions(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
     let mut strikes = ProbeStrikes::default();
     loop {

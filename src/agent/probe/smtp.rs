@@ -60,18 +60,25 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
         |helo| Session { target, helo, timeout, redactor, round: ProbeRound::default() }.run();
     let host_name = gethostname().unwrap_or_default().to_string_lossy().into_owned();
     let name = target.helo.clone().unwrap_or(host_name);
+    let mut earlier_rejections = 0;
     // The name is checked again here, because it can come from a server.
-    let named = if is_helo_name(&name) { run_as(name) } else { ProbeRound::default() };
-    let is_name_rejected = named.results.iter().filter_map(CheckResult::cause).any(is_about_helo);
-    if !named.results.is_empty() && (target.helo.is_some() || !is_name_rejected) {
-        return named;
+    if is_helo_name(&name) {
+        let round = run_as(name);
+        let is_name_rejected =
+            round.results.iter().filter_map(CheckResult::cause).any(is_about_helo);
+        // A name that the site has configured is never replaced.
+        if target.helo.is_some() || !is_name_rejected {
+            return round;
+        }
+        earlier_rejections = round.rejections;
     }
+
     // A host without a name in the DNS identifies itself by its address (RFC 5321, section 4.1.4).
     let mut round = run_as(match target.source.unwrap_or(target.endpoint.ip()) {
         IpAddr::V4(address) => format!("[{address}]"),
         IpAddr::V6(address) => format!("[IPv6:{address}]"),
     });
-    round.rejections += named.rejections;
+    round.rejections += earlier_rejections;
     round
 }
 
@@ -85,6 +92,7 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
+    /// Connects, and runs the checks in the order of an SMTP session. Without a greeting, the others are left out.
     fn run(mut self) -> ProbeRound {
         let client = match self.open() {
             Ok(client) => client,
@@ -112,7 +120,8 @@ impl<'a> Session<'a> {
         self.round.results.push(CheckResult { endpoint: self.target.endpoint, check, outcome });
     }
 
-    fn note_missing(&mut self, check: ProbeCheck) {
+    /// Records that an extension is not advertised, if the target requires it.
+    fn fail_if_required(&mut self, check: ProbeCheck) {
         if self.target.checks.contains(&check) {
             self.note(check, CheckOutcome::Failed(NOT_ADVERTISED.to_owned()));
         }
@@ -123,7 +132,7 @@ impl<'a> Session<'a> {
         // Read first, because STARTTLS replaces the list of extensions.
         let has_plain_auth = client.offers("AUTH");
         if client.tls.is_some() || !client.offers("STARTTLS") {
-            self.note_missing(ProbeCheck::StartTls);
+            self.fail_if_required(ProbeCheck::StartTls);
         } else if let Err(error) = client.start_tls(self.target.endpoint.ip(), &self.helo) {
             self.note_failed_starttls(&error);
             // The recipients are separate checks, and a failed handshake leaves the connection unusable.
@@ -136,11 +145,13 @@ impl<'a> Session<'a> {
         if has_plain_auth || client.offers("AUTH") {
             self.note(ProbeCheck::Auth, CheckOutcome::Passed);
         } else {
-            self.note_missing(ProbeCheck::Auth);
+            self.fail_if_required(ProbeCheck::Auth);
         }
         Some(client)
     }
 
+    /// Records a failed STARTTLS. An error of the TLS library counts as "not tested" unless the target requires
+    /// STARTTLS.
     fn note_failed_starttls(&mut self, error: &io::Error) {
         self.round.rejections += 1;
         // Other clients may support a protocol version or a key that this one does not.
@@ -153,6 +164,7 @@ impl<'a> Session<'a> {
         self.note(ProbeCheck::StartTls, outcome);
     }
 
+    /// On an encrypted connection, checks the certificate, and keeps it for comparison with later rounds.
     fn check_certificate(&mut self, client: &Client<'_>) {
         let Some(tls) = &client.tls else { return };
         let Some(certificate) = tls.peer_certificates().and_then(certificate::describe) else {
@@ -167,16 +179,21 @@ impl<'a> Session<'a> {
         self.round.certificates.insert(self.target.endpoint, certificate);
     }
 
+    /// Sends RCPT TO for each address that the mail server must accept or reject, and records whether it does.
     fn check_recipients(&mut self, client: &mut Client<'_>) {
         // All recipients share one MAIL FROM. If that fails, its reply stands in for theirs.
-        let mut sender = None;
+        let mut sender_reply = None;
         for check in &self.target.checks {
             let (ProbeCheck::Accept(to) | ProbeCheck::Reject(to)) = check else { continue };
-            let sender = sender
-                .get_or_insert_with(|| client.envelope("MAIL FROM", self.target.sender.as_deref()));
-            let is_sender_accepted = matches!(sender, Ok(Reply { code: 200..300, .. }));
-            let reply =
-                if is_sender_accepted { &client.envelope("RCPT TO", Some(to)) } else { &*sender };
+            let sender_reply = sender_reply.get_or_insert_with(|| {
+                client.send_address("MAIL FROM", self.target.sender.as_deref())
+            });
+            let is_sender_accepted = matches!(sender_reply, Ok(Reply { code: 200..300, .. }));
+            let reply = if is_sender_accepted {
+                &client.send_address("RCPT TO", Some(to))
+            } else {
+                &*sender_reply
+            };
             match reply {
                 Ok(reply) => {
                     let outcome = check.outcome(reply.code, &reply.line, is_sender_accepted);
@@ -187,7 +204,7 @@ impl<'a> Session<'a> {
                 Err(error) => self.note(check.clone(), CheckOutcome::Failed(describe(error))),
             }
         }
-        if sender.is_some() {
+        if sender_reply.is_some() {
             let _ = client.command("RSET");
         }
         self.round.rejections += client.rejections;
@@ -319,8 +336,9 @@ impl<'a> Client<'a> {
         self.send_ehlo(helo)
     }
 
-    /// The address is checked again here, because it comes from a server.
-    fn envelope(&mut self, verb: &str, address: Option<&str>) -> io::Result<Reply> {
+    /// Sends `MAIL FROM` or `RCPT TO`, with `<>` for `None`. The address is checked again here, because it comes
+    /// from a server.
+    fn send_address(&mut self, verb: &str, address: Option<&str>) -> io::Result<Reply> {
         if !address.is_none_or(is_probe_address) {
             return Err(io::Error::other("invalid email address in the probe stanza"));
         }
@@ -333,6 +351,8 @@ impl<'a> Client<'a> {
         self.exchange(&format!("{line}\r\n"), self.timeout)
     }
 
+    /// Sends `request` and reads one reply, within `timeout` and the deadline of the session. An error ends the
+    /// session.
     fn exchange(&mut self, request: &str, timeout: Duration) -> io::Result<Reply> {
         fn ask(
             stream: &mut (impl Read + Write),
@@ -403,6 +423,8 @@ impl Write for TimedSocket {
     }
 }
 
+/// Connects to the target from its source address. The socket is set up by hand, because [`TcpStream`] cannot bind
+/// before it connects.
 fn connect(target: &ProbeTarget, timeout: Duration) -> io::Result<TcpStream> {
     // The endpoints come from a server, which must not be able to point the node at another machine.
     for address in [target.endpoint.ip()].into_iter().chain(target.source) {

@@ -45,6 +45,8 @@ impl ProbeStatus {
         serde_json::from_slice(&fs::read(directory.join(FILE)).ok()?).ok()
     }
 
+    /// Whether these results still apply. They expire with the release or the rules, and after [`REPEAT_SECONDS`]
+    /// while a check fails or the release is not stable.
     fn is_current(&self, state: &AgentState, now: i64) -> bool {
         let memory = &state.memory;
         let is_unproven = state.has_rollouts && memory.last_stable != memory.installed;
@@ -67,7 +69,8 @@ pub fn refresh(context: Context<'_>) -> bool {
     result.inspect_err(|error| tracing::debug!("cannot run the SMTP probe: {error}")).is_ok()
 }
 
-/// Runs the checks, and fills in their results.
+/// Runs the checks, and fills in `status.failures` and `status.passed`. If the site has not configured a probe, a
+/// timeout or an untested check is reported only if that check worked with the previous release.
 fn examine(
     context: Context<'_>,
     rules: &ProbeRules,
@@ -101,6 +104,8 @@ fn examine(
     status.passed = Some(ProbeBaseline::new(rules, targets, &round));
 }
 
+/// Probes the installed release unless the stored results are current, stores the new ones, and sends a report if
+/// the failures have changed.
 fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     let directory = context.host.working_copy_paths()?.state;
     let state = AgentState::load(&directory);
@@ -146,7 +151,7 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
         }
     }
 
-    // The results may be those of another release.
+    // If an update has run meanwhile, the results may be those of another release.
     if AgentState::load(&directory).memory != state.memory {
         return Ok(());
     }
