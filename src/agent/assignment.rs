@@ -25,7 +25,8 @@ pub struct ServerAssignment {
 }
 
 impl ServerAssignment {
-    /// The server sends no assignment for a working copy other than the node's own.
+    /// Takes the assignment from `heads`, the server's response. The server sends none for a working copy other than
+    /// the node's own, which is then assigned the newest revisions.
     ///
     /// # Errors
     /// If the server reports no revision, or an error, for a subcluster of the working copy.
@@ -60,14 +61,15 @@ impl ServerAssignment {
     pub fn heads_at(&self, working_copy: &WorkingCopy, id: ReleaseId) -> Vec<SubclusterHead> {
         let named = self.find(id);
         let head_at = |head: &SubclusterHead| {
-            let number = working_copy.subclusters().iter().position(|name| *name == head.name)?;
-            let is_own = number == 0;
+            let index = working_copy.subclusters().iter().position(|name| *name == head.name)?;
+            // The checkout of the node's own subcluster comes first, and that of `global` second.
+            let is_own = index == 0;
             let revision = match named {
                 Some(release) if is_own => release.own.revision,
                 Some(release) => release.global.revision,
                 None => {
                     let commit = Oid::from(if is_own { id.own } else { id.global });
-                    revisions(&working_copy.checkouts[number].repository, commit).ok()?.len() as u64
+                    revisions(&working_copy.checkouts[index].repository, commit).ok()?.len() as u64
                 }
             };
             let name = head.name.clone();
@@ -77,7 +79,8 @@ impl ServerAssignment {
     }
 }
 
-/// Assigns the heads. The counters repeat those that the node has seen, or the run would reject them as older.
+/// Builds an assignment of `release` when the server has sent none. Its epoch and generation repeat those that the
+/// node has seen, or the run would reject it as older.
 fn derive(release: Release, memory: &AgentMemory) -> Assignment {
     let (epoch, generation) =
         memory.seen.as_ref().map_or((0, 0), |seen| (seen.epoch, seen.generation));
@@ -103,6 +106,7 @@ fn derive(release: Release, memory: &AgentMemory) -> Assignment {
 /// If a checkout has no revision.
 pub fn checked_out(working_copy: &WorkingCopy) -> Result<ReleaseId, Error> {
     let own = working_copy.head(&working_copy.checkouts[0])?;
+    // A working copy of `global` itself has no second checkout.
     let global = match working_copy.checkouts.get(1) {
         Some(global) => working_copy.head(global)?,
         None => own,

@@ -18,7 +18,7 @@ use super::redaction::load_redactor;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
 use crate::mail_server::console::record_path;
-use crate::mail_server::reload::set_pending;
+use crate::mail_server::reload::{clear_pending_reload, schedule_reload};
 use crate::node::profile::{ignored_variables, own_profile};
 use crate::{AgentEvent, Context, Error, lock};
 
@@ -101,7 +101,7 @@ fn scan_for_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
 
 /// Uploads the patch of the uncommitted changes in the node's own working copy, unless it is empty or was already
 /// uploaded.
-pub fn save_edits(
+pub fn upload_edits(
     context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
@@ -125,7 +125,8 @@ pub fn save_edits(
     AgentState::update(&working_copy.paths.state, |record| record.saved_edits = Some(upload_key))
 }
 
-/// The patch without secrets. Opens the working copy again, because it can no longer write objects to disk afterwards.
+/// The uncommitted changes as a patch without secrets. It uses its own instance of the working copy, because that
+/// is switched to keeping new objects in memory, and could not write any to disk afterwards.
 fn patch(context: Context<'_>) -> Result<RedactedFile, Error> {
     let working_copy = context.host.open_working_copy()?;
     let mut patch = Vec::new();
@@ -212,18 +213,19 @@ pub fn restore_files(
     let must_schedule_reload =
         reloads && !AgentState::load(&working_copy.paths.state).memory.reload_pending;
     if must_schedule_reload {
-        set_pending(&working_copy.paths, true)?;
+        schedule_reload(&working_copy.paths)?;
     }
     let undone = changes.iter().map(|change| undo(context, &lock, &working_copy, change));
     let undone: Vec<Result<(), Error>> = undone.collect();
 
     // A lasting failure must not reload the mail server at every pull.
     if must_schedule_reload && undone.iter().all(Result::is_err) {
-        set_pending(&working_copy.paths, false)?;
+        clear_pending_reload(&working_copy.paths)?;
     }
     undone.into_iter().collect()
 }
 
+/// Saves a backup of one changed file, restores its committed version, and notifies the user.
 fn undo(
     context: Context<'_>,
     lock: &WorkingCopyLock,

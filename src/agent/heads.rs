@@ -107,6 +107,7 @@ pub fn head_release(
         })
     };
     let own = commit_of(&working_copy.checkouts[0])?;
+    // A working copy of `global` itself has no second checkout.
     let global = match working_copy.checkouts.get(1) {
         Some(global) => commit_of(global)?,
         None => own,

@@ -58,6 +58,7 @@ pub(crate) fn refresh(context: Context<'_>, working_copy: &mut WorkingCopy) -> R
     Ok(())
 }
 
+/// Takes the lock, without any recovery. If it is held, notifies the user, and then waits or returns `None`.
 fn take(
     context: Context<'_>,
     paths: &WorkingCopyPaths,

@@ -1,6 +1,8 @@
 //! Checks the mail server between updates, and reverts without waiting for a server.
 //!
 //! The checks take no lock. Only if their result differs from the stored one does a run with the last assignment follow.
+//!
+//! A release is *unproven* until its rollout has made it stable. `watched_until` is set while the node runs one.
 
 use std::time::Duration;
 
@@ -25,7 +27,8 @@ pub struct Finding {
     state: AgentState,
 }
 
-/// Runs the health check if the release is unproven, or if the last check is at least `max_age` old.
+/// Runs the health check if the release is unproven, or if the last check is at least `max_age` old. Returns a
+/// finding if the health has changed. An unfinished trial or revert is a finding too, without a check.
 pub fn check_health(context: Context<'_>, max_age: Duration) -> Option<Finding> {
     let state = monitored_state(context)?;
     let memory = &state.memory;
@@ -50,7 +53,7 @@ pub fn check_health(context: Context<'_>, max_age: Duration) -> Option<Finding> 
     Finding { failure, state }.unless_outdated(context)
 }
 
-/// Verifies the baseline of the SMTP probe, if the mail server runs an unproven release that has one.
+/// Repeats the SMTP checks that passed before the current unproven release. Returns a finding if they now fail.
 pub fn probe(context: Context<'_>) -> Option<Finding> {
     let state = stored_state(context)?;
     let memory = &state.memory;
@@ -87,7 +90,8 @@ fn is_monitored(context: Context<'_>, state: &AgentState) -> bool {
 }
 
 impl Finding {
-    /// An update may have caused the result. It runs the checks itself.
+    /// Drops this finding if an update has changed the state since the check began. That update may have caused the
+    /// result, and runs the checks itself.
     fn unless_outdated(self, context: Context<'_>) -> Option<Self> {
         let state = monitored_state(context)?;
         let is_current =

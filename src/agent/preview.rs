@@ -1,7 +1,7 @@
 //! `eccfg pull --dry-run`: previews the changes that a pull would make.
 
 use ecconfigd_worktree::{
-    BOOT, MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock,
+    BOOT, FileStatus, MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock,
 };
 use git2::Oid;
 
@@ -30,12 +30,7 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
     let plan = working_copy.plan(&targets, strategy)?;
     let files = plan.file_statuses(&working_copy);
     let changes_files = !files.is_empty();
-    let node = node_name(context)?.unwrap_or_default();
-    let is_in_node_directory = |path: &[u8]| {
-        node.is_empty() || path.split(|&byte| byte == b'/').next() == Some(node.as_bytes())
-    };
-    let adds_directory = !working_copy.exists(node.as_bytes())
-        && files.iter().any(|(_, path)| is_in_node_directory(path));
+    let new_directory = added_node_directory(context, &working_copy, &files)?;
     let files = &UpdatedFiles { files, ..Default::default() };
     context.emit(AgentEvent::WouldUpdate { files, conflicts: &plan.conflicts });
     if !plan.conflicts.is_empty() {
@@ -53,11 +48,26 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
 
     check(context, &lock, &mut working_copy, &plan)?;
     let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
-    let new_directory = adds_directory.then_some(node);
     let change =
         restart::FileChange { before, after: targets, new_directory, moment: Moment::now() };
     restart::preview(context, &working_copy, &change);
     Ok(true)
+}
+
+/// This node's own directory, if the changes to `files` would create it. The mail server finds it only at a restart.
+fn added_node_directory(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    files: &[(FileStatus, Vec<u8>)],
+) -> Result<Option<String>, Error> {
+    // A node without a valid name gets the empty path, which is the root of the working copy.
+    let node = node_name(context)?.unwrap_or_default();
+    let is_in_node_directory = |path: &[u8]| {
+        node.is_empty() || path.split(|&byte| byte == b'/').next() == Some(node.as_bytes())
+    };
+    let adds_directory = !working_copy.exists(node.as_bytes())
+        && files.iter().any(|(_, path)| is_in_node_directory(path));
+    Ok(adds_directory.then_some(node))
 }
 
 /// Fetches the newest revisions with their secrets, and returns one commit for each checkout.
@@ -67,6 +77,7 @@ fn fetch_targets(
     working_copy: &WorkingCopy,
 ) -> Result<Vec<Oid>, Error> {
     let servers = context.host.servers(working_copy)?;
+    // The request only selects a server that responds and has the subcluster.
     let mut remote = context.host.with_failover(&servers, Login::Reader, &mut |remote| {
         remote.branch(&working_copy.checkouts[0].subcluster, BOOT)?;
         Ok(())

@@ -40,6 +40,7 @@ pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
     Err(error)
 }
 
+/// Whether a pull with this error may have ended before it checked the mail server's health.
 fn may_have_prevented_checks(error: &Error) -> bool {
     matches!(
         error,
@@ -59,6 +60,8 @@ fn check_without_server(context: Context<'_>) -> Result<(), Error> {
     }
 }
 
+/// Tries each server in turn. If that ends with a revision older than the node's, tries them again, and accepts
+/// such a revision if the user allows it or a majority confirms it.
 fn pull_from_any_server(update: &Update<'_>) -> Result<(), Error> {
     let Update { context, mode, .. } = *update;
     let login = if mode.is_automatic { Login::Service } else { Login::Reader };
@@ -83,13 +86,15 @@ fn pull_from_any_server(update: &Update<'_>) -> Result<(), Error> {
     };
     // The first round rejects older revisions, or a lagging server would win over one that is up to date.
     let result = match pull_with_failover(OlderRevision::Rejected) {
-        Err(error @ Error::Older { .. }) => pull_with_failover(older).map_err(|retry_error| {
-            if retry_error.is_server_specific() { error } else { retry_error }
-        }),
+        Err(older_error @ Error::Older { .. }) => match pull_with_failover(older) {
+            // No server can serve the second round either, so the older revision remains the reason.
+            Err(error) if error.is_server_specific() => Err(older_error),
+            second_result => second_result,
+        },
         result => result,
     };
 
-    // `eccfg watch` does this in the background.
+    // Refreshes the SMTP probe's results for the report, unless `eccfg watch` does that in the background.
     if !result.as_ref().is_err_and(Error::is_server_specific) && !is_watch_running(context) {
         status::refresh(context);
     }

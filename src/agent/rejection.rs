@@ -38,7 +38,8 @@ impl IncomingRevisions {
         let targets = commits_of(working_copy, after);
         let checkouts = working_copy.checkouts.iter().zip(heads).zip(targets);
         let incoming = checkouts.filter_map(|((checkout, head), target)| {
-            let (newest, previous) = revision_numbers(&checkout.repository, head, target)?;
+            let RevisionNumbers { newest, previous } =
+                revision_numbers(&checkout.repository, head, target)?;
             let subcluster = &checkout.subcluster;
             let name = |number: usize| SubclusterRevision {
                 subcluster: subcluster.clone(),
@@ -79,12 +80,13 @@ impl IncomingRevisions {
     }
 }
 
+struct RevisionNumbers {
+    newest: usize,
+    previous: Option<usize>,
+}
+
 /// The revision numbers of `target` and, if it is older, `head`. `None` if both have the same files.
-fn revision_numbers(
-    repository: &Repository,
-    head: Oid,
-    target: Oid,
-) -> Option<(usize, Option<usize>)> {
+fn revision_numbers(repository: &Repository, head: Oid, target: Oid) -> Option<RevisionNumbers> {
     let tree = |commit| repository.find_commit(commit).ok().map(|commit| commit.tree_id());
     if tree(head) == tree(target) {
         return None;
@@ -95,12 +97,13 @@ fn revision_numbers(
         first_parents(repository, head).into_iter().flatten().flatten().take(2);
     let distance =
         head_and_parent.find_map(|commit| history.iter().position(|other| *other == commit));
+    // The history starts at `target` and ends at revision 1.
     let newest = history.len();
     let previous = match distance {
         None | Some(0) => None,
         Some(distance) => Some(newest - distance),
     };
-    Some((newest, previous))
+    Some(RevisionNumbers { newest, previous })
 }
 
 /// An update that failed the configuration check, the reload or the health check.

@@ -70,6 +70,7 @@ pub fn node_report(
     });
     let cause = agent.failed.and_then(|failed| record.cause(failed.release));
     let cause = cause.map(failure_of);
+    // An error of the last update takes precedence over the cause of a release that has failed.
     let (error, failure) = match record.failure.as_ref().or(record.write_error.as_ref()) {
         Some(error) => (Some(error.clone()), record.failure_details.clone()),
         None => (cause.as_ref().map(one_line), cause.map(Box::new)),
@@ -155,6 +156,7 @@ pub fn send_report(
 
 /// Lets other commands see that `eccfg watch` is running, until the result is dropped. `None` before the bootstrap.
 pub fn announce_watch(context: Context<'_>) -> Option<File> {
+    // The shared lock makes the exclusive one in `is_watch_running` fail.
     File::open(context.layout.eccfg()).ok().filter(|directory| directory.lock_shared().is_ok())
 }
 
@@ -229,7 +231,7 @@ fn one_line(failure: &NodeFailure) -> String {
 pub fn report_end_of_conflict(context: Context<'_>) -> Result<(), Error> {
     let working_copy = context.host.open_working_copy()?;
     let record = AgentState::load(&working_copy.paths.state);
-    if record.failure.is_some() && !is_blocked(&working_copy)? {
+    if record.failure.is_some() && !has_conflicts(&working_copy)? {
         AgentState::update_if_possible(&working_copy.paths.state, |record| {
             record_failure(record, None);
             if let Some(handled) = &mut record.memory.handled {
@@ -241,7 +243,8 @@ pub fn report_end_of_conflict(context: Context<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-fn is_blocked(working_copy: &WorkingCopy) -> Result<bool, Error> {
+/// Whether the working copy has unresolved conflicts, or local edits that conflict with the last fetched revisions.
+fn has_conflicts(working_copy: &WorkingCopy) -> Result<bool, Error> {
     if working_copy.ensure_no_conflicts().is_err() {
         return Ok(true);
     }

@@ -86,8 +86,9 @@ pub fn fetch(
             Err(Error::Remote(error)) if is_denial(&error) => Some(needed.denial(Some(&error))),
             Err(error) => return Err(error),
         };
+        // A denial matters only if the files really are secrets.
         if let Some(denial) = denial
-            && has_key(remote, subcluster)?
+            && subcluster_has_key(remote, subcluster)?
         {
             return Err(denial);
         }
@@ -107,6 +108,7 @@ enum Fetched {
     NoNodeKey,
 }
 
+/// Opens another connection to the server of `remote`, logs in with the node's key, and caches the plaintexts.
 fn fetch_with_key(
     context: Context<'_>,
     remote: &Remote,
@@ -134,7 +136,7 @@ fn is_denial(error: &client::Error) -> bool {
 }
 
 /// Without a key, a subcluster's `*.age` files are ordinary files. Any account may look this up.
-fn has_key(remote: &mut Remote, subcluster: &str) -> Result<bool, Error> {
+fn subcluster_has_key(remote: &mut Remote, subcluster: &str) -> Result<bool, Error> {
     match remote.secret_keys(subcluster) {
         Ok(keys) => Ok(!keys.is_empty()),
         Err(error) if is_denial(&error) => Ok(true),
@@ -143,7 +145,8 @@ fn has_key(remote: &mut Remote, subcluster: &str) -> Result<bool, Error> {
 }
 
 impl NeededSecrets<'_> {
-    /// `cause` is the server's response, or `None` if the node has no key.
+    /// The error for secrets that the node is denied. `cause` is the server's response, or `None` if the node has
+    /// no key.
     fn denial(&self, cause: Option<&client::Error>) -> Error {
         const REGISTER: &str = "to give this node a key, run `eccfg register` as an administrator";
         let paths = self.secrets.iter().map(|secret| self.checkout.tree_path(&secret.path));

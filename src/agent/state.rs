@@ -118,9 +118,7 @@ impl AgentState {
         // Writers reuse a replaced file as their spare, so a reader without the lock could see it half overwritten.
         let _lock = lock(directory);
         match Self::read(directory) {
-            Err(error) if error.raw_os_error().is_some() => {
-                Err(Error::file(&directory.join(FILE))(error))
-            }
+            Err(error) if !is_damage(&error) => Err(Error::file(&directory.join(FILE))(error)),
             read => Ok(read.unwrap_or_else(|_| Self::after_damage())),
         }
     }
@@ -202,8 +200,8 @@ impl AgentState {
         let _lock = lock(directory).map_err(Error::file(directory))?;
         let mut record = match Self::read(directory) {
             Ok(record) => record,
-            // The file may be intact, and it knows the way back.
-            Err(error) if error.raw_os_error().is_some() => {
+            // The file may be intact, and resetting it would lose the release to revert to.
+            Err(error) if !is_damage(&error) => {
                 return Err(Error::file(&directory.join(FILE))(error));
             }
             Err(error) => {
@@ -240,7 +238,8 @@ impl AgentState {
         Self { memory, has_rollouts: true, ..Self::new() }
     }
 
-    /// An error without an OS error code means that the content is damaged.
+    /// Reads and parses the file, or returns the newer record that this process could not write. Without a file,
+    /// the record is empty. The caller locks the directory.
     fn read(directory: &Path) -> io::Result<Self> {
         let text = if_present(fs::read(directory.join(FILE)))?;
         if let Some(unsaved) = &*UNSAVED.lock()
@@ -257,6 +256,7 @@ impl AgentState {
         }
     }
 
+    /// Replaces the file. If that fails, keeps the record in [`UNSAVED`], where [`Self::read`] finds it.
     fn write(&self, directory: &Path) -> Result<(), Error> {
         let file = directory.join(FILE);
         let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
@@ -270,6 +270,11 @@ impl AgentState {
         });
         written
     }
+}
+
+/// Whether [`AgentState::read`] has failed on the content of the file, and not in a system call.
+fn is_damage(error: &io::Error) -> bool {
+    error.raw_os_error().is_none()
 }
 
 fn lock(directory: &Path) -> io::Result<File> {

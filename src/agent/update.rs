@@ -10,7 +10,7 @@ use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use ecconfigd_worktree::{GLOBAL, MergeStrategy, WorkingCopy, WorkingCopyLock};
 
 use super::assignment::ServerAssignment;
-use super::drift::{restore_files, save_edits};
+use super::drift::{restore_files, upload_edits};
 use super::heads::{confirmed_heads, newest_heads};
 use super::report::is_node_working_copy;
 use super::run::{self, RunEnd};
@@ -106,21 +106,23 @@ impl<'a> Update<'a> {
         heads: Option<Vec<SubclusterHead>>,
         older: OlderRevision,
     ) -> Result<UpdateResult, Error> {
-        let result = self.run_until_settled(remote, working_copy, heads, older);
+        let result = self.run_until_finished(remote, working_copy, heads, older);
         // Done last, so that it does not delay a new revision.
         if self.mode.is_automatic
             && !result.as_ref().is_err_and(Error::is_server_specific)
             && is_node_working_copy(self.context, working_copy)?
-            && let Err(error) = save_edits(self.context, remote, working_copy)
+            && let Err(error) = upload_edits(self.context, remote, working_copy)
         {
             tracing::debug!("cannot upload the patch of local changes: {error}");
         }
         result
     }
 
-    /// A run takes the lock only if there is work to do. If another eccfg got there first, the response may be out of
-    /// date, so the run starts over with the lock held.
-    fn run_until_settled(
+    /// Runs the update, and repeats it if another eccfg has overtaken it.
+    ///
+    /// The first run takes the lock only once it has work to do. If another eccfg has changed the node by then, the
+    /// state and the server's response may be out of date, so the next run gets both again while it holds the lock.
+    fn run_until_finished(
         &self,
         remote: &mut Remote,
         working_copy: &mut WorkingCopy,
@@ -130,16 +132,11 @@ impl<'a> Update<'a> {
         let mut lock = None;
         loop {
             let mut state = AgentState::load_for_update(&working_copy.paths.state)?;
-            let is_confirmed = heads.is_none() && older == OlderRevision::AcceptedIfConfirmed;
-            let heads = match heads.take() {
-                Some(heads) => heads,
-                None if is_confirmed => {
-                    confirmed_heads(self.context, remote, working_copy, self.mode.skips_waves)?
-                }
-                None => newest_heads(self.context, remote, working_copy, self.mode.skips_waves)?,
+            // Only the first run can use the caller's response.
+            let mut response = match heads.take() {
+                Some(heads) => ServerAssignment::new(remote, working_copy, heads, &state.memory)?,
+                None => self.request_assignment(remote, working_copy, &state, older)?,
             };
-            let mut response = ServerAssignment::new(remote, working_copy, heads, &state.memory)?;
-            response.is_confirmed = is_confirmed;
             let settings =
                 response.assignment.settings.get_or_insert_with(|| node_settings(working_copy));
             // Restoring takes the lock itself, and may schedule a reload, which this run has to carry out.
@@ -153,15 +150,38 @@ impl<'a> Update<'a> {
             match end {
                 RunEnd::Finished(result) => return Ok(result),
                 RunEnd::Overtaken if lock.is_some() => {}
-                RunEnd::Overtaken => match self.lock(working_copy)? {
-                    None => return Ok(UpdateResult::Postponed),
-                    acquired => lock = acquired,
-                },
+                RunEnd::Overtaken => {
+                    lock = self.lock(working_copy)?;
+                    if lock.is_none() {
+                        return Ok(UpdateResult::Postponed);
+                    }
+                }
             }
         }
     }
 
-    /// Reverts uncommitted changes if the settings say so. Returns whether they do.
+    /// Requests the node's assignment. With [`OlderRevision::AcceptedIfConfirmed`], the server must first confirm with
+    /// a majority that it is up to date, so that an older assignment cannot come from a server that merely lags.
+    fn request_assignment(
+        &self,
+        remote: &mut Remote,
+        working_copy: &WorkingCopy,
+        state: &AgentState,
+        older: OlderRevision,
+    ) -> Result<ServerAssignment, Error> {
+        let needs_majority = older == OlderRevision::AcceptedIfConfirmed;
+        let heads = if needs_majority {
+            confirmed_heads(self.context, remote, working_copy, self.mode.skips_waves)?
+        } else {
+            newest_heads(self.context, remote, working_copy, self.mode.skips_waves)?
+        };
+        let mut response = ServerAssignment::new(remote, working_copy, heads, &state.memory)?;
+        response.is_confirmed = needs_majority;
+        Ok(response)
+    }
+
+    /// Reverts the uncommitted changes once they are `restore_after` seconds old. Returns whether this policy
+    /// applies to the update, even if there was nothing to revert.
     fn restore_drift(
         &self,
         working_copy: &WorkingCopy,

@@ -67,7 +67,8 @@ impl<'a> TreeCheck<'a> {
         self.failed_on_full_disk.get()
     }
 
-    /// The vendor's check rejects files without a word, and they will be gone before anybody can ask for the reason.
+    /// Fills in the output of `failure` if the vendor's check has rejected the files without printing a reason. The
+    /// vendor's dump program prints one, and has to run now, before the files are reverted.
     fn explain_silence(&self, failure: &mut NodeFailure) {
         if !is_vendor_check(&self.command)
             || !failure.output.is_empty()

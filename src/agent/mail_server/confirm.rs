@@ -128,6 +128,8 @@ impl<'a> MailServer<'a> {
         result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
     }
 
+    /// Reloads the mail server, and waits until its ports are open. Reloads twice if a listener may have moved
+    /// between one address and the wildcard, because it then stays closed after the first reload.
     fn run_reloads(
         &self,
         pending: &PendingLoad<'_>,
@@ -147,6 +149,7 @@ impl<'a> MailServer<'a> {
         wait_for_ports(pending, time_limit.min(REOPEN_TIMEOUT))
     }
 
+    /// Runs the reload command once. If it is the console's, its response is recorded and decides the result.
     fn run_reload(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let command =
             ShellCommand { time_limit, ..ShellCommand::new(self.context, "reload", &self.reload) };
@@ -243,6 +246,7 @@ impl<'a> MailServer<'a> {
         }
     }
 
+    /// Runs `ECCFG_HEALTH`, or else the console's `version`, and records the time of the check.
     fn check_health_within(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         if let Err(error) = stamp_health_check(self.context) {
             tracing::debug!("{error}");
@@ -258,17 +262,20 @@ impl<'a> MailServer<'a> {
         result.map_err(|failure| failure.at_stage(FailureStage::Health))
     }
 
+    /// Runs the site's own health check, and records any drift that it prints.
     fn run_health_command(&self, line: &str, time_limit: Duration) -> Result<(), CommandFailure> {
         let output = ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) }
             .run(has_succeeded)?;
         record_installed_edits(self.context, &output.stdout);
-        // Only the console can tell the cluster manager from a mail server. It has no say in the health here.
+        // Only the console can tell the cluster manager from a mail server, so it is asked if that is unknown or
+        // after a load. Its response does not affect the health.
         if console::known_product(self.context).is_none() || self.loaded_at().is_some() {
             let _ = self.ask_version(IDENTIFICATION_TIMEOUT);
         }
         Ok(())
     }
 
+    /// Sends `version` to the console, and records the response. Succeeds if no console is installed.
     fn ask_version(&self, time_limit: Duration) -> Result<(), CommandFailure> {
         let Some(line) = &self.version else { return Ok(()) };
         let command =
@@ -311,7 +318,7 @@ impl TreeValidator for MailServerTrial<'_> {
         let result = self.mail_server.load_and_wait(self.method, self.time_limit, baseline);
         result.map_err(|failure| reject(*failure))?;
         let paths = self.mail_server.context.host.working_copy_paths();
-        // The node could not fetch a fix.
+        // Files that fill the disk fail their trial, because the node could not fetch a fix for them.
         if let Ok(paths) = paths
             && !self.was_disk_full
             && paths.is_disk_full()

@@ -143,7 +143,7 @@ fn read_record(context: Context<'_>, name: &str) -> Option<String> {
     fs::read_to_string(record_path(context, name)?).ok()
 }
 
-/// Returns whether the text is new.
+/// Stores `text` in the record `name`, and returns whether it differs from the previous one.
 fn write_record(context: Context<'_>, name: &str, text: &str) -> bool {
     let Some(path) = record_path(context, name) else { return false };
     if fs::read_to_string(&path).is_ok_and(|stored| stored == text) {

@@ -22,6 +22,8 @@ use crate::{Context, Error};
 const FILE: &str = "loaded.json";
 /// After this many unfinished loads of different files, the record gives up.
 const MAX_CANDIDATES: usize = 8;
+/// The record if nothing is known about what the mail server has loaded.
+const ANY_CONFIGURATION: &[LoadSummary] = &[];
 
 /// A load of the live files that has not succeeded yet.
 pub struct PendingLoad<'a> {
@@ -38,7 +40,7 @@ impl<'a> PendingLoad<'a> {
     /// listeners are those of the files as soon as the load returns.
     pub fn begin(context: Context<'a>, watches_sockets: bool) -> Self {
         let Some(summary) = summarize(context) else {
-            store(context, &[]);
+            store(context, ANY_CONFIGURATION);
             return Self {
                 context,
                 summary: None,
@@ -53,7 +55,7 @@ impl<'a> PendingLoad<'a> {
         if !candidates.is_empty() && !candidates.contains(&summary) {
             candidates.push(summary.clone());
             let is_bounded = candidates.len() <= MAX_CANDIDATES;
-            store(context, if is_bounded { &candidates } else { &[] });
+            store(context, if is_bounded { &candidates } else { ANY_CONFIGURATION });
         }
 
         // Marked before the load, so that a crash after it does not lose the announcement.
@@ -120,7 +122,8 @@ fn candidates(context: Context<'_>) -> Vec<LoadSummary> {
     text.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
 }
 
-/// If the disk is full, the record is emptied instead, because an outdated one would skip a necessary step.
+/// Replaces the record. If the disk is full, the record is emptied instead, because an outdated one would skip a
+/// necessary step.
 fn store(context: Context<'_>, candidates: &[LoadSummary]) {
     let Some(path) = record_path(context, FILE) else { return };
     let text = serde_json::json!(candidates).to_string();

@@ -51,9 +51,13 @@ impl ReloadError {
     }
 }
 
-/// Records whether the mail server has to reload.
-pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Error> {
-    AgentState::update(&paths.state, |record| record.memory.reload_pending = is_pending)
+/// Records that the mail server has to reload.
+pub fn schedule_reload(paths: &WorkingCopyPaths) -> Result<(), Error> {
+    AgentState::update(&paths.state, |record| record.memory.reload_pending = true)
+}
+
+pub fn clear_pending_reload(paths: &WorkingCopyPaths) -> Result<(), Error> {
+    AgentState::update(&paths.state, |record| record.memory.reload_pending = false)
 }
 
 /// `None` if no command is configured and the mail server's console is not installed.
@@ -80,6 +84,8 @@ pub fn recover_from_interrupted_trial(context: Context<'_>, working_copy: &Worki
     }
 }
 
+/// Carries out the pending reload after an interrupted trial was reverted. Restarts the mail server instead if the
+/// trial may have restarted it with other options.
 fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Result<(), Error> {
     let paths = &working_copy.paths;
     let state = AgentState::load(&working_copy.paths.state);
@@ -104,7 +110,7 @@ fn reload_previous_files(context: Context<'_>, working_copy: &WorkingCopy) -> Re
     if restarts && mail_server.can_restart() {
         restart::clear(paths)?;
     }
-    set_pending(paths, false)
+    clear_pending_reload(paths)
 }
 
 /// Whether the mail server may load the node's own working copy at a time when its assignment is unknown. The files

@@ -143,6 +143,7 @@ impl<'a> ShellCommand<'a> {
         Err(CommandFailure::new(self.context, self.line, cause))
     }
 
+    /// Runs the command and collects its output. At the time limit, kills its entire process group.
     fn output(&self) -> Result<Output, CommandFailureCause> {
         let stdin = MemoryFile::new(self.input)?;
         let stdout = MemoryFile::new(b"")?;

@@ -134,7 +134,7 @@ impl<'a> MailCounters<'a> {
 
     /// Takes the reading for the report of a timer's run.
     pub fn read_once(&self) {
-        self.read_after(MIN_INTERVAL);
+        self.read_if_due(MIN_INTERVAL);
     }
 
     /// How soon the next report is due for the sake of the traffic.
@@ -154,7 +154,7 @@ impl<'a> MailCounters<'a> {
     }
 
     /// Reads the counters if the last attempt is at least `interval` ago. Returns the time until that is so again.
-    fn read_after(&self, interval: Duration) -> Duration {
+    fn read_if_due(&self, interval: Duration) -> Duration {
         let remaining = |history: &TrafficHistory| {
             history.idle_time(now()).map_or(Duration::ZERO, |idle| interval.saturating_sub(idle))
         };
@@ -181,7 +181,8 @@ impl<'a> MailCounters<'a> {
         interval
     }
 
-    /// Gives up silently, because a command that is too slow for a reload may still be fast enough otherwise.
+    /// Records a reading just before or after a reload. Gives up silently, because a command that is too slow for a
+    /// reload may still be fast enough otherwise.
     fn read_quickly(&self, time_limit: Duration) {
         let start = now();
         if let Ok(reading) = self.read(time_limit) {
@@ -189,6 +190,8 @@ impl<'a> MailCounters<'a> {
         }
     }
 
+    /// Fetches and parses the counters, and redacts the replies in them. Warns when they start to come from the
+    /// console.
     fn read(&self, time_limit: Duration) -> Result<CounterReading, String> {
         let reading =
             self.source.fetch(self.context, time_limit).and_then(|text| self.source.parse(&text));
@@ -206,6 +209,7 @@ impl<'a> MailCounters<'a> {
         Ok(reading)
     }
 
+    /// Keeps others from reading the counters until the result is dropped. `None` if the lock is not free in time.
     fn lock_readings(&self, time_limit: Duration) -> Option<File> {
         let path = self.directory.join(READING_LOCK);
         let start = Instant::now();
@@ -227,7 +231,8 @@ impl<'a> MailCounters<'a> {
         stored.map(|stored| stored.history).unwrap_or_default()
     }
 
-    /// The file is not synced, because it does not outlive a boot.
+    /// Applies `change` to the stored history, and only logs a failure. The file is not synced, because it does not
+    /// outlive a boot.
     fn update(&self, change: impl FnOnce(&mut TrafficHistory)) {
         let update = || -> io::Result<()> {
             // The sampler, the probe and an update all change the history, and would overwrite each other's changes.
@@ -256,7 +261,7 @@ pub fn sample(context: Context<'_>) -> Duration {
         Some(counters) => {
             let interval = counters.demand.sample_interval();
             let start = Instant::now();
-            let remaining = counters.read_after(interval);
+            let remaining = counters.read_if_due(interval);
             remaining.saturating_sub(start.elapsed()).clamp(LOCK_RETRY, DEMAND_INTERVAL)
         }
         None => TrafficDemand::default().sample_interval(),

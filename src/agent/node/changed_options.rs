@@ -19,7 +19,7 @@ pub fn may_need_restart(
     after: &[Oid],
 ) -> Result<bool, Error> {
     let mut added_or_removed = HashSet::new();
-    for (number, ((checkout, &before), &after)) in
+    for (checkout_index, ((checkout, &before), &after)) in
         working_copy.checkouts.iter().zip(before).zip(after).enumerate()
     {
         if before == after {
@@ -36,7 +36,7 @@ pub fn may_need_restart(
                 return Ok(true);
             }
             if old.is_none() || new.is_none() {
-                added_or_removed.insert((number, path));
+                added_or_removed.insert((checkout_index, path));
             }
             let old = analysis(repository, old, format)?;
             let new = analysis(repository, new, format)?;
@@ -50,8 +50,9 @@ pub fn may_need_restart(
     }
 
     let mut kept = Vec::new();
-    for (number, (checkout, &after)) in working_copy.checkouts.iter().zip(after).enumerate() {
-        let files = checkout.files(Some(after))?.into_keys().map(|path| (number, path));
+    for (checkout_index, (checkout, &after)) in working_copy.checkouts.iter().zip(after).enumerate()
+    {
+        let files = checkout.files(Some(after))?.into_keys().map(|path| (checkout_index, path));
         kept.extend(files.filter(|file| !added_or_removed.contains(file)));
     }
     Ok(may_hide(&added_or_removed, &kept))
@@ -60,7 +61,9 @@ pub fn may_need_restart(
 /// A checkout's index, and a path in it.
 type CheckoutPath = (usize, Vec<u8>);
 
-/// Whether a file that is added or removed has the name of one that is kept, or its directory comes and goes with it.
+/// Whether adding or removing these files may change what an include finds on the search path, as `mta1/a.conf`
+/// hides `default/a.conf`. That is so if a kept file has the same name, or if a whole directory appears or
+/// disappears.
 fn may_hide(added_or_removed: &HashSet<CheckoutPath>, kept: &[CheckoutPath]) -> bool {
     /// The directory with its checkout's index, and the file name.
     fn split(file: &CheckoutPath) -> ((usize, &[u8]), &[u8]) {

@@ -24,6 +24,9 @@ pub struct NodeEnvironment {
 }
 
 impl NodeEnvironment {
+    /// Looks up `name` in the process environment, and then in the file. If the file has an invalid line that may
+    /// set an `ECCFG_` variable, looking up any of those there fails, because a check could otherwise be skipped
+    /// unnoticed.
     pub(crate) fn variable(&self, layout: &Layout, name: &str) -> Result<Option<String>, Error> {
         if let Ok(value) = std::env::var(name) {
             return Ok(Some(value));

@@ -85,6 +85,7 @@ fn next_key_file(layout: &Layout) -> PathBuf {
     layout.eccfg().join("next-key")
 }
 
+/// Reads a key file, which has a line `node NAME` and the key in PEM format. `None` if it does not exist.
 fn read(path: &Path) -> Result<Option<NodeIdentity>, Error> {
     let mut text = String::new();
     let file = OpenOptions::new().read(true).custom_flags(O_NOFOLLOW).open(path);

@@ -1,5 +1,7 @@
 //! The files that the mail server reads on this node, whether or not eccfg manages them yet: the configuration
 //! directory with its local edits and decrypted secrets, and the files elsewhere that it includes.
+//!
+//! A listed path is relative to the configuration directory, or starts with a slash if the file is outside it.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
@@ -100,6 +102,8 @@ impl LiveFiles {
         path.strip_suffix(SUFFIX).is_some_and(|plaintext| self.paths.contains(plaintext))
     }
 
+    /// Adds a file outside the configuration directory, or the files directly in such a directory. A path that this
+    /// user may not read goes into `unreadable`. Other errors, such as a missing file, are ignored.
     fn add_outside(&mut self, path: String) {
         let file = self.locate(&path);
         let added = fs::metadata(&file).and_then(|metadata| {
@@ -118,7 +122,8 @@ impl LiveFiles {
         }
     }
 
-    /// `prefix` is empty or ends with a slash. `depth` is the number of levels below it to list.
+    /// Adds the files in the directory `prefix`, and in `depth` levels of subdirectories. Follows symbolic links.
+    /// `prefix` ends with a slash, or is empty for the configuration directory itself.
     fn add_directory(&mut self, prefix: &str, depth: usize) -> io::Result<()> {
         for entry in fs::read_dir(self.locate(prefix))? {
             let entry = entry?;

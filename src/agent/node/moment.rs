@@ -49,11 +49,11 @@ pub fn was_started_after(moment: &Moment) -> bool {
 /// The start time of the program with this name. Uses its oldest process, because it can fork at any time.
 pub fn oldest_start(name: &str) -> Option<u64> {
     let processes = fs::read_dir("/proc").ok()?;
-    processes.flatten().filter_map(|process| start(&process.path(), name)).min()
+    processes.flatten().filter_map(|process| start_ticks(&process.path(), name)).min()
 }
 
-/// `None` if the process has another name.
-fn start(process: &Path, name: &str) -> Option<u64> {
+/// When the process with this directory in `/proc` started, in ticks since boot. `None` if it has another name.
+fn start_ticks(process: &Path, name: &str) -> Option<u64> {
     if fs::read_to_string(process.join("comm")).ok()?.trim_end() != name {
         return None;
     }

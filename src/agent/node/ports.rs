@@ -22,6 +22,9 @@ pub fn listening_sockets() -> BTreeSet<ListeningSocket> {
     tables.flat_map(|table| sockets_in(BufReader::new(table))).collect()
 }
 
+/// Parses the listening sockets in a table such as `/proc/net/tcp`. After the heading, a row starts with a number,
+/// the local address, the remote address and the state: `0: 0100007F:0019 00000000:0000 0A`.
+///
 /// The kernel lists the listening sockets first. The rest is not read, because it is long on a mail server.
 fn sockets_in(table: impl BufRead) -> Vec<ListeningSocket> {
     let socket_of = |row: String| {
