@@ -7,7 +7,7 @@ use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_fleet::agent::{AgentMemory, NodeFiles};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::SETTINGS_NAME;
-use ecconfigd_worktree::{WorkingCopy, difference, revisions};
+use ecconfigd_worktree::{Checkout, WorkingCopy, difference, revisions};
 use git2::Oid;
 
 use super::heads::head_release;
@@ -100,12 +100,17 @@ fn derive(release: Release, memory: &AgentMemory) -> Assignment {
     }
 }
 
+/// The checkout of the working copy's own subcluster, as opposed to that of `global` which accompanies it.
+pub fn own_checkout(working_copy: &WorkingCopy) -> &Checkout {
+    &working_copy.checkouts[0]
+}
+
 /// The checked-out release of a working copy that has been opened.
 ///
 /// # Errors
 /// If a checkout has no revision.
 pub fn checked_out(working_copy: &WorkingCopy) -> Result<ReleaseId, Error> {
-    let own = working_copy.head(&working_copy.checkouts[0])?;
+    let own = working_copy.head(own_checkout(working_copy))?;
     // A working copy of `global` itself has no second checkout.
     let global = match working_copy.checkouts.get(1) {
         Some(global) => working_copy.head(global)?,

@@ -17,6 +17,7 @@ use git2::{ObjectType, Oid, TreeEntry};
 use super::redaction::load_redactor;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
+use crate::assignment::own_checkout;
 use crate::mail_server::console::record_path;
 use crate::mail_server::reload::{clear_pending_reload, schedule_reload};
 use crate::node::profile::{ignored_variables, own_profile};
@@ -114,7 +115,7 @@ pub fn upload_edits(
         return Ok(());
     };
 
-    let subcluster = &working_copy.checkouts[0].subcluster;
+    let subcluster = &own_checkout(working_copy).subcluster;
     let patch = patch(context)?;
     let upload_key =
         format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, patch.as_bytes())?);
