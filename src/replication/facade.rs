@@ -128,7 +128,7 @@ impl Log {
 
     /// The servers of the cluster.
     pub fn members(&self) -> ClusterMembers<'_> {
-        ClusterMembers(self)
+        ClusterMembers { log: self }
     }
 
     /// Whether this server belongs to a cluster rather than being standalone.
@@ -334,7 +334,7 @@ impl Log {
 
     /// This server's health in detail.
     pub fn health(&self) -> ServerHealth<'_> {
-        ServerHealth(&self.member)
+        ServerHealth { local: &self.member }
     }
 
     /// The problem, if any, that keeps this server from serving current data or accepting changes.

@@ -192,7 +192,7 @@ impl Member {
     }
 
     pub(super) fn impairment(&self) -> Option<Impairment> {
-        ServerHealth(self).current().impairment
+        ServerHealth { local: self }.current().impairment
     }
 
     /// The ID and address of a leader through which this member can commit. openraft names a failed leader until it

@@ -18,7 +18,9 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const LAST_ENTRY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The deadline for requests that wait for other members. It is set only during shutdown.
-pub(super) struct ShutdownDeadline(watch::Sender<Stage>);
+pub(super) struct ShutdownDeadline {
+    stage: watch::Sender<Stage>,
+}
 
 #[derive(Clone, Copy)]
 enum Stage {
@@ -34,21 +36,21 @@ enum Stage {
 
 impl ShutdownDeadline {
     pub(super) fn new() -> Self {
-        Self(watch::Sender::new(Stage::Running))
+        Self { stage: watch::Sender::new(Stage::Running) }
     }
 
     fn begin(&self, limit: Duration) {
-        self.0.send_replace(Stage::Stopping { since: Instant::now(), limit });
+        self.stage.send_replace(Stage::Stopping { since: Instant::now(), limit });
     }
 
     fn close(&self) {
-        self.0.send_replace(Stage::Closing);
+        self.stage.send_replace(Stage::Closing);
     }
 
     /// Returns when the deadline for work that starts now has passed.
     async fn ended(&self) {
         let started = Instant::now();
-        let mut stage = self.0.subscribe();
+        let mut stage = self.stage.subscribe();
         loop {
             let current = *stage.borrow_and_update();
             let expired = async {

@@ -117,7 +117,7 @@ impl Member {
 
     /// The status that this member reports to the others.
     pub(super) fn own_status(&self) -> PeerStatus {
-        let health = ServerHealth(self).current();
+        let health = ServerHealth { local: self }.current();
         let metrics = self.raft.metrics().borrow_watched().clone();
         let public = SelfReportedStatus {
             version: ecconfigd_base::version::full().into(),

@@ -17,18 +17,22 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The audit log of a cluster. All methods block.
 #[derive(Clone, Copy)]
-pub struct AuditLog<'a>(&'a Member);
+pub struct AuditLog<'a> {
+    local: &'a Member,
+}
 
 impl<'a> AuditLog<'a> {
     /// The records that this log's entries have written.
     pub fn of(log: &'a Log) -> Self {
-        Self(&log.member)
+        Self { local: &log.member }
     }
 
     /// Searches the records of all acknowledged requests, or warns that it could not.
     pub fn query(self, query: &AuditQuery) -> AuditPage {
-        let caught_up =
-            self.0.runtime.block_on(async { timeout(CATCH_UP_TIMEOUT, self.0.catch_up()).await });
+        let caught_up = self
+            .local
+            .runtime
+            .block_on(async { timeout(CATCH_UP_TIMEOUT, self.local.catch_up()).await });
         let mut page = self.query_applied(query);
         if !matches!(caught_up, Ok(Ok(()))) {
             page.warnings.push(
@@ -42,7 +46,7 @@ impl<'a> AuditLog<'a> {
     /// Searches the records of the entries that this member has applied.
     pub fn query_applied(self, query: &AuditQuery) -> AuditPage {
         let count = query.count.min(MAX_AUDIT_PAGE);
-        let state = self.0.machine.state.current();
+        let state = self.local.machine.state.current();
         let mut page = AuditPage::default();
         for (name, file) in state.audit.files().rev() {
             let wanted = count - page.records.len();
@@ -50,10 +54,10 @@ impl<'a> AuditLog<'a> {
             if wanted == 0 || is_too_new || !query.overlaps(file.earliest, file.latest) {
                 continue;
             }
-            let content = read_or_repair(self.0, name, file).unwrap_or_else(|damaged| {
+            let content = read_or_repair(self.local, name, file).unwrap_or_else(|damaged| {
                 page.warnings.push(format!(
                     "audit file {name} on {} is damaged or was edited, so its records may be missing or wrong",
-                    self.0.name
+                    self.local.name
                 ));
                 damaged
             });

@@ -52,13 +52,15 @@ impl HealthMonitor {
 
 /// Access to this server's health. No method blocks.
 #[derive(Clone, Copy)]
-pub struct ServerHealth<'a>(pub(crate) &'a Member);
+pub struct ServerHealth<'a> {
+    pub(crate) local: &'a Member,
+}
 
 impl ServerHealth<'_> {
     /// Assesses the server's health now.
     pub fn current(self) -> MemberHealth {
-        let symptoms = symptoms(self.0);
-        let assessed = &self.0.health.assessed;
+        let symptoms = symptoms(self.local);
+        let assessed = &self.local.health.assessed;
         let health = assessed.borrow().next(&symptoms);
         assessed.send_if_modified(|last| std::mem::replace(last, health) != health);
         health
@@ -67,13 +69,13 @@ impl ServerHealth<'_> {
     /// Why the server must not respond to a poll: it lacks changes, or it is impaired and the client `can_fail_over`.
     /// This is cheap while the server is healthy, and may then be half a second out of date.
     pub fn poll_rejection(self, can_fail_over: bool) -> Option<Impairment> {
-        let was_impaired = self.0.health.assessed.borrow().impairment.is_some();
+        let was_impaired = self.local.health.assessed.borrow().impairment.is_some();
         if was_impaired { self.current().poll_rejection(can_fail_over) } else { None }
     }
 
     /// Waits until there is a [`Self::poll_rejection`].
     pub async fn poll_rejected(self, can_fail_over: bool) -> Impairment {
-        let mut assessed = self.0.health.assessed.subscribe();
+        let mut assessed = self.local.health.assessed.subscribe();
         loop {
             if let Some(impairment) = assessed.borrow_and_update().poll_rejection(can_fail_over) {
                 return impairment;
@@ -87,11 +89,13 @@ impl ServerHealth<'_> {
     /// connection to the voters. It remains ready, because its site has no other server.
     pub fn behind_since(self) -> Option<String> {
         let health = self.current();
-        if !self.0.leadership.is_read_replica || health.impairment.is_none() || !health.is_intact()
+        if !self.local.leadership.is_read_replica
+            || health.impairment.is_none()
+            || !health.is_intact()
         {
             return None;
         }
-        let since = match leader_contact(self.0).silence {
+        let since = match leader_contact(self.local).silence {
             Some(silence) => utc(unix_now().saturating_sub_unsigned(silence.as_secs())),
             None => "startup".into(),
         };
@@ -203,7 +207,7 @@ pub(crate) async fn catch_up_unless_cut_off(local: &Member) -> Freshness {
         }
         *last_cut_off.lock() = Some(Instant::now());
     }
-    let health = ServerHealth(local).current();
+    let health = ServerHealth { local }.current();
     let log = local.log_status();
     if log.committed > log.applied || health.is_behind || health.has_leader {
         Freshness::Behind

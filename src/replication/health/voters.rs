@@ -21,7 +21,9 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 
 /// The results of the polls, by log ID.
 #[derive(Clone, Default)]
-pub(crate) struct PolledVoters(Arc<Mutex<BTreeMap<u64, PolledVoter>>>);
+pub(crate) struct PolledVoters {
+    by_id: Arc<Mutex<BTreeMap<u64, PolledVoter>>>,
+}
 
 #[derive(Default)]
 struct PolledVoter {
@@ -79,7 +81,7 @@ impl PolledVoters {
     /// The statuses that are not outdated.
     pub(crate) fn statuses(&self) -> BTreeMap<u64, PeerStatus> {
         let now = Instant::now();
-        self.0
+        self.by_id
             .lock()
             .iter()
             .filter_map(|(id, voter)| Some((*id, voter.status(now)?.clone())))
@@ -88,7 +90,7 @@ impl PolledVoters {
 
     pub(crate) fn unreachable(&self) -> BTreeSet<u64> {
         let now = Instant::now();
-        self.0
+        self.by_id
             .lock()
             .iter()
             .filter_map(|(id, voter)| voter.is_unreachable(now).then_some(*id))
@@ -97,7 +99,7 @@ impl PolledVoters {
 
     /// A voter's clock in Unix seconds, and when it was last read.
     pub(crate) fn clock(&self, id: u64) -> Option<(i64, Instant)> {
-        let voters = self.0.lock();
+        let voters = self.by_id.lock();
         let (status, sent) = voters.get(&id)?.response.as_ref()?;
         Some((status.public.time, *sent))
     }
@@ -105,7 +107,7 @@ impl PolledVoters {
     /// For how long a voter has served an entry after the index `own_applied`.
     pub(super) fn lag(&self, own_applied: u64) -> Option<Duration> {
         let now = Instant::now();
-        self.0.lock().values().filter_map(|voter| voter.lead(own_applied, now)).max()
+        self.by_id.lock().values().filter_map(|voter| voter.lead(own_applied, now)).max()
     }
 }
 
@@ -125,7 +127,7 @@ pub(crate) fn request_status(
 pub(crate) fn poll(local: &Member) -> JoinSet<Option<u64>> {
     let mut voters = local.members();
     voters.retain(|id, member| member.is_voter && *id != local.id);
-    local.health.voters.0.lock().retain(|id, _| voters.contains_key(id));
+    local.health.voters.by_id.lock().retain(|id, _| voters.contains_key(id));
     let mut requests = JoinSet::new();
     for (id, member) in voters {
         let request = request_status(local, &member.info);
@@ -136,7 +138,7 @@ pub(crate) fn poll(local: &Member) -> JoinSet<Option<u64>> {
             // If this process was paused, the timeout has not fired, and it is unknown when the clock was read.
             let status = request.await.filter(|_| sent.elapsed() <= REQUEST_TIMEOUT);
             let responder = status.is_some().then_some(id);
-            polled.0.lock().entry(id).or_default().record(status, sent, own_applied);
+            polled.by_id.lock().entry(id).or_default().record(status, sent, own_applied);
             responder
         });
     }

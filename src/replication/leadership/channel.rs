@@ -47,44 +47,46 @@ pub enum LeaderCallError {
 
 /// This member's connection to whichever member is the leader.
 #[derive(Clone)]
-pub struct LeaderChannel(Arc<Member>);
+pub struct LeaderChannel {
+    local: Arc<Member>,
+}
 
 impl LeaderChannel {
     /// The channel of the server that has this log.
     pub fn new(log: &Log) -> Self {
-        Self(log.member.clone())
+        Self { local: log.member.clone() }
     }
 
     /// Starts handling the requests of other members. Only the first call has an effect.
     pub fn serve(&self, handler: LeaderHandler) {
-        let _ = self.0.leader_handler.set(handler);
+        let _ = self.local.leader_handler.set(handler);
     }
 
     /// The key that identifies this member.
     pub fn own_key(&self) -> &str {
-        &self.0.key
+        &self.local.key
     }
 
     /// The keys of all members, including this one and the read replicas.
     pub fn member_keys(&self) -> Vec<String> {
         let mut keys: Vec<String> =
-            self.0.members_except_self().map(|member| member.info.key).collect();
-        keys.push(self.0.key.clone());
+            self.local.members_except_self().map(|member| member.info.key).collect();
+        keys.push(self.local.key.clone());
         keys
     }
 
     /// The current leader, as far as this member knows.
     pub fn term(&self) -> Option<LeaderTerm> {
-        let metrics = self.0.raft.server_metrics();
+        let metrics = self.local.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let leader = metrics.current_leader?;
         let term = metrics.vote.leader_id.term;
-        Some(LeaderTerm { leader, term, is_local: leader == self.0.id })
+        Some(LeaderTerm { leader, term, is_local: leader == self.local.id })
     }
 
     /// Returns when [`Self::term`] differs from `known`.
     pub async fn term_changed(&self, known: Option<LeaderTerm>) {
-        let mut metrics = self.0.raft.server_metrics();
+        let mut metrics = self.local.raft.server_metrics();
         while self.term() == known {
             if metrics.changed().await.is_err() {
                 // The log is closed, so there will be no other leader.
@@ -96,8 +98,8 @@ impl LeaderChannel {
     /// Whether a quorum still follows the leader. If so, this member has applied every acknowledged change.
     pub async fn confirm(&self, limit: Duration) -> bool {
         let confirmed = async {
-            let Some(index) = self.0.read_index().await else { return false };
-            wait_applied_to(&self.0, index).await
+            let Some(index) = self.local.read_index().await else { return false };
+            wait_applied_to(&self.local, index).await
         };
         timeout(limit, confirmed).await.unwrap_or(false)
     }
@@ -107,7 +109,7 @@ impl LeaderChannel {
     /// # Errors
     /// If the server stops first.
     pub fn block_on<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        self.0.block_on(work)
+        self.local.block_on(work)
     }
 
     /// Appends a rollout's time series to the log.
@@ -116,7 +118,7 @@ impl LeaderChannel {
     /// If there is no quorum, or the subcluster no longer exists.
     pub async fn record_traffic(&self, series: TrafficSeries) -> Result<(), Error> {
         let command = Command::RecordTraffic(series.into());
-        self.0.until_stopped(submit(&self.0, Submission::by_server(), command)).await
+        self.local.until_stopped(submit(&self.local, Submission::by_server(), command)).await
     }
 
     /// Sends a request to another member that is the leader in `term`.
@@ -129,10 +131,10 @@ impl LeaderChannel {
         request: &impl Serialize,
         limit: Duration,
     ) -> Result<Bytes, LeaderCallError> {
-        let leader = self.0.leader().filter(|(id, _)| *id == term.leader);
+        let leader = self.local.leader().filter(|(id, _)| *id == term.leader);
         let (_, leader) = leader.ok_or(LeaderCallError::NotHandled)?;
         let request = serde_json::to_vec(request).map_err(|_| LeaderCallError::Unsupported)?;
-        let link = self.0.machine.peers.link(&leader, LinkPurpose::Rollouts);
+        let link = self.local.machine.peers.link(&leader, LinkPurpose::Rollouts);
         // Not supervised: like `call_leader`, it reads the response even if the caller has given up.
         let response = tokio::spawn(async move { link.call(ROLLOUTS, request, limit).await });
         let response = tokio::select! {

@@ -12,22 +12,24 @@ use crate::{Error, Log, Submission, certificate_dates};
 
 /// The servers of a cluster, or a single standalone server.
 #[derive(Clone, Copy)]
-pub struct ClusterMembers<'a>(pub(crate) &'a Log);
+pub struct ClusterMembers<'a> {
+    pub(crate) log: &'a Log,
+}
 
 impl<'a> ClusterMembers<'a> {
     /// The host name of this server in the cluster.
     pub fn own_name(self) -> &'a str {
-        &self.0.member.name
+        &self.log.member.name
     }
 
     /// The dates of this server's certificate.
     pub fn own_certificate(self) -> CertificateDates {
-        certificate_dates(&self.0.config.tls.pair())
+        certificate_dates(&self.log.config.tls.pair())
     }
 
     /// The host names of the servers that make up the cluster.
     pub fn names(self) -> Vec<String> {
-        match self.0.cluster() {
+        match self.log.cluster() {
             None => vec![this_host()],
             Some(cluster) => cluster.member_infos().map(|member| member.name).collect(),
         }
@@ -41,7 +43,7 @@ impl<'a> ClusterMembers<'a> {
 
     /// The host name of the leader, or of this server if it is standalone; `None` without a leader.
     pub fn leader(self) -> Option<String> {
-        match self.0.cluster() {
+        match self.log.cluster() {
             None => Some(this_host()),
             Some(cluster) => cluster.leader().map(|(_, member)| member.name),
         }
@@ -56,7 +58,7 @@ impl<'a> ClusterMembers<'a> {
 
     /// The status of each member. A member that does not respond promptly counts as unreachable.
     pub async fn statuses(self) -> Vec<MemberStatus> {
-        match self.0.cluster() {
+        match self.log.cluster() {
             Some(cluster) => cluster.member_statuses().await,
             None => Vec::new(),
         }
@@ -65,7 +67,7 @@ impl<'a> ClusterMembers<'a> {
     /// The [`member_list`] for nodes, voters first, because the others may be far away. `None` if this server's
     /// view may be outdated.
     pub fn for_nodes(self) -> Option<String> {
-        let Some(cluster) = self.0.cluster() else { return Some(String::new()) };
+        let Some(cluster) = self.log.cluster() else { return Some(String::new()) };
         if cluster.impairment().is_some() {
             return None;
         }
@@ -77,19 +79,19 @@ impl<'a> ClusterMembers<'a> {
 
     /// Transfers leadership to this member, if possible.
     pub async fn transfer_leadership(self, name: &str) {
-        if let Some(cluster) = self.0.cluster() {
+        if let Some(cluster) = self.log.cluster() {
             transfer::request(&cluster, name).await;
         }
     }
 
     /// The servers that have been admitted but are not members.
     pub fn admitted(self) -> Vec<Admitted> {
-        self.0.cluster().map(|cluster| admit::waiting(&cluster)).unwrap_or_default()
+        self.log.cluster().map(|cluster| admit::waiting(&cluster)).unwrap_or_default()
     }
 
     /// The information that a server needs to join, or `None` unless it is admitted with exactly this name and key.
     pub fn introduction(self, name: &str, key: KeyId) -> Option<Introduction> {
-        let cluster = self.0.cluster()?;
+        let cluster = self.log.cluster()?;
         let name = name.to_ascii_lowercase();
         let state = cluster.machine.state.current();
         let (admitted_as, _) = state.admissions.by_key(&key.to_string())?;
@@ -102,7 +104,7 @@ impl<'a> ClusterMembers<'a> {
     /// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
     /// [`Error::Unreplicated`] without a quorum.
     pub fn revoke_admission(self, submission: Submission, name: &str) -> Result<(), Error> {
-        match self.0.cluster() {
+        match self.log.cluster() {
             Some(cluster) => {
                 let revoked = admit::revoke(&cluster, submission, name);
                 cluster.block_on(revoked)

@@ -16,7 +16,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The times of failed checks, by key and address.
 #[derive(Default)]
-pub struct AddressChecks(HashMap<(String, String), Instant>);
+pub struct AddressChecks {
+    failed_at: HashMap<(String, String), Instant>,
+}
 
 impl AddressChecks {
     /// Returns the `wanted` members with confirmed addresses only, omitting new members that do not respond.
@@ -32,7 +34,7 @@ impl AddressChecks {
         };
         let (new, mut confirmed): (BTreeMap<_, _>, BTreeMap<_, _>) =
             wanted.into_iter().partition(|(id, member)| is_new(id, member));
-        self.0.retain(|failed, _| new.values().any(|member| *failed == check_key(member)));
+        self.failed_at.retain(|failed, _| new.values().any(|member| *failed == check_key(member)));
 
         let mut checks = JoinSet::new();
         for (id, member) in new {
@@ -40,7 +42,7 @@ impl AddressChecks {
             if let Some(known) = members.get(&id) {
                 confirmed.insert(id, known.clone());
             }
-            let failed = self.0.get(&check_key(&member));
+            let failed = self.failed_at.get(&check_key(&member));
             if failed.is_none_or(|when| when.elapsed() >= RETRY_INTERVAL) {
                 let peers = peers.clone();
                 checks.spawn(async move { (peers.responds(&member).await, id, member) });
@@ -50,11 +52,12 @@ impl AddressChecks {
         while let Some(checked) = checks.join_next().await {
             let Ok((has_responded, id, member)) = checked else { continue };
             if has_responded {
-                self.0.remove(&check_key(&member));
+                self.failed_at.remove(&check_key(&member));
                 confirmed.insert(id, member);
                 continue;
             }
-            let is_first_failure = self.0.insert(check_key(&member), Instant::now()).is_none();
+            let is_first_failure =
+                self.failed_at.insert(check_key(&member), Instant::now()).is_none();
             if is_first_failure {
                 log_unconfirmed(&member, members.get(&id));
             }

@@ -12,28 +12,28 @@ use super::entry::CommandResult;
 use crate::Error;
 
 #[derive(Default)]
-pub(crate) struct PendingProposals(
-    Mutex<HashMap<u64, oneshot::Sender<Result<CommandResult, Error>>>>,
-);
+pub(crate) struct PendingProposals {
+    by_nonce: Mutex<HashMap<u64, oneshot::Sender<Result<CommandResult, Error>>>>,
+}
 
 /// A pending request. Dropping it cancels the wait.
 pub(super) struct PendingProposal {
     all: Arc<PendingProposals>,
     /// The nonce of the request ID.
-    ticket: u64,
+    nonce: u64,
     outcome: oneshot::Receiver<Result<CommandResult, Error>>,
 }
 
 impl PendingProposals {
-    pub(super) fn register(self: &Arc<Self>, ticket: u64) -> PendingProposal {
+    pub(super) fn register(self: &Arc<Self>, nonce: u64) -> PendingProposal {
         let (sender, outcome) = oneshot::channel();
-        self.0.lock().insert(ticket, sender);
-        PendingProposal { all: self.clone(), ticket, outcome }
+        self.by_nonce.lock().insert(nonce, sender);
+        PendingProposal { all: self.clone(), nonce, outcome }
     }
 
-    /// Resolves the request with this ticket, if it is waiting on this member.
-    pub(crate) fn resolve(&self, ticket: u64, outcome: Result<CommandResult, Error>) {
-        if let Some(sender) = self.0.lock().remove(&ticket) {
+    /// Resolves the request with this nonce, if it is waiting on this member.
+    pub(crate) fn resolve(&self, nonce: u64, outcome: Result<CommandResult, Error>) {
+        if let Some(sender) = self.by_nonce.lock().remove(&nonce) {
             // The client may have just disconnected.
             let _ = sender.send(outcome);
         }
@@ -69,7 +69,7 @@ impl PendingProposal {
 
 impl Drop for PendingProposal {
     fn drop(&mut self) {
-        self.all.0.lock().remove(&self.ticket);
+        self.all.by_nonce.lock().remove(&self.nonce);
     }
 }
 
@@ -85,18 +85,18 @@ mod tests {
         let one = all.register(1);
         let other = all.register(2);
         all.resolve(0, Ok(CommandResult::Failed));
-        all.resolve(one.ticket, Ok(CommandResult::Failed));
+        all.resolve(one.nonce, Ok(CommandResult::Failed));
         assert_eq!(one.outcome(std::future::pending()).await.unwrap(), CommandResult::Failed);
-        assert!(all.0.lock().contains_key(&other.ticket));
+        assert!(all.by_nonce.lock().contains_key(&other.nonce));
     }
 
     #[tokio::test]
     async fn cause_of_a_failure_is_kept_if_it_arrives_with_the_response() {
         let all = Arc::new(PendingProposals::default());
         let pending = all.register(3);
-        let ticket = pending.ticket;
+        let nonce = pending.nonce;
         let committed = async {
-            all.resolve(ticket, Err(DiskFull.into()));
+            all.resolve(nonce, Err(DiskFull.into()));
             Ok(CommandResult::Failed)
         };
         let outcome = pending.outcome(committed).await;
@@ -107,7 +107,7 @@ mod tests {
     async fn failure_that_the_log_has_not_recorded_is_an_unknown_outcome() {
         let all = Arc::new(PendingProposals::default());
         let pending = all.register(4);
-        all.resolve(pending.ticket, Err(DiskFull.into()));
+        all.resolve(pending.nonce, Err(DiskFull.into()));
         let outcome =
             pending.outcome(async { Err(Error::OutcomeUnknown(String::new().into())) }).await;
         assert!(matches!(outcome, Err(Error::OutcomeUnknown(_))), "{outcome:?}");
@@ -117,9 +117,9 @@ mod tests {
     fn dropped_request_is_unregistered() {
         let all = Arc::new(PendingProposals::default());
         let pending = all.register(5);
-        let ticket = pending.ticket;
+        let nonce = pending.nonce;
         drop(pending);
-        assert!(all.0.lock().is_empty());
-        all.resolve(ticket, Ok(CommandResult::Failed));
+        assert!(all.by_nonce.lock().is_empty());
+        all.resolve(nonce, Ok(CommandResult::Failed));
     }
 }

@@ -27,7 +27,7 @@ const CHECK_BACKOFF: Backoff = Backoff::new(RETRY_INTERVAL, Duration::from_secs(
 #[derive(Clone, Copy)]
 struct Attempt {
     /// Identifies the request that may be waiting on this member.
-    ticket: u64,
+    nonce: u64,
     /// This entry and later ones may have been applied before the server restarted.
     is_replay: bool,
     /// Whether a failure may abort the command and be returned to the client: no other member exists, and nothing has
@@ -50,7 +50,7 @@ impl StateMachine {
         let (next, outcome, effects) =
             ecconfigd_state::apply(state, index, proposal.time, &proposal.request);
         let mut attempt = Attempt {
-            ticket: proposal.request.id.nonce,
+            nonce: proposal.request.id.nonce,
             is_replay,
             may_abort: !is_replay && self.is_only_member(),
             // The client's next request must be authorized under the new rules, and find the record of its proposal.
@@ -195,7 +195,7 @@ impl StateMachine {
                     break Err(CommandResult::Rejected(Rejection::NoSubcluster(name)));
                 }
                 Ok(Err(error)) if attempt.may_abort => {
-                    self.pending.resolve(attempt.ticket, Err(error.into()));
+                    self.pending.resolve(attempt.nonce, Err(error.into()));
                     break Err(CommandResult::Failed);
                 }
                 Ok(Err(error)) => chain(&error),
@@ -263,7 +263,7 @@ impl StateMachine {
         &self,
         change: &SubclusterChange,
         inline: Option<&InlinePack>,
-        Attempt { ticket, is_replay, may_abort, may_respond_early }: Attempt,
+        Attempt { nonce, is_replay, may_abort, may_respond_early }: Attempt,
     ) -> Result<Applied, Error> {
         let name = &change.subcluster;
         if is_replay && let Operation::Move(transaction) = &change.change {
@@ -301,7 +301,7 @@ impl StateMachine {
             applied => applied?,
         };
         if may_respond_early {
-            self.pending.resolve(ticket, Ok(CommandResult::Applied(vec![applied])));
+            self.pending.resolve(nonce, Ok(CommandResult::Applied(vec![applied])));
         }
         Ok(applied)
     }

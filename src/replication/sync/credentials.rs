@@ -14,12 +14,14 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The log's operations on credentials.
 #[derive(Clone, Copy)]
-pub struct CredentialLog<'a>(&'a Log);
+pub struct CredentialLog<'a> {
+    log: &'a Log,
+}
 
 impl<'a> CredentialLog<'a> {
     /// The credentials of this log.
     pub fn of(log: &'a Log) -> Self {
-        Self(log)
+        Self { log }
     }
 
     /// Submits a small change, and returns when this member has applied it. It needs neither a worker thread nor free
@@ -28,13 +30,13 @@ impl<'a> CredentialLog<'a> {
     /// # Errors
     /// If the change is rejected, or there is no quorum.
     pub async fn submit(self, submission: Submission, command: Command) -> Result<(), Error> {
-        let member: &Member = &self.0.member;
+        let member: &Member = &self.log.member;
         member.until_stopped(submit(member, submission, command)).await
     }
 
     /// Makes all other members apply the committed changes. Returns the names of those that did not confirm it.
     pub async fn propagate(self) -> Vec<String> {
-        let local = &self.0.member;
+        let local = &self.log.member;
         let mut requests = Vec::new();
         for member in local.members_except_self() {
             let link = local.machine.peers.link(&member.info, LinkPurpose::Control);

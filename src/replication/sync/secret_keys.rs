@@ -40,19 +40,21 @@ const MEMBERS_HINT: &str =
 
 /// The cluster's keys for secrets. All methods block.
 #[derive(Clone, Copy)]
-pub struct Keyring<'a>(&'a Arc<Member>);
+pub struct Keyring<'a> {
+    local: &'a Arc<Member>,
+}
 
 impl<'a> Keyring<'a> {
     /// The keys that belong to this log.
     pub fn of(log: &'a Log) -> Self {
-        Self(&log.member)
+        Self { local: &log.member }
     }
 
     /// The private keys of a subcluster, without asking the other members for those that this one lacks.
     pub fn local_keys(self, subcluster: &str) -> SubclusterKeys {
         let mut keys = SubclusterKeys::default();
-        for (recipient, _) in self.0.machine.state.current().secret_keys.of(subcluster) {
-            match self.0.key_file.get(&recipient) {
+        for (recipient, _) in self.local.machine.state.current().secret_keys.of(subcluster) {
+            match self.local.key_file.get(&recipient) {
                 Some(key) => keys.available.push((recipient, key)),
                 None => keys.missing.push(recipient),
             }
@@ -67,7 +69,7 @@ impl<'a> Keyring<'a> {
             return keys;
         }
         // Fetched keys are usable even if they cannot be written, and `sync_loop` reports that.
-        let _ = self.0.block_on(async { Ok(fetch(self.0, keys.missing).await?) });
+        let _ = self.local.block_on(async { Ok(fetch(self.local, keys.missing).await?) });
         self.local_keys(subcluster)
     }
 
@@ -85,7 +87,7 @@ impl<'a> Keyring<'a> {
         let key = SecretKey::generate();
         let recipient = key.recipient().to_string();
         // The private half goes first. Once the key is published, losing it would lose the secrets encrypted to it.
-        self.0.block_on(distribute(self.0, key))?;
+        self.local.block_on(distribute(self.local, key))?;
         let operation = SecretKeyOperation::Create { replaces };
         self.change(subcluster, &recipient, operation, author, submission)?;
         Ok(recipient)
@@ -114,10 +116,10 @@ impl<'a> Keyring<'a> {
     /// # Errors
     /// [`Error::Unreplicated`] if there is no quorum.
     pub async fn catch_up(self) -> Result<(), Error> {
-        if self.0.is_standalone() {
+        if self.local.is_standalone() {
             return Ok(());
         }
-        self.0.until_stopped(self.0.catch_up()).await.map_err(|_| {
+        self.local.until_stopped(self.local.catch_up()).await.map_err(|_| {
             Error::Unreplicated(
                 Message::new(
                     "no quorum: secrets are unavailable until a majority of the cluster's servers \
@@ -130,7 +132,7 @@ impl<'a> Keyring<'a> {
 
     /// Like [`Self::catch_up`], for a request that a member may also serve without a quorum.
     pub async fn catch_up_unless_cut_off(self) -> Freshness {
-        catch_up_unless_cut_off(self.0).await
+        catch_up_unless_cut_off(self.local).await
     }
 
     /// Like [`Self::catch_up`], for a blocking thread.
@@ -138,7 +140,7 @@ impl<'a> Keyring<'a> {
     /// # Errors
     /// Same as [`Self::catch_up`].
     pub fn catch_up_blocking(self) -> Result<(), Error> {
-        self.0.runtime.block_on(self.catch_up())
+        self.local.runtime.block_on(self.catch_up())
     }
 
     fn change(
@@ -152,12 +154,12 @@ impl<'a> Keyring<'a> {
         let subcluster = subcluster.to_owned();
         let recipient = recipient.to_owned();
         let change = SecretKeyChange { subcluster, recipient, operation, author };
-        self.0.machine.state.reserve_space()?;
-        self.0.block_on(submit(self.0, submission, Command::ChangeSecretKeys(change)))?;
+        self.local.machine.state.reserve_space()?;
+        self.local.block_on(submit(self.local, submission, Command::ChangeSecretKeys(change)))?;
         // The response must not overtake the file, which backups read. `sync_loop` reports and retries a failure.
-        let _ = self.0.block_on(async {
+        let _ = self.local.block_on(async {
             self.catch_up().await?;
-            Ok(store(self.0, Vec::new()).await?)
+            Ok(store(self.local, Vec::new()).await?)
         });
         Ok(())
     }

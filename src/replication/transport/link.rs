@@ -46,7 +46,9 @@ pub enum PeerError {
 }
 
 /// The connection to one member.
-pub struct PeerLink(Arc<SharedLink>);
+pub struct PeerLink {
+    shared: Arc<SharedLink>,
+}
 
 struct SharedLink {
     member: MemberInfo,
@@ -60,13 +62,14 @@ struct SharedLink {
 
 impl PeerLink {
     pub fn new(member: MemberInfo, addresses: Arc<Addresses>, tls: Arc<ServerTls>) -> Self {
-        Self(Arc::new(SharedLink {
+        let shared = SharedLink {
             member,
             addresses,
             tls,
             connection: Mutex::default(),
             last_response: Instant::now().into(),
-        }))
+        };
+        Self { shared: Arc::new(shared) }
     }
 
     /// Sends a request and returns the response body, which must be small.
@@ -79,12 +82,12 @@ impl PeerLink {
         request: Vec<u8>,
         limit: Duration,
     ) -> Result<Bytes, PeerError> {
-        let name = &self.0.member.name;
+        let name = &self.shared.member.name;
         let bytes = request.len();
         let exchange = async {
             let response = self.send(Method::POST, path, body::bytes(request)).await?;
             let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
-            let body = body.map_err(|error| self.0.unreachable(io::Error::other(error)))?;
+            let body = body.map_err(|error| self.shared.unreachable(io::Error::other(error)))?;
             Ok(body.to_bytes())
         };
         match timeout(limit, exchange).await {
@@ -94,10 +97,10 @@ impl PeerLink {
             }
             Err(_) => {
                 // The next request gets a new connection.
-                if self.0.is_silent() {
-                    self.0.drop_connection();
+                if self.shared.is_silent() {
+                    self.shared.drop_connection();
                 }
-                Err(PeerError::Timeout(self.0.member.name.clone()))
+                Err(PeerError::Timeout(self.shared.member.name.clone()))
             }
         }
     }
@@ -110,7 +113,7 @@ impl PeerLink {
         body: MemberBody,
     ) -> Result<Response<Incoming>, PeerError> {
         let mut connection = self.connection().await?;
-        let link = &self.0;
+        let link = &self.shared;
         let request = Request::builder()
             .method(method)
             .uri(format!("https://member{path}"))
@@ -133,12 +136,12 @@ impl PeerLink {
     /// The open connection, or a new one. Connecting continues even if this request is canceled, because on a slow
     /// network it takes longer than the timeout of some requests.
     async fn connection(&self) -> Result<SendRequest<MemberBody>, PeerError> {
-        if let Some(open) = self.0.open_connection() {
+        if let Some(open) = self.shared.open_connection() {
             return Ok(open);
         }
-        let link = self.0.clone();
+        let link = self.shared.clone();
         let connected = tokio::spawn(async move { link.connect_once().await });
-        connected.await.map_err(|error| self.0.unreachable(io::Error::other(error)))?
+        connected.await.map_err(|error| self.shared.unreachable(io::Error::other(error)))?
     }
 }
 
