@@ -50,7 +50,7 @@ impl Cut {
             );
         }
         // The command checks the file of keys afterwards.
-        let _ = local.runtime.block_on(secret_keys::complete(local));
+        let _ = local.runtime.block_on(secret_keys::update_and_fetch_missing(local));
         let (state, keys) =
             local.key_file.export(|| local.machine.state.current().state.clone())?;
         if !state.secret_keys.is_empty() {

@@ -26,7 +26,7 @@ use super::entry::{CommandResult, Proposal, Submission};
 use crate::member::{Member, MembershipEntry};
 use crate::membership::clocks;
 use crate::raft::MemberInfo;
-use crate::sync::standalone::{adopt_blocking, check_for_manual_changes};
+use crate::sync::standalone::{adopt_blocking, adopt_if_changed_manually};
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
 use crate::{Error, health};
 
@@ -78,7 +78,7 @@ pub(crate) fn propose(
 ) -> Result<Vec<Applied>, Error> {
     if local.is_standalone() {
         for (change, _) in changes {
-            check_for_manual_changes(local, change)?;
+            adopt_if_changed_manually(local, change)?;
         }
     }
     // Reject the change now if the disk is full. Once it is appended, its write can only be retried.

@@ -26,7 +26,7 @@ pub(crate) struct AccountsCopy {
 }
 
 impl AccountsCopy {
-    /// Blocks.
+    /// Notes what the file should contain now, so that a later update can recognize an edit. Blocks.
     pub(crate) fn new(layout: &Layout, state: &StateStore) -> Self {
         let file = AccountsFile::of(layout);
         let state = state.current();
@@ -38,6 +38,7 @@ impl AccountsCopy {
         Self { file, expected: Mutex::new(expected), touched: Notify::new() }
     }
 
+    /// Rewrites the file if it differs from the state, and warns if somebody else had changed it. Blocks.
     fn update(&self, state: &StateStore) -> Result<(), accounts::Error> {
         // Read the state under the lock, so that older accounts never overwrite newer ones.
         let mut expected = self.expected.lock();
@@ -69,6 +70,7 @@ pub(crate) async fn update_copy(local: &Arc<Member>) -> io::Result<()> {
     task::spawn_blocking(update).await?.map_err(io_error)
 }
 
+/// Updates the file whenever the accounts change or somebody writes to it.
 pub(crate) async fn copy_loop(local: Arc<Member>) {
     let mut changed = local.machine.state.watch_accounts();
     loop {

@@ -24,7 +24,7 @@ pub fn read_state_file(path: &Path) -> io::Result<Option<State>> {
         .map_err(|error| io::Error::other(format!("cannot read {}: {error}", path.display())))
 }
 
-/// A backup is untrusted, and these names become paths.
+/// Parses a state, and checks the names in it that become paths, because a backup is untrusted.
 fn parse(content: &[u8]) -> io::Result<State> {
     let state: State = serde_json::from_slice(content)?;
     let is_valid = state.audit.files().all(|(name, _)| AuditIndex::is_file_name(name))
@@ -35,21 +35,23 @@ fn parse(content: &[u8]) -> io::Result<State> {
     Ok(state)
 }
 
-/// The inherited state, or else whatever the server's files have. Either way, the repositories are adopted as they are.
-/// Blocks.
+/// Builds the state of a new log, from the file that a restore or recovery has left, or else from the server's other
+/// files. Either way, the references are taken from the repositories on disk. Blocks.
 pub(crate) fn load(local: &Member) -> io::Result<State> {
     let mut state = match read_state_file(&local.layout.initial_state())? {
         Some(inherited) => inherited.for_new_log(),
         None => from_copies(local)?,
     };
     for command in standalone::differences(&local.machine.store, &state) {
-        state = apply_command(&state, 0, &command).0;
+        let index_before_log = 0;
+        let (adopted, _outcome, _effects) = apply_command(&state, index_before_log, &command);
+        state = adopted;
     }
     state.begin_epoch(getrandom::u64().map_err(io::Error::other)?);
     Ok(state)
 }
 
-/// For a new installation, and for a server that has lost its log.
+/// Builds a state from the files that mirror it, for a new installation or a server that has lost its log.
 fn from_copies(local: &Member) -> io::Result<State> {
     let mut state = State::default();
     let accounts = AccountsFile::of(&local.layout);
@@ -71,7 +73,7 @@ fn from_copies(local: &Member) -> io::Result<State> {
             "recomputed the checksums of all earlier audit records for a new replication log",
         )?;
     }
-    // The clock may be ahead right now.
+    // A clock that is ahead must not expire data early, so expiry advances no further than the newest audit record.
     let newest = state.audit.files().next_back().map_or(i64::MAX, |(_, file)| file.latest);
     state.advance_expiry(unix_now().min(newest));
     state.pushers = logged_pushers(&local.machine.store);
@@ -79,6 +81,7 @@ fn from_copies(local: &Member) -> io::Result<State> {
     Ok(state)
 }
 
+/// The deleted subclusters whose repositories are still on disk, unless the name is in use again.
 fn retained_subclusters(store: &Store) -> StateTable<DeletedSubcluster> {
     let live = store.names();
     let describe = |removed: RemovedRepository| {
@@ -96,7 +99,7 @@ fn retained_subclusters(store: &Store) -> StateTable<DeletedSubcluster> {
     oldest_first.filter(|removed| !live.contains(&removed.name)).filter_map(describe).collect()
 }
 
-/// The pushers in the reference logs.
+/// Who has pushed each recent commit, according to git's reference logs.
 fn logged_pushers(store: &Store) -> Pushers {
     let mut found = Vec::new();
     for name in store.names() {

@@ -1,6 +1,9 @@
 //! The file that holds this member's private keys for secrets.
 //!
 //! Another copy of the file may be appended to it. That is how keys are restored from a backup without losing newer ones.
+//!
+//! The file is JSON with two parts: `public` is a copy of the replicated table of keys, and `private` holds the private
+//! keys by *recipient*, which is the public half of a key.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -46,7 +49,8 @@ impl StoredKeys {
             };
             keys.public.merge(&copy.public);
         }
-        // Each key has a checksum, so it can be trusted whatever has happened to the text around it.
+        // The private keys are found by their prefix, so that damaged JSON does not lose them. Each has a checksum, so
+        // it can be trusted whatever has happened to the text around it.
         let text = String::from_utf8_lossy(&content);
         for (start, _) in text.match_indices(KEY_PREFIX) {
             let key = text.get(start..start + KEY_PREFIX.len() + KEY_CHARS);
@@ -112,8 +116,9 @@ impl KeyFile {
                 file.path.display(),
                 aside.display(),
             );
-            // `sync_loop` reports and retries a failure.
-            let _ = file.update(&[], || None);
+            // Write the recovered keys to a new file. `sync_loop` reports and retries a failure.
+            let keep_table = || None;
+            let _ = file.update(&[], keep_table);
         }
         Ok(file)
     }
@@ -122,8 +127,8 @@ impl KeyFile {
         &self.path
     }
 
-    /// A state, with the content that the file has in that state. `state` is called under the lock, so that no key is
-    /// erased in between.
+    /// For a backup: returns the result of `state`, and the text of a key file that matches it. `state` is called under
+    /// the lock, so that no key is erased in between.
     pub(crate) fn export(&self, state: impl FnOnce() -> State) -> io::Result<(State, String)> {
         let keys = self.keys.lock();
         let state = state();

@@ -28,6 +28,7 @@ impl CredentialsCopy {
     }
 }
 
+/// Rewrites the file whenever the node keys or API tokens change.
 pub(crate) async fn copy_loop(local: Arc<Member>) {
     let mut changed = local.machine.state.watch_node_keys();
     let path = local.layout.node_keys();

@@ -3,6 +3,8 @@
 //! The log only records which keys exist. Like a large pack, a private key is stored on a quorum before its entry is
 //! submitted, and a member that lacks it fetches it from another. It is therefore in one file on each member, and gone
 //! once that file is rewritten.
+//!
+//! A key is identified by its *recipient*, which is its public half (`age1…`).
 
 use std::io;
 use std::sync::Arc;
@@ -73,7 +75,8 @@ impl<'a> Keyring<'a> {
         self.local_keys(subcluster)
     }
 
-    /// Generates a key and makes it the current one, provided that it replaces `replaces`. Returns its recipient.
+    /// Generates a key, makes it the subcluster's current one, and returns its recipient. `replaces` is the recipient
+    /// of the key that the caller expects to be current, or `None` if it expects no key.
     ///
     /// # Errors
     /// If too few members store the key, another key is current, or the change cannot be committed.
@@ -88,13 +91,18 @@ impl<'a> Keyring<'a> {
         let recipient = key.recipient().to_string();
         // The private half goes first. Once the key is published, losing it would lose the secrets encrypted to it.
         self.local.block_on(distribute(self.local, key))?;
-        let operation = SecretKeyOperation::Create { replaces };
-        self.change(subcluster, &recipient, operation, author, submission)?;
+        let change = SecretKeyChange {
+            subcluster: subcluster.to_owned(),
+            recipient: recipient.clone(),
+            operation: SecretKeyOperation::Create { replaces },
+            author,
+        };
+        self.commit_change(change, submission)?;
         Ok(recipient)
     }
 
-    /// Destroys an old key, provided that the subcluster's `live_refs` are still `unchanged`. Other members erase it as
-    /// soon as they apply the entry.
+    /// Destroys an old key. `unchanged` holds the subcluster's `live_refs` as the caller has seen them. If one has
+    /// moved since, a new commit may use the key. Other members erase the key as soon as they apply the entry.
     ///
     /// # Errors
     /// [`Stale`](ecconfigd_repository::Error::Stale) if a reference has moved.
@@ -107,8 +115,13 @@ impl<'a> Keyring<'a> {
         author: Author,
         submission: Submission,
     ) -> Result<(), Error> {
-        let operation = SecretKeyOperation::Destroy { unchanged };
-        self.change(subcluster, recipient, operation, author, submission)
+        let change = SecretKeyChange {
+            subcluster: subcluster.to_owned(),
+            recipient: recipient.to_owned(),
+            operation: SecretKeyOperation::Destroy { unchanged },
+            author,
+        };
+        self.commit_change(change, submission)
     }
 
     /// Waits until this member has every change that any member has acknowledged.
@@ -143,30 +156,31 @@ impl<'a> Keyring<'a> {
         self.local.runtime.block_on(self.catch_up())
     }
 
-    fn change(
-        self,
-        subcluster: &str,
-        recipient: &str,
-        operation: SecretKeyOperation,
-        author: Author,
-        submission: Submission,
-    ) -> Result<(), Error> {
-        let subcluster = subcluster.to_owned();
-        let recipient = recipient.to_owned();
-        let change = SecretKeyChange { subcluster, recipient, operation, author };
-        self.local.machine.state.reserve_space()?;
-        self.local.block_on(submit(self.local, submission, Command::ChangeSecretKeys(change)))?;
-        // The response must not overtake the file, which backups read. `sync_loop` reports and retries a failure.
-        let _ = self.local.block_on(async {
+    /// Commits the creation or destruction of a key, and then updates this member's key file.
+    fn commit_change(self, change: SecretKeyChange, submission: Submission) -> Result<(), Error> {
+        let local = self.local;
+        // Reject the change now if the disk is full. Once it is appended, its write can only be retried.
+        local.machine.state.reserve_space()?;
+        local.block_on(submit(local, submission, Command::ChangeSecretKeys(change)))?;
+
+        // Update the file before responding, so that a backup taken right afterwards has the change. The change is
+        // committed even if this fails, and `sync_loop` reports and retries the failure.
+        let _ = local.block_on(async {
+            // `submit` stops waiting if this member is slow to apply the entry.
             self.catch_up().await?;
-            Ok(store(self.local, Vec::new()).await?)
+            Ok(update_key_file(local).await?)
         });
         Ok(())
     }
 }
 
+/// Brings this member's key file up to date with the state, which erases the keys that have been destroyed.
+async fn update_key_file(local: &Arc<Member>) -> io::Result<()> {
+    add_to_key_file(local, Vec::new()).await
+}
+
 /// Adds keys to this member's file, and brings it up to date with the state.
-pub(crate) async fn store(local: &Arc<Member>, added: Vec<SecretKey>) -> io::Result<()> {
+pub(crate) async fn add_to_key_file(local: &Arc<Member>, added: Vec<SecretKey>) -> io::Result<()> {
     let local = local.clone();
     let update = move || {
         local.key_file.update(&added, || {
@@ -197,7 +211,9 @@ pub(crate) async fn adopt_restored(local: &Member) {
         if local.key_file.get(recipient).is_none() {
             continue;
         }
-        let replaces = state.current().secret_keys.of(name).into_iter().next().map(|(key, _)| key);
+        // The first key is the current one, and the restored key takes its place.
+        let known_keys = state.current().secret_keys.of(name);
+        let replaces = known_keys.into_iter().next().map(|(current, _)| current);
         let change = SecretKeyChange {
             subcluster: name.to_owned(),
             recipient: recipient.to_owned(),
@@ -242,11 +258,11 @@ fn call_others(local: &Member, path: &'static str, request: &[u8]) -> JoinSet<Me
 /// Stores a new key here and on a quorum.
 async fn distribute(local: &Arc<Member>, key: SecretKey) -> Result<(), Error> {
     let request = serde_json::to_vec(&key.expose()).map_err(io::Error::other)?;
-    store(local, vec![key]).await?;
+    add_to_key_file(local, vec![key]).await?;
     let mut voters = local.members();
     voters.retain(|_, member| member.is_voter);
     let is_local_voter = voters.iter().any(|(id, member)| is_local(local, *id, &member.info));
-    let mut stored = usize::from(is_local_voter);
+    let mut voters_with_key = usize::from(is_local_voter);
     let failure = |reason: String| {
         Error::Unreplicated(
             Message::new(format!("cannot create a key for secrets: {reason}")).hint(MEMBERS_HINT),
@@ -255,11 +271,11 @@ async fn distribute(local: &Arc<Member>, key: SecretKey) -> Result<(), Error> {
     // Waiting for all keeps the time short in which the loss of a few disks would lose the key.
     for response in call_others(local, STORE_SECRET_KEY, &request).join_all().await {
         match response.body {
-            Ok(_) => stored += usize::from(response.is_voter),
+            Ok(_) => voters_with_key += usize::from(response.is_voter),
             Err(error) => tracing::debug!("cannot send a key for secrets to a member: {error}"),
         }
     }
-    if 2 * stored > voters.len() { Ok(()) } else { Err(failure("no quorum".into())) }
+    if 2 * voters_with_key > voters.len() { Ok(()) } else { Err(failure("no quorum".into())) }
 }
 
 /// Requests keys from the other members, and stores those that they have.
@@ -281,18 +297,18 @@ async fn fetch(local: &Arc<Member>, mut missing: Vec<String>) -> io::Result<()> 
     }
     // Canceling requests repeatedly would close the connections.
     calls.detach_all();
-    store(local, found).await
+    add_to_key_file(local, found).await
 }
 
 /// Brings this member's file up to date, with the keys that it lacks as far as other members have them.
-pub(crate) async fn complete(local: &Arc<Member>) -> io::Result<()> {
-    let written = store(local, Vec::new()).await;
-    let lacking = missing(local).await;
+pub(crate) async fn update_and_fetch_missing(local: &Arc<Member>) -> io::Result<()> {
+    let written = update_key_file(local).await;
+    let lacking = missing_recipients(local).await;
     if lacking.is_empty() { written } else { fetch(local, lacking).await }
 }
 
 /// The recipients of existing keys whose private halves this member lacks.
-async fn missing(local: &Arc<Member>) -> Vec<String> {
+async fn missing_recipients(local: &Arc<Member>) -> Vec<String> {
     let local = local.clone();
     let find = move || {
         let state = local.machine.state.current();
@@ -309,8 +325,8 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
     let path = local.key_file.path().display().to_string();
     let mut failures = 0;
     loop {
-        let written = complete(&local).await;
-        let lacking = missing(&local).await;
+        let written = update_and_fetch_missing(&local).await;
+        let lacking = missing_recipients(&local).await;
         let problem = match (written, lacking.first()) {
             (Err(error), _) => Some(format!(
                 "cannot write {path}, so it may lack new keys for secrets or contain destroyed ones; retrying: {error}"

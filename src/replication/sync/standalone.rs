@@ -41,22 +41,21 @@ pub(crate) async fn start(local: &Member) -> io::Result<()> {
 
 /// Checks before a change whether its references were moved manually, or the repository was repaired. If so, the log
 /// adopts the state on disk first, so that a change based on an older revision is rejected as stale. Blocks.
-pub(crate) fn check_for_manual_changes(
+pub(crate) fn adopt_if_changed_manually(
     local: &Member,
     change: &SubclusterChange,
 ) -> Result<(), Error> {
     let updates = match &change.change {
         Operation::Move(transaction) => &transaction.updates[..],
+        // It moves no reference, but the log must still know the subcluster.
         Operation::SetRollout(_) => &[],
         _ => return Ok(()),
     };
     let subcluster = local.machine.store.get(&change.subcluster)?;
-    if local.machine.state.current().has_subcluster(&change.subcluster)
-        && !subcluster.is_changed_manually(updates)?
-    {
-        return Ok(());
+    let is_in_log = local.machine.state.current().has_subcluster(&change.subcluster);
+    if !is_in_log || subcluster.is_changed_manually(updates)? {
+        adopt_blocking(local);
     }
-    adopt_blocking(local);
     Ok(())
 }
 
@@ -77,6 +76,7 @@ pub(crate) async fn adopt_manual_changes(local: &Member) {
     adopt_differences(local).await;
 }
 
+/// Appends an entry for each repository that differs from the state, so that the state matches the disk again.
 async fn adopt_differences(local: &Member) {
     // Block new proposals, and wait until all earlier ones are applied. An entry that has reached a repository but not
     // yet the state would look like a manual change.
@@ -89,8 +89,8 @@ async fn adopt_differences(local: &Member) {
     let found = task::spawn_blocking(move || differences(&store, &state));
     for change in found.await.unwrap_or_default() {
         log_adopted(&change);
-        check_adopted(local, &change).await;
-        if let Err(error) = append(local, change).await {
+        warn_if_invalid(local, &change).await;
+        if let Err(error) = append_past_gate(local, change).await {
             return tracing::error!(
                 "cannot record a manual repository change in the replication log: {error}"
             );
@@ -98,8 +98,8 @@ async fn adopt_differences(local: &Member) {
     }
 }
 
-/// Appends a command while the gate is closed to all others.
-async fn append(local: &Member, command: Command) -> io::Result<()> {
+/// Appends a command for a caller that holds `append_gate`. The usual `submit` would wait for that lock forever.
+async fn append_past_gate(local: &Member, command: Command) -> io::Result<()> {
     let proposal = new_proposal(local, Submission::by_server(), command)?;
     let time = clocks::cluster_time(local);
     let written = local.raft.client_write(Proposal { time, ..proposal }).await;
@@ -107,7 +107,7 @@ async fn append(local: &Member, command: Command) -> io::Result<()> {
 }
 
 /// Logs validation problems in files that went live through a manual change.
-async fn check_adopted(local: &Member, change: &Command) {
+async fn warn_if_invalid(local: &Member, change: &Command) {
     let Command::AdoptRepository { subcluster, refs, .. } = change else { return };
     let before = local.machine.state.current().refs_of(subcluster).unwrap_or_default();
     let old = before.get(BOOT).copied().unwrap_or(Id::ZERO);

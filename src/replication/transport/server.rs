@@ -137,7 +137,7 @@ async fn respond(
         (Method::POST, STORE_SECRET_KEY) => {
             let key: String = authorized.json(request).await?;
             let key = key.parse().map_err(unavailable)?;
-            json(&secret_keys::store(local, vec![key]).await.map_err(unavailable)?)
+            json(&secret_keys::add_to_key_file(local, vec![key]).await.map_err(unavailable)?)
         }
         (Method::POST, FETCH_SECRET_KEYS) => {
             let recipients = authorized.json(request).await?;
