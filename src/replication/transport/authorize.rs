@@ -32,6 +32,7 @@ impl<'a> AuthorizedRequest<'a> {
         request: &Request<Incoming>,
     ) -> Result<Self, ErrorResponse> {
         let full_path = request.uri().path();
+        // For example, `…/vote/42` is the request `…/vote` for the log with the ID 42.
         let (path, target_log) = match full_path.rsplit_once('/') {
             Some((path, id)) if LOG_PATHS.contains(&path) => (path, Some(id)),
             _ => (full_path, None),

@@ -41,6 +41,7 @@ pub fn spool(spool: Spool) -> MemberBody {
     })
 }
 
+/// A body that a blocking thread fills by calling `read`, until that returns 0 bytes.
 fn in_chunks(mut read: impl FnMut(&mut [u8]) -> io::Result<usize> + Send + 'static) -> MemberBody {
     let (mut sender, channel) = Channel::<Bytes, io::Error>::new(MAX_WAITING_CHUNKS);
     let runtime = tokio::runtime::Handle::current();
@@ -61,7 +62,7 @@ fn in_chunks(mut read: impl FnMut(&mut [u8]) -> io::Result<usize> + Send + 'stat
     channel.boxed_unsync()
 }
 
-/// Spools a body and then runs `work` on it, on a blocking thread.
+/// Receives a whole body, into a temporary file if it is large. Then lets `work` read it on a blocking thread.
 pub async fn spool_and_read<T: Send + 'static>(
     mut body: Incoming,
     spool_dir: &Path,

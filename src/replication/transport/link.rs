@@ -87,7 +87,8 @@ impl PeerLink {
         let exchange = async {
             let response = self.send(Method::POST, path, body::bytes(request)).await?;
             let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
-            let body = body.map_err(|error| self.shared.unreachable(io::Error::other(error)))?;
+            let body =
+                body.map_err(|error| self.shared.connection_error(io::Error::other(error)))?;
             Ok(body.to_bytes())
         };
         match timeout(limit, exchange).await {
@@ -96,7 +97,7 @@ impl PeerLink {
                 response
             }
             Err(_) => {
-                // The next request gets a new connection.
+                // If other requests get no response either, the connection may be dead, so replace it.
                 if self.shared.is_silent() {
                     self.shared.drop_connection();
                 }
@@ -121,7 +122,7 @@ impl PeerLink {
             .body(body)
             .expect("member request paths are valid URIs");
         let response = connection.send_request(request).await;
-        let response = response.map_err(|error| link.unreachable(io::Error::other(error)))?;
+        let response = response.map_err(|error| link.connection_error(io::Error::other(error)))?;
         link.record_response();
         let status = response.status();
         if status.is_success() {
@@ -136,17 +137,17 @@ impl PeerLink {
     /// The open connection, or a new one. Connecting continues even if this request is canceled, because on a slow
     /// network it takes longer than the timeout of some requests.
     async fn connection(&self) -> Result<SendRequest<MemberBody>, PeerError> {
-        if let Some(open) = self.shared.open_connection() {
+        if let Some(open) = self.shared.existing_connection() {
             return Ok(open);
         }
         let link = self.shared.clone();
-        let connected = tokio::spawn(async move { link.connect_once().await });
-        connected.await.map_err(|error| self.shared.unreachable(io::Error::other(error)))?
+        let connected = tokio::spawn(async move { link.reuse_or_connect().await });
+        connected.await.map_err(|error| self.shared.connection_error(io::Error::other(error)))?
     }
 }
 
 impl SharedLink {
-    fn open_connection(&self) -> Option<SendRequest<MemberBody>> {
+    fn existing_connection(&self) -> Option<SendRequest<MemberBody>> {
         let connection = self.connection.try_lock().ok()?;
         connection.as_ref().filter(|connection| !connection.is_closed()).cloned()
     }
@@ -158,22 +159,24 @@ impl SharedLink {
         }
     }
 
-    /// Concurrent callers share one connection. Their wait is limited, or they would pile up while packets are dropped.
-    async fn connect_once(&self) -> Result<SendRequest<MemberBody>, PeerError> {
+    /// Connects, unless a concurrent caller has just done so. The wait for that caller is limited, or callers would
+    /// pile up while packets are dropped.
+    async fn reuse_or_connect(&self) -> Result<SendRequest<MemberBody>, PeerError> {
         let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
         let current = timeout(CONNECT_TIMEOUT, self.connection.lock()).await;
-        let mut current = current.map_err(|elapsed| self.unreachable(timed_out(elapsed)))?;
+        let mut current = current.map_err(|elapsed| self.connection_error(timed_out(elapsed)))?;
         if let Some(connection) = current.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }
         let result = timeout(CONNECT_TIMEOUT, self.connect()).await;
 
         let connection =
-            result.map_err(timed_out).flatten().map_err(|error| self.unreachable(error))?;
+            result.map_err(timed_out).flatten().map_err(|error| self.connection_error(error))?;
         self.record_response();
         Ok(current.insert(connection).clone())
     }
 
+    /// Opens an HTTP/2 connection, and starts the task that drives it.
     async fn connect(&self) -> io::Result<SendRequest<MemberBody>> {
         let stream = self.dial_all().await?;
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
@@ -184,7 +187,7 @@ impl SharedLink {
             .await
             .map_err(io::Error::other)?;
         let name = self.member.name.clone();
-        // Not supervised: the next request connects again.
+        // The server need not notice when this task ends, because the next request connects again.
         tokio::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!("connection to {name} was closed: {error}");
@@ -226,7 +229,9 @@ impl SharedLink {
         self.last_response.lock().elapsed() >= SUSPECT_AFTER
     }
 
-    fn unreachable(&self, error: io::Error) -> PeerError {
+    /// Classifies a failed connection. A peer that refuses this server's key in the TLS handshake is up, so that counts
+    /// as a rejection.
+    fn connection_error(&self, error: io::Error) -> PeerError {
         let member = self.member.name.clone();
         if is_rejected_by_tls(&error) {
             PeerError::Rejected {

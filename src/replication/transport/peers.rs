@@ -132,7 +132,8 @@ impl Peers {
     /// Fetches a pack from the first of these members that has it. Returns whether any did.
     pub async fn fetch_pack(&self, members: &[MemberInfo], pack: &str, inbox: &Arc<Inbox>) -> bool {
         for member in self.others(members) {
-            let fetched = timeout(TRANSFER_TIMEOUT, self.fetch_from(member, pack, inbox)).await;
+            let fetched =
+                timeout(TRANSFER_TIMEOUT, self.fetch_pack_from(member, pack, inbox)).await;
             match fetched {
                 Ok(Ok(())) => return true,
                 Ok(Err(error)) => tracing::debug!("cannot fetch pack {pack}: {error}"),
@@ -142,7 +143,8 @@ impl Peers {
         false
     }
 
-    async fn fetch_from(
+    /// Downloads a pack from one member into the inbox, where packs wait for their entries to be applied.
+    async fn fetch_pack_from(
         &self,
         member: &MemberInfo,
         pack: &str,
@@ -194,7 +196,8 @@ impl Peers {
         .await
     }
 
-    /// Fetches from a member all objects reachable from these references.
+    /// Fetches from a member all objects reachable from these references. This is for a damaged repository, so it does
+    /// not rely on any object that is already here.
     pub async fn fetch_all(
         &self,
         member: &MemberInfo,

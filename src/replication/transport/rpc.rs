@@ -56,7 +56,8 @@ impl PeerNetwork {
         Ok(self.call_over(LinkPurpose::Control, path, request, RPC_TIMEOUT).await?)
     }
 
-    /// Every failure counts as unreachable, so that openraft backs off before it retries.
+    /// Sends a JSON request over the link for this purpose, and parses the response. Every failure counts as
+    /// unreachable, so that openraft backs off before it retries.
     async fn call_over<T: DeserializeOwned>(
         &self,
         purpose: LinkPurpose,

@@ -19,12 +19,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ANNOUNCE, APPEND, AUDIT_FILE, AppendResponse, COMPARE, DELETED_OBJECTS, FORWARD, HOST,
-    LOG_POSITION, MemberBody, NODE_REPORTS, OBJECTS, PACKS, PORT, PRE_VOTE, PROPOSE, Propose, READ,
-    REMOVE_NODE, ROLLOUTS, ReadIndex, SNAPSHOT, STATUS, SUCCESSOR, SnapshotRequest,
-    TRANSFER_LEADERSHIP, VOTE,
+    ANNOUNCE, APPEND, AUDIT_FILE, AppendResponse, CATCH_UP, COMPARE, DELETED_OBJECTS,
+    FETCH_SECRET_KEYS, FORWARD, HOST, LOG_POSITION, MemberBody, NODE_REPORTS, OBJECTS, PACKS, PORT,
+    PRE_VOTE, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, SNAPSHOT, STATUS,
+    STORE_SECRET_KEY, SUCCESSOR, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
 };
-use super::wire::{FETCH_SECRET_KEYS, STORE_SECRET_KEY};
 use super::{body, transfer};
 use crate::leadership::{self, channel};
 use crate::member::Member;
@@ -46,6 +45,8 @@ const STALE_LOG: &str = "this server's replication log may be an outdated copy";
 /// The status and body of an error response.
 pub type ErrorResponse = (StatusCode, String);
 
+type HandlerResult = Result<Response<MemberBody>, ErrorResponse>;
+
 /// Serves a connection until it closes or its key loses its right.
 pub async fn serve(
     log: Arc<Log>,
@@ -57,7 +58,8 @@ pub async fn serve(
     let right = access.right(&key);
     let is_address_noted = AtomicBool::new(false);
     let service = service_fn(move |request: Request<Incoming>| {
-        // A member that is starting sends requests before it knows its port.
+        // Note the member's address once per connection, in case it has moved. The first request may not do, because a
+        // member that is starting does not know its port yet.
         if right == KeyRight::Member
             && let Some(port) = port_of(&request)
             && !is_address_noted.swap(true, Ordering::Relaxed)
@@ -65,7 +67,9 @@ pub async fn serve(
             log.member.machine.peers.addresses.announced(&key.to_string(), from, port);
         }
         let log = log.clone();
-        async move { Ok::<_, Infallible>(respond(&log, request, key).await.unwrap_or_else(plain)) }
+        async move {
+            Ok::<_, Infallible>(respond(&log, request, key).await.unwrap_or_else(error_response))
+        }
     });
     let connection = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
@@ -80,136 +84,93 @@ pub async fn serve(
     }
 }
 
-async fn respond(
-    log: &Arc<Log>,
-    request: Request<Incoming>,
-    key: KeyId,
-) -> Result<Response<MemberBody>, ErrorResponse> {
+/// Authorizes and handles one request from the peer with this key. Everything except a pack transfer is a `POST`.
+async fn respond(log: &Arc<Log>, request: Request<Incoming>, key: KeyId) -> HandlerResult {
     let local = &log.member;
     let access = &local.membership.access;
     let authorized = AuthorizedRequest::new(access, local.id, key, &request)?;
     let path = authorized.path();
     tracing::trace!("{} {path} from the member with key {key}", request.method());
-    let StateMachine { inbox, store, peers, .. } = &local.machine;
-    match (request.method().clone(), path) {
-        (Method::POST, APPEND) => append_entries(local, authorized.json(request).await?).await,
-        (Method::POST, VOTE) => {
-            let vote: VoteRequest<Types> = authorized.json(request).await?;
-            require_complete_log(stale_log::may_vote(local, &vote).await)?;
-            json(&local.raft.vote(vote).await.map_err(unavailable)?)
+    let StateMachine { inbox, peers, .. } = &local.machine;
+    match (request.method().clone(), path.strip_prefix(PACKS)) {
+        (Method::PUT, Some(pack)) => {
+            transfer::receive_pack(inbox, &peers.spool_dir, pack, request).await
         }
-        (Method::POST, PRE_VOTE) => {
-            let vote: VoteRequest<Types> = authorized.json(request).await?;
-            require_complete_log(stale_log::may_vote(local, &vote).await)?;
-            json(&local.raft.pre_vote(vote).await.map_err(unavailable)?)
-        }
-        (Method::POST, SUCCESSOR) => {
-            let transfer: TransferLeaderRequest<Types> = authorized.json(request).await?;
-            require_complete_log(!local.stale_log.is_suspect())?;
-            json(&local.raft.handle_transfer_leader(transfer).await.map_err(unavailable)?)
-        }
-        (Method::POST, LOG_POSITION) => {
-            json(&stale_log::own_position(local).await.map_err(unavailable)?)
-        }
-        (Method::POST, SNAPSHOT) => {
-            let sent: SnapshotRequest = authorized.json(request).await?;
-            require_complete_log(stale_log::may_follow(local, &sent.vote).await)?;
-            json(&snapshot::receive_snapshot(local, sent).await)
-        }
-        (Method::POST, PROPOSE) => {
-            let Propose { proposal } = authorized.json(request).await?;
-            json(&submit::append(local, proposal).await.map_err(unavailable)?)
-        }
-        (Method::POST, READ) if local.is_leader() => json(&ReadIndex(local.read_index().await)),
-        (Method::POST, READ) => json(&ReadIndex(None)),
-        (Method::POST, super::CATCH_UP) => json(&local.catch_up().await.map_err(unavailable)?),
-        (Method::POST, HOST) => {
-            let (operator, request) = authorized.json(request).await?;
-            let response = host::execute(log, operator, request).await;
-            Ok(Response::new(body::bytes(response.map_err(unavailable)?)))
-        }
-        (Method::POST, AUDIT_FILE) => {
-            let (name, length): (String, u64) = authorized.json(request).await?;
-            let audit = local.machine.audit.clone();
-            let content = tokio::task::spawn_blocking(move || audit.read(&name, length)).await;
-            Ok(Response::new(body::bytes(content.map_err(unavailable)?)))
-        }
-        (Method::POST, STORE_SECRET_KEY) => {
-            let key: String = authorized.json(request).await?;
-            let key = key.parse().map_err(unavailable)?;
-            json(&secret_keys::add_to_key_file(local, vec![key]).await.map_err(unavailable)?)
-        }
-        (Method::POST, FETCH_SECRET_KEYS) => {
-            let recipients = authorized.json(request).await?;
-            json(&secret_keys::export(local, recipients).await)
-        }
-        (Method::POST, STATUS) => json(&local.own_status()),
-        (Method::POST, REMOVE_NODE) => {
-            let node: String = authorized.json(request).await?;
-            // No receiver exists until the server is serving.
-            let _ = local.removed_nodes.send(node);
-            json(&())
-        }
-        (Method::POST, NODE_REPORTS) => {
-            let query = authorized.json(request).await?;
-            node_reports::own_node_reports(local, query)
-                .await
-                .map(|reports| Response::new(body::bytes(reports)))
-        }
-        (Method::POST, ROLLOUTS) => {
-            let request = authorized.json(request).await?;
-            let response = channel::respond(local, key.to_string(), request).await?;
-            Ok(Response::new(body::bytes(response)))
-        }
-        (Method::POST, COMPARE) => {
-            let name: String = authorized.json(request).await?;
-            json(&local.repairer.compare(&name).await.map_err(|error| error.to_string()))
-        }
-        (Method::POST, FORWARD) => {
-            let Propose { proposal } = authorized.json(request).await?;
-            // The leader attributes a forwarded change to this member. So this member must know the latest membership
-            // before it accepts the change.
-            local.catch_up().await.map_err(unavailable)?;
-            authorized.check()?;
-            json(&submit::submit_forwarded(local, proposal).await.map_err(unavailable)?)
-        }
-        (Method::POST, TRANSFER_LEADERSHIP) => {
-            let name: String = authorized.json(request).await?;
-            leadership::transfer::to_named(local, &name).await;
-            json(&())
-        }
-        (Method::POST, ANNOUNCE) => {
-            let id: u64 = authorized.json(request).await?;
-            announce::accept_announcement(local, key.to_string(), id).await.map_err(unavailable)?;
-            let members = local.member_infos();
-            json(&members.collect::<Vec<_>>())
-        }
-        (Method::POST, DELETED_OBJECTS) => {
-            let (name, refs) = authorized.json(request).await?;
-            transfer::send_deleted(store.clone(), &peers.spool_dir, name, refs).await
-        }
-        (Method::POST, OBJECTS) => {
-            let wanted = authorized.json(request).await?;
-            transfer::send_objects(store, &peers.spool_dir, wanted).await
-        }
-        (Method::PUT, _) if path.starts_with(PACKS) => {
-            transfer::receive_pack(inbox, &peers.spool_dir, &path[PACKS.len()..], request).await
-        }
-        (Method::GET, _) if path.starts_with(PACKS) => {
-            transfer::send_pack(inbox, &path[PACKS.len()..])
-        }
-        _ => Err((
-            StatusCode::NOT_FOUND,
-            "unsupported request; the members may be running different versions of ecconfigd"
-                .into(),
-        )),
+        (Method::GET, Some(pack)) => transfer::send_pack(inbox, pack),
+        (Method::POST, None) => respond_to_post(log, &authorized, request, key).await,
+        _ => Err(unsupported_request()),
     }
 }
 
-async fn append_entries(
-    local: &Member,
-    request: AppendEntriesRequest<Types>,
-) -> Result<Response<MemberBody>, ErrorResponse> {
+/// Passes the JSON body of a request to the handler for its path. [`super::wire`] describes each path.
+async fn respond_to_post(
+    log: &Arc<Log>,
+    authorized: &AuthorizedRequest<'_>,
+    request: Request<Incoming>,
+    key: KeyId,
+) -> HandlerResult {
+    let local = &log.member;
+    let StateMachine { store, peers, .. } = &local.machine;
+    match authorized.path() {
+        // openraft's messages.
+        APPEND => append_entries(local, authorized.json(request).await?).await,
+        VOTE => vote(local, authorized.json(request).await?).await,
+        PRE_VOTE => pre_vote(local, authorized.json(request).await?).await,
+        SUCCESSOR => accept_successor(local, authorized.json(request).await?).await,
+        SNAPSHOT => install_snapshot(local, authorized.json(request).await?).await,
+
+        // Changes and consistent reads.
+        PROPOSE => append_proposal(local, authorized.json(request).await?).await,
+        FORWARD => submit_forwarded(local, authorized, authorized.json(request).await?).await,
+        READ => read_index(local).await,
+        CATCH_UP => json(&local.catch_up().await.map_err(unavailable)?),
+
+        // Membership and leadership.
+        STATUS => json(&local.own_status()),
+        LOG_POSITION => json(&stale_log::own_position(local).await.map_err(unavailable)?),
+        ANNOUNCE => accept_announcement(local, key, authorized.json(request).await?).await,
+        TRANSFER_LEADERSHIP => transfer_leadership(local, authorized.json(request).await?).await,
+
+        // Data that is stored outside the log.
+        STORE_SECRET_KEY => store_secret_key(local, authorized.json(request).await?).await,
+        FETCH_SECRET_KEYS => {
+            json(&secret_keys::export(local, authorized.json(request).await?).await)
+        }
+        COMPARE => compare_repository(local, authorized.json(request).await?).await,
+        AUDIT_FILE => {
+            let (name, length) = authorized.json(request).await?;
+            send_audit_file(local, name, length).await
+        }
+        OBJECTS => {
+            transfer::send_objects(store, &peers.spool_dir, authorized.json(request).await?).await
+        }
+        DELETED_OBJECTS => {
+            let (name, refs) = authorized.json(request).await?;
+            transfer::send_deleted(store.clone(), &peers.spool_dir, name, refs).await
+        }
+
+        // Nodes and rollouts.
+        REMOVE_NODE => remove_node(local, authorized.json(request).await?),
+        NODE_REPORTS => {
+            let query = authorized.json(request).await?;
+            node_reports::own_node_reports(local, query).await.map(ok_response)
+        }
+        ROLLOUTS => {
+            let request = authorized.json(request).await?;
+            channel::respond(local, key.to_string(), request).await.map(ok_response)
+        }
+
+        // Subcommands on this host.
+        HOST => {
+            let (operator, request) = authorized.json(request).await?;
+            host::execute(log, operator, request).await.map(ok_response).map_err(unavailable)
+        }
+        _ => Err(unsupported_request()),
+    }
+}
+
+/// Passes the leader's entries or heartbeat to openraft, unless this member must not acknowledge them.
+async fn append_entries(local: &Member, request: AppendEntriesRequest<Types>) -> HandlerResult {
     require_complete_log(stale_log::may_follow(local, &request.vote).await)?;
     // openraft would acknowledge heartbeats, so this member would count toward a quorum that cannot commit.
     if local.machine.state.database.write_time() > MAX_APPEND_TIME {
@@ -218,6 +179,79 @@ async fn append_entries(
     let response = local.raft.append_entries(request).await.map_err(unavailable)?;
     let response: AppendResponse = response.map_err(Into::into);
     json(&response)
+}
+
+async fn vote(local: &Member, request: VoteRequest<Types>) -> HandlerResult {
+    require_complete_log(stale_log::may_vote(local, &request).await)?;
+    json(&local.raft.vote(request).await.map_err(unavailable)?)
+}
+
+async fn pre_vote(local: &Member, request: VoteRequest<Types>) -> HandlerResult {
+    require_complete_log(stale_log::may_vote(local, &request).await)?;
+    json(&local.raft.pre_vote(request).await.map_err(unavailable)?)
+}
+
+async fn accept_successor(local: &Member, request: TransferLeaderRequest<Types>) -> HandlerResult {
+    require_complete_log(!local.stale_log.is_suspect())?;
+    json(&local.raft.handle_transfer_leader(request).await.map_err(unavailable)?)
+}
+
+async fn install_snapshot(local: &Arc<Member>, sent: SnapshotRequest) -> HandlerResult {
+    require_complete_log(stale_log::may_follow(local, &sent.vote).await)?;
+    json(&snapshot::receive_snapshot(local, sent).await)
+}
+
+async fn append_proposal(local: &Member, request: Propose) -> HandlerResult {
+    json(&submit::append(local, request.proposal).await.map_err(unavailable)?)
+}
+
+/// Submits another member's commit to a subcluster that is pinned to this member.
+async fn submit_forwarded(
+    local: &Member,
+    authorized: &AuthorizedRequest<'_>,
+    request: Propose,
+) -> HandlerResult {
+    // The leader attributes the change to this member, and cannot tell whether its sender has been removed. So the
+    // sender is authorized again here, under the latest membership.
+    local.catch_up().await.map_err(unavailable)?;
+    authorized.check()?;
+    json(&submit::submit_forwarded(local, request.proposal).await.map_err(unavailable)?)
+}
+
+async fn read_index(local: &Member) -> HandlerResult {
+    let index = if local.is_leader() { local.read_index().await } else { None };
+    json(&ReadIndex(index))
+}
+
+async fn accept_announcement(local: &Member, key: KeyId, log_id: u64) -> HandlerResult {
+    announce::accept_announcement(local, key.to_string(), log_id).await.map_err(unavailable)?;
+    json(&local.member_infos().collect::<Vec<_>>())
+}
+
+async fn transfer_leadership(local: &Member, successor: String) -> HandlerResult {
+    leadership::transfer::to_named(local, &successor).await;
+    json(&())
+}
+
+async fn store_secret_key(local: &Arc<Member>, private_key: String) -> HandlerResult {
+    let key = private_key.parse().map_err(unavailable)?;
+    json(&secret_keys::add_to_key_file(local, vec![key]).await.map_err(unavailable)?)
+}
+
+async fn compare_repository(local: &Member, subcluster: String) -> HandlerResult {
+    json(&local.repairer.compare(&subcluster).await.map_err(|error| error.to_string()))
+}
+
+async fn send_audit_file(local: &Member, name: String, length: u64) -> HandlerResult {
+    let audit = local.machine.audit.clone();
+    let content = tokio::task::spawn_blocking(move || audit.read(&name, length)).await;
+    content.map(ok_response).map_err(unavailable)
+}
+
+fn remove_node(local: &Member, node: String) -> HandlerResult {
+    // No receiver exists until the server is serving.
+    let _ = local.removed_nodes.send(node);
+    json(&())
 }
 
 /// The port that the requesting member advertises.
@@ -230,9 +264,18 @@ fn require_complete_log(is_allowed: bool) -> Result<(), ErrorResponse> {
     if is_allowed { Ok(()) } else { Err(unavailable(STALE_LOG)) }
 }
 
-fn json(response: &impl Serialize) -> Result<Response<MemberBody>, ErrorResponse> {
+fn json(response: &impl Serialize) -> HandlerResult {
     let content = serde_json::to_vec(response).map_err(unavailable)?;
-    Ok(Response::new(body::bytes(content)))
+    Ok(ok_response(content))
+}
+
+fn ok_response(content: Vec<u8>) -> Response<MemberBody> {
+    Response::new(body::bytes(content))
+}
+
+fn unsupported_request() -> ErrorResponse {
+    let text = "unsupported request; the members may be running different versions of ecconfigd";
+    (StatusCode::NOT_FOUND, text.into())
 }
 
 /// The response to a temporary failure.
@@ -240,7 +283,7 @@ pub fn unavailable(error: impl Display) -> ErrorResponse {
     (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }
 
-fn plain(error: ErrorResponse) -> Response<MemberBody> {
+fn error_response(error: ErrorResponse) -> Response<MemberBody> {
     let (status, text) = error;
     let mut response = Response::new(body::bytes(text.into_bytes()));
     *response.status_mut() = status;

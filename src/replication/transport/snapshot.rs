@@ -50,7 +50,8 @@ pub(super) async fn receive_snapshot(
             text
         })?;
     }
-    // What no member can supply must not keep this one from catching up. It is retried and reported later.
+    // Fetch the audit files and deleted subclusters too. If no member has one of them, this member must still catch up,
+    // so that is retried and reported later.
     let member = local.clone();
     let state = manifest.state.clone();
     let _ = task::spawn_blocking(move || retained::fetch_missing(&member, &state)).await;
@@ -63,6 +64,8 @@ pub(super) async fn receive_snapshot(
     installed.map(|response| response.vote).map_err(|error| error.to_string())
 }
 
+/// Fetches the git objects that a subcluster needs for a snapshot. If that fails, repairs the repository's files with
+/// objects from any member.
 async fn fetch_snapshot_objects(
     local: &Member,
     leader: &MemberInfo,

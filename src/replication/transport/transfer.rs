@@ -24,7 +24,7 @@ pub async fn receive_pack(
     pack: &str,
     request: Request<Incoming>,
 ) -> Result<Response<MemberBody>, ErrorResponse> {
-    let bad = || {
+    let bad_request = || {
         (
             StatusCode::BAD_REQUEST,
             "protocol error: a git pack was sent without its object count or length".to_owned(),
@@ -33,17 +33,19 @@ pub async fn receive_pack(
     let query = request.uri().query().unwrap_or_default();
     let number = |name: &str| {
         let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        pairs.find(|(key, _)| *key == name)?.1.parse::<u64>().ok()
+        let (_, value) = pairs.find(|(key, _)| *key == name)?;
+        value.parse::<u64>().ok()
     };
-    let objects = number("objects").and_then(|count| count.try_into().ok()).ok_or_else(bad)?;
-    let length = number("length").ok_or_else(bad)?;
+    let objects =
+        number("objects").and_then(|count| count.try_into().ok()).ok_or_else(bad_request)?;
+    let length = number("length").ok_or_else(bad_request)?;
     let pushed = PushedPack { pack: pack.to_owned(), objects, length };
     let inbox = inbox.clone();
     let work = move |input: &mut dyn io::BufRead| inbox.receive(&pushed, input);
-    let emptied = body::spool_and_read(request.into_body(), spool_dir, work).await;
-    let emptied = emptied.map_err(unavailable)?;
+    let temporary_dir = body::spool_and_read(request.into_body(), spool_dir, work).await;
+    let temporary_dir = temporary_dir.map_err(unavailable)?;
     // Removing the empty directory is slow, and the member need not wait for it.
-    task::spawn_blocking(|| drop(emptied));
+    task::spawn_blocking(|| drop(temporary_dir));
     Ok(Response::new(body::empty()))
 }
 
@@ -87,6 +89,7 @@ pub async fn send_deleted(
     .await
 }
 
+/// Responds with the pack that git would receive for this fetch request.
 async fn send_fetch(
     subcluster: Arc<Subcluster>,
     spool_dir: &Path,
@@ -97,8 +100,10 @@ async fn send_fetch(
         let subcluster = subcluster.clone();
         let request = request.clone();
         let dir: PathBuf = spool_dir.to_owned();
-        let work = move || subcluster.fetch(&request, None, &dir, &|| true);
+        let should_continue = || true;
+        let work = move || subcluster.fetch(&request, None, &dir, &should_continue);
         match task::spawn_blocking(work).await.map_err(unavailable)? {
+            // Another pack must be built first. Wait for it, and then try again.
             Err(Error::InProgress(in_progress)) => in_progress.finished().await,
             Ok(FetchResponse { pack, .. }) => {
                 let pack = pack.unwrap_or(Spool::Memory(Default::default()));
