@@ -41,7 +41,8 @@ impl PendingProposals {
 }
 
 impl PendingProposal {
-    /// Waits for the result of the change. `committed` submits its entry and yields the log's response.
+    /// Waits for the result of the change, which can arrive in two ways: directly from this member's state machine, or
+    /// from `committed`, which submits the entry and yields the log's response. The direct result is preferred.
     ///
     /// # Errors
     /// The reason why this server abandoned the change, or the error of `committed`.

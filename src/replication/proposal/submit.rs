@@ -1,6 +1,8 @@
 //! Commits a change: first its pack goes to a quorum, then its entry goes to the leader. `submit` sends a change to
 //! the leader, `append` runs on the leader, and `forward` sends a change to the member that its subcluster is pinned
 //! to.
+//!
+//! An administrator can *pin* a subcluster to one member, its master, which alone may then submit commits to it.
 
 use std::fmt::Display;
 use std::io;
@@ -46,6 +48,7 @@ pub(crate) fn new_request_id(local: &Member) -> io::Result<RequestId> {
     Ok(RequestId { after, nonce: getrandom::u64().map_err(io::Error::other)? })
 }
 
+/// Builds the log entry for a command, with its request ID and audit events, but without packs.
 pub(crate) fn new_proposal(
     local: &Member,
     submission: Submission,
@@ -84,16 +87,7 @@ pub(crate) fn propose(
     // Reject the change now if the disk is full. Once it is appended, its write can only be retried.
     local.machine.state.reserve_space()?;
 
-    let store = &local.machine.store;
-    let command = Command::ChangeSubclusters {
-        changes: changes.iter().map(|(change, _)| (*change).clone()).collect(),
-        member: local.name.clone(),
-        changes_rules: changes
-            .iter()
-            .any(|(change, quarantine)| may_change_rules(store, change, *quarantine)),
-        options: submission.options.clone(),
-        transitions: submission.transitions.clone(),
-    };
+    let command = change_command(local, &submission, changes);
     let mut proposal = new_proposal(local, submission.clone(), command)?;
     let quarantines = changes.iter().filter_map(|(_, quarantine)| *quarantine);
     let large_packs = attach_packs(local, &mut proposal, quarantines)?;
@@ -101,7 +95,7 @@ pub(crate) fn propose(
     let committed = async {
         // The packs go first. A committed entry whose pack is lost with this member would block all later entries.
         for pack in large_packs {
-            send_pack(local, pack).await?;
+            send_pack_to_quorum(local, pack).await?;
         }
         match pinned_elsewhere(local, &proposal.request.command) {
             Some(master) => forward(local, proposal, &master).await,
@@ -110,19 +104,40 @@ pub(crate) fn propose(
     };
     let result = local.block_on(committed);
 
-    // The use cases log what happens to references and overrides, in more detail.
+    // Only the caller's own events are logged here. It logs the changes to references and overrides itself.
     if result.is_ok() {
         log_events(&submission.authority, &submission.intent);
     }
-    // A standalone server has no second planner, so a repository was replaced, together with its rollout state. Every
-    // later step would be rejected too.
-    if matches!(result, Err(Error::Repository(repository::Error::Stale { .. })))
+    // Nobody else advances the rollouts of a standalone server. So a stale step means that the repository was replaced
+    // manually, with its rollout state. Unless the log adopts that, every later step is rejected too.
+    let is_stale = matches!(result, Err(Error::Repository(repository::Error::Stale { .. })));
+    let is_rollout_step =
+        |change: &SubclusterChange| matches!(change.change, Operation::SetRollout(_));
+    if is_stale
         && local.is_standalone()
-        && changes.iter().any(|(change, _)| matches!(change.change, Operation::SetRollout(_)))
+        && changes.iter().any(|(change, _)| is_rollout_step(change))
     {
         adopt_blocking(local);
     }
     result
+}
+
+/// The command for these changes. It names this member, and says whether the changes may affect the rules. Blocks.
+fn change_command(
+    local: &Member,
+    submission: &Submission,
+    changes: &[(&SubclusterChange, Option<&Quarantine>)],
+) -> Command {
+    let store = &local.machine.store;
+    Command::ChangeSubclusters {
+        changes: changes.iter().map(|(change, _)| (*change).clone()).collect(),
+        member: local.name.clone(),
+        changes_rules: changes
+            .iter()
+            .any(|(change, quarantine)| may_change_rules(store, change, *quarantine)),
+        options: submission.options.clone(),
+        transitions: submission.transitions.clone(),
+    }
 }
 
 /// Puts small packs into the proposal, and large ones into the inbox. Returns the names of the large ones. Blocks.
@@ -175,7 +190,8 @@ async fn forward(
     let link = local.machine.peers.link(master, LinkPurpose::Control);
     let response = link.call(FORWARD, request, COMMIT_TIMEOUT + REQUEST_TIMEOUT).await;
     let Ok(response) = response.inspect_err(log_failure) else {
-        // Only the response may be lost. The log returns that outcome, or else rejects the request permanently.
+        // The master may have committed the change, and only its response may be lost. Submitting the same request ID
+        // from here settles that: the log returns the earlier outcome, or else rejects the request permanently.
         return submit_and_wait(local, proposal).await.map_err(|error| match error {
             Error::Unreplicated(_) => no_quorum(local, Delivery::MaybeSent),
             other => other,
@@ -262,7 +278,8 @@ async fn leader_timeout(local: &Member) {
     }
 }
 
-/// Returns the entry's result and index. After `None`, the entry may or may not be in the log.
+/// Sends an entry to the current leader, which may be this member, and returns the entry's result and index. After
+/// `None`, the entry may or may not be in the log.
 async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResult, u64)> {
     let (leader_id, leader) = local.leader()?;
     let response = if leader_id == local.id {
@@ -281,7 +298,7 @@ async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResu
 
 /// Appends a change to the log, if this member is the leader. Returns when the entry is committed and applied.
 pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Proposed, Error> {
-    let closed = |error: &dyn Display| Error::Unreplicated(error.to_string().into());
+    let unreplicated = |error: &dyn Display| Error::Unreplicated(error.to_string().into());
 
     local.machine.committed.wait_for_backlog(local.applied_index()).await;
     // A leader that cannot read the clocks of a majority could not commit the entry either.
@@ -290,15 +307,20 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
     };
     proposal.time = time;
 
-    // The gate is held only until the entry is queued. Whoever closes it waits for the queued entries to be applied.
+    // The gate keeps new entries out while manual changes are adopted. It is held only until the entry is queued,
+    // because the adoption waits for the queued entries to be applied.
     let gate = local.leadership.append_gate.read().await;
     let (responder, appended) = ProgressResponder::complete_only();
-    local.raft.client_write_ff(proposal, Some(responder)).await.map_err(|error| closed(&error))?;
+    local
+        .raft
+        .client_write_ff(proposal, Some(responder))
+        .await
+        .map_err(|error| unreplicated(&error))?;
     drop(gate);
 
     let applied = tokio::select! {
         biased;
-        applied = appended => applied.map_err(|error| closed(&error))?,
+        applied = appended => applied.map_err(|error| unreplicated(&error))?,
         // The change is proposed again to the next leader, which returns the outcome.
         () = deposed(local) => return Ok(Proposed::NotLeader(None)),
     };
@@ -307,7 +329,7 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
             Ok(Proposed::Committed { outcome: applied.data, index: applied.log_id.index })
         }
         Err(ClientWriteError::ForwardToLeader(to)) => Ok(Proposed::NotLeader(to.leader_id)),
-        Err(error) => Err(closed(&error)),
+        Err(error) => Err(unreplicated(&error)),
     }
 }
 
@@ -358,7 +380,7 @@ pub(crate) async fn wait_applied_to(local: &Member, index: u64) -> bool {
 }
 
 /// Sends the pack to the other members. Returns when a quorum has it on disk.
-async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
+async fn send_pack_to_quorum(local: &Member, pack: &str) -> Result<(), Error> {
     let members = local.members();
     let voters = members.values().filter(|member| member.is_voter).count();
     let mut storing = JoinSet::new();

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::member::Member;
 use crate::raft::MemberInfo;
-use crate::state_machine::apply::chain;
+use crate::state_machine::apply::text_with_cause;
 use crate::state_machine::machine::StateMachine;
 use crate::transport::{COMPARE, LinkPurpose};
 
@@ -166,7 +166,7 @@ impl Repairer {
 
     /// Logs a failed repair, unless the same cause was logged before. Returns whether the repair succeeded.
     pub(super) fn log_failure(&self, name: &str, repaired: Result<(), Error>) -> bool {
-        let cause = repaired.as_ref().err().map(chain);
+        let cause = repaired.as_ref().err().map(text_with_cause);
         if let Some(cause) = self.new_failure(name, cause) {
             tracing::error!(
                 subcluster = name,

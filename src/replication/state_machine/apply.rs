@@ -1,5 +1,8 @@
 //! Performs the effects of a command in the repositories. Only [`ecconfigd_state::apply`] decides the outcome. A local
 //! failure is retried until it succeeds, except that a server without other members may give up.
+//!
+//! A *joint commit* changes several repositories in one entry. An entry is *replayed* if it was in the log when the
+//! server started, so the repositories may already have its changes, and those of later entries.
 
 use std::io;
 use std::time::Duration;
@@ -37,6 +40,18 @@ struct Attempt {
     may_respond_early: bool,
 }
 
+/// How one try at performing an effect has ended.
+enum WorkOutcome<T> {
+    Done(T),
+    /// The command is given up, with this result.
+    Abandoned(CommandResult),
+    /// The work must be retried.
+    Failed {
+        cause: String,
+        is_disk_unwritable: bool,
+    },
+}
+
 impl StateMachine {
     /// Applies the entry at this index to `state`, a copy of the current state. The current state remains in effect in
     /// the meantime, so a repair resets a repository to the state before this entry.
@@ -60,7 +75,7 @@ impl StateMachine {
         };
         match outcome {
             Outcome::Applied => {}
-            Outcome::AlreadyApplied => return self.result_of_retry(proposal).await,
+            Outcome::AlreadyApplied => return self.result_of_duplicate(proposal).await,
             Outcome::Rejected(rejection) => {
                 // The state stores the rejection, so that a retry gets the same outcome.
                 *state = next;
@@ -68,8 +83,8 @@ impl StateMachine {
             }
         }
 
-        // No repository may change while the pack for another is still being fetched. The first change fetches its
-        // own.
+        // Fetch all packs before any repository changes, so that a joint commit does not wait while half applied. The
+        // first change is skipped, because `retry` fetches its pack before anything is written.
         for change in proposal.request.command.subcluster_changes().iter().skip(1) {
             self.fetch_pack(proposal, change).await;
         }
@@ -93,6 +108,7 @@ impl StateMachine {
             attempt.may_abort = false;
         }
 
+        // A command that has reached only some of its repositories must not be reported as rejected.
         let result = match abandoned {
             None => CommandResult::Applied(applied),
             Some(result) if applied.is_empty() => result,
@@ -117,14 +133,16 @@ impl StateMachine {
     }
 
     /// Looks up the revisions that an earlier entry for this request has created.
-    async fn result_of_retry(&self, proposal: &Proposal) -> CommandResult {
+    async fn result_of_duplicate(&self, proposal: &Proposal) -> CommandResult {
         let store = self.store.clone();
         let changes = proposal.request.command.subcluster_changes().to_vec();
-        let heads = move || changes.iter().map(|change| already_applied(&store, change)).collect();
+        let heads =
+            move || changes.iter().map(|change| result_from_history(&store, change)).collect();
         CommandResult::Applied(task::spawn_blocking(heads).await.unwrap_or_default())
     }
 
-    /// Returns the result of a repository change. The error is the result of an abandoned command.
+    /// Performs one effect, retrying local failures. Returns `Some` only for an effect that changes a repository. If
+    /// the server gives up on the command, the error is the result to report for it.
     async fn perform_effect(
         &self,
         effect: Effect,
@@ -174,71 +192,98 @@ impl StateMachine {
         work: impl FnOnce(&Self) -> Result<T, Error> + Clone + Send + 'static,
     ) -> Result<T, CommandResult> {
         let mut is_logged = false;
-        let mut retries = RetrySchedule::default();
+        let mut repairs = RepairSchedule::default();
         let result = loop {
             if let Some(change) = change {
                 self.fetch_pack(proposal, change).await;
             }
-            let this = self.clone();
-            let work = work.clone();
-            let done = task::spawn_blocking(move || work(&this)).await;
-
-            // A repair cannot fix a full disk. It would also undo what readers have seen, because after a restart
-            // the references may be ahead of the state.
-            let is_disk_full = matches!(done, Ok(Err(Error::DiskFull | Error::DiskReadOnly)));
-            let mut error = match done {
-                Ok(Ok(done)) => break Ok(done),
-                // The repository was removed and no other member has a copy. Do not block the other subclusters.
-                Ok(Err(Error::NoSubcluster(name)))
-                    if self.is_only_member() || self.is_recovering =>
-                {
-                    break Err(CommandResult::Rejected(Rejection::NoSubcluster(name)));
-                }
-                Ok(Err(error)) if attempt.may_abort => {
-                    self.pending.resolve(attempt.nonce, Err(error.into()));
-                    break Err(CommandResult::Failed);
-                }
-                Ok(Err(error)) => chain(&error),
-                Err(panicked) => panicked.to_string(),
+            let (mut cause, is_disk_unwritable) = match self.try_once(attempt, work.clone()).await {
+                WorkOutcome::Done(done) => break Ok(done),
+                WorkOutcome::Abandoned(result) => break Err(result),
+                WorkOutcome::Failed { cause, is_disk_unwritable } => (cause, is_disk_unwritable),
             };
-
             self.state.set_stuck(true);
+
+            // A repair cannot fix a full or read-only disk. It would also undo what readers have seen, because after a
+            // restart the references may be ahead of the state.
             if let Some(change) = change
-                && !is_disk_full
-                && retries.start_if_due()
+                && !is_disk_unwritable
+                && repairs.start_if_due()
             {
-                let name = change.subcluster.as_str();
-                // Without other members, the pack could not be fetched again.
-                if !self.is_only_member() {
-                    self.discard_damaged_pack(change).await;
-                }
-                match self.repair(name).await {
+                match self.repair_pack_and_repository(change).await {
                     // The first repair may well have fixed it, so retry before logging an error.
-                    Ok(()) if retries.is_first() => continue,
+                    Ok(()) if repairs.is_first() => continue,
                     Ok(()) => {}
                     Err(damage) if self.is_only_member() && damage.is_broken() => {
-                        self.abandon_repository(name, &damage);
+                        self.abandon_repository(&change.subcluster, &damage);
                         break Err(CommandResult::Failed);
                     }
-                    Err(cause) => error = format!("{error}; {}", chain(&cause)),
+                    Err(error) => cause = format!("{cause}; {}", text_with_cause(&error)),
                 }
             }
 
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
                     "cannot apply a committed change on this host, which blocks all later changes; \
-                     retrying: {error}",
+                     retrying: {cause}",
                 );
             }
-            self.obstacles.send_replace(Some(ApplyObstacle::Local(error)));
-            tokio::select! {
-                () = sleep(RETRY_INTERVAL) => {}
-                // An administrator has reloaded the server, usually after a repair.
-                () = self.state.retry_now.notified() => retries = RetrySchedule::default(),
-            }
+            self.obstacles.send_replace(Some(ApplyObstacle::Local(cause)));
+            self.wait_before_retry(&mut repairs).await;
         };
         self.state.set_stuck(false);
         result
+    }
+
+    /// Runs `work` on a blocking thread, and decides whether a failure abandons the command or must be retried.
+    async fn try_once<T: Send + 'static>(
+        &self,
+        attempt: Attempt,
+        work: impl FnOnce(&Self) -> Result<T, Error> + Send + 'static,
+    ) -> WorkOutcome<T> {
+        let this = self.clone();
+        let error = match task::spawn_blocking(move || work(&this)).await {
+            Ok(Ok(done)) => return WorkOutcome::Done(done),
+            Ok(Err(error)) => error,
+            Err(panicked) => {
+                return WorkOutcome::Failed {
+                    cause: panicked.to_string(),
+                    is_disk_unwritable: false,
+                };
+            }
+        };
+
+        // The repository was removed and no other member has a copy. Do not block the other subclusters.
+        if let Error::NoSubcluster(name) = &error
+            && (self.is_only_member() || self.is_recovering)
+        {
+            let rejection = Rejection::NoSubcluster(name.clone());
+            return WorkOutcome::Abandoned(CommandResult::Rejected(rejection));
+        }
+        if attempt.may_abort {
+            // `CommandResult::Failed` has no cause, so the waiting request receives it directly.
+            self.pending.resolve(attempt.nonce, Err(error.into()));
+            return WorkOutcome::Abandoned(CommandResult::Failed);
+        }
+        let is_disk_unwritable = matches!(error, Error::DiskFull | Error::DiskReadOnly);
+        WorkOutcome::Failed { cause: text_with_cause(&error), is_disk_unwritable }
+    }
+
+    /// Deletes the change's pack if it is damaged, so that the next attempt fetches it, and repairs the repository.
+    async fn repair_pack_and_repository(&self, change: &SubclusterChange) -> Result<(), Error> {
+        // Without other members, the pack could not be fetched again.
+        if !self.is_only_member() {
+            self.discard_damaged_pack(change).await;
+        }
+        self.repair(&change.subcluster).await
+    }
+
+    async fn wait_before_retry(&self, repairs: &mut RepairSchedule) {
+        tokio::select! {
+            () = sleep(RETRY_INTERVAL) => {}
+            // An administrator has reloaded the server, usually after fixing the cause, so a repair is due at once.
+            () = self.state.retry_now.notified() => *repairs = RepairSchedule::default(),
+        }
     }
 
     /// Gives up on a repository that an administrator must restore, so that it does not block the other subclusters.
@@ -247,9 +292,9 @@ impl StateMachine {
             subcluster = name,
             "cannot replay the latest changes of subcluster {name} from the replication log \
              because its repository is damaged: {}",
-            chain(damage),
+            text_with_cause(damage),
         );
-        self.obstacles.send_replace(Some(ApplyObstacle::Local(chain(damage))));
+        self.obstacles.send_replace(Some(ApplyObstacle::Local(text_with_cause(damage))));
         self.store.reopen(name);
     }
 
@@ -267,12 +312,7 @@ impl StateMachine {
     ) -> Result<Applied, Error> {
         let name = &change.subcluster;
         if is_replay && let Operation::Move(transaction) = &change.change {
-            // Later entries may have been applied here already.
-            self.store.set_overrides(name, &self.state.current().overrides_of(name))?;
-            // Cluster members check all packs at startup. On a single server, this error triggers the repair.
-            if self.store.prepare_replay(name, &transaction.updates)? && self.is_only_member() {
-                return Err(Error::Corrupt("some of its git objects are missing".into()));
-            }
+            self.prepare_replay(name, transaction)?;
         }
 
         let quarantine = match (change.pack(), inline) {
@@ -284,11 +324,11 @@ impl StateMachine {
         let applied = match self.store.apply(change, quarantine) {
             // This server stopped after applying the change but before recording that it had.
             Err(Error::Stale { .. }) if self.is_in_history(change)? => {
-                already_applied(&self.store, change)
+                result_from_history(&self.store, change)
             }
             // For example, the reference was just moved manually, and the client must fetch first.
             Err(error) if may_abort => return Err(error),
-            // The log is authoritative.
+            // From here on, the command cannot be aborted, so the repository is made to match the log.
             Err(Error::Stale { .. }) => {
                 if !is_replay {
                     log_manual_change(name);
@@ -304,6 +344,19 @@ impl StateMachine {
             self.pending.resolve(nonce, Ok(CommandResult::Applied(vec![applied])));
         }
         Ok(applied)
+    }
+
+    /// Prepares a repository for a transaction that it may have received before the restart. Blocks.
+    fn prepare_replay(&self, name: &str, transaction: &RefTransaction) -> Result<(), Error> {
+        // The repository may have the overrides of a later entry, so reset them to those that this one had.
+        self.store.set_overrides(name, &self.state.current().overrides_of(name))?;
+
+        let has_damaged_pack = self.store.prepare_replay(name, &transaction.updates)?;
+        // Cluster members check all packs at startup. On a single server, this error triggers the repair.
+        if has_damaged_pack && self.is_only_member() {
+            return Err(Error::Corrupt("some of its git objects are missing".into()));
+        }
+        Ok(())
     }
 
     /// Replays the creation of a subcluster whose repository already exists. If the repository was damaged before the
@@ -323,7 +376,7 @@ impl StateMachine {
                 self.store.remove(&change.subcluster)?;
                 self.store.apply(change, quarantine)
             }
-            restored => restored.map(|()| already_applied(&self.store, change)),
+            restored => restored.map(|()| result_from_history(&self.store, change)),
         }
     }
 
@@ -370,12 +423,12 @@ impl StateMachine {
 /// Schedules checks for damage while an entry cannot be applied: immediately, then with backoff, because a check
 /// reads the entire repository.
 #[derive(Default)]
-struct RetrySchedule {
+struct RepairSchedule {
     count: u32,
     next: Option<Instant>,
 }
 
-impl RetrySchedule {
+impl RepairSchedule {
     /// Returns whether a check is due, and if so schedules the next one.
     fn start_if_due(&mut self) -> bool {
         let now = Instant::now();
@@ -393,7 +446,7 @@ impl RetrySchedule {
 }
 
 /// Formats an error with its direct cause.
-pub(crate) fn chain(error: &Error) -> String {
+pub(crate) fn text_with_cause(error: &Error) -> String {
     let cause = std::error::Error::source(error).map(|cause| format!(": {cause}"));
     format!("{error}{}", cause.unwrap_or_default())
 }
@@ -407,7 +460,7 @@ pub(crate) fn log_manual_change(name: &str) {
 }
 
 /// The result of a change that was already applied. Blocks.
-fn already_applied(store: &ConfigStore, change: &SubclusterChange) -> Applied {
+fn result_from_history(store: &ConfigStore, change: &SubclusterChange) -> Applied {
     let head = change.transaction().and_then(RefTransaction::boot).and_then(|update| {
         let revision = store.get(&change.subcluster).ok()?.revision_of(update.new)?;
         Some(Head { commit: update.new, revision })

@@ -24,7 +24,8 @@ struct Validity {
 }
 
 impl StateStore {
-    /// All members that this server can contact.
+    /// All members that this server can contact. While it is not in the applied membership itself, the list from other
+    /// members is added, and takes precedence.
     pub(crate) fn members(&self) -> Vec<MemberInfo> {
         let state = self.current.load();
         let mut known: Vec<MemberInfo> =

@@ -1,4 +1,7 @@
 //! The packs of an entry. A large pack must be fetched before its entry is applied.
+//!
+//! A small pack is *inline*, which means inside its entry. A large one waits in the *inbox*, a directory on each
+//! member.
 
 use std::time::Duration;
 
@@ -71,7 +74,8 @@ impl StateMachine {
         let _ = task::spawn_blocking(move || inbox.remove_if_corrupt(&pack)).await;
     }
 
-    /// Returns `None` if the inbox has the change's pack, or the repository has its objects.
+    /// Why a change's objects are not available here. Returns `None` if the inbox has its pack, the repository has its
+    /// objects, or it needs none.
     async fn pack_obstacle(&self, change: &SubclusterChange) -> Option<ApplyObstacle> {
         let this = self.clone();
         let change = change.clone();
