@@ -69,7 +69,7 @@ pub struct Recovered {
 pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
     let known = [layout.introduction(), layout.cluster_members()];
     let log = layout.cluster_log();
-    let has_log = log.exists() || wal::WalContent::read(&log)?.is_valid();
+    let has_log = log.exists() || wal::WalContent::read(&log)?.has_own_records();
     if !has_log && !known.iter().any(|path| path.exists()) {
         return Ok(None);
     }

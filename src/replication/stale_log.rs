@@ -43,7 +43,8 @@ pub(super) struct StaleLog {
 }
 
 impl StaleLog {
-    /// Compares the log file's identity with the recorded one. Blocks.
+    /// Determines whether the log is a copy or has lost entries. A new log records the identity of its file here, so
+    /// that a later start can recognize a copy. Blocks.
     pub(super) fn check(database: Arc<Database>) -> io::Result<Self> {
         let actual = FileIdentity::of(database.path())?;
         let is_copy = match database.get::<FileIdentity>(FILE_IDENTITY)? {
@@ -69,7 +70,7 @@ impl StaleLog {
     }
 
     /// Records that the log is complete. Blocks.
-    fn clear(&self) -> io::Result<()> {
+    fn mark_complete(&self) -> io::Result<()> {
         let actual = FileIdentity::of(self.database.path())?;
         self.database
             .put(&[metadata_row(FILE_IDENTITY, &actual)?, metadata_row(LOST, &None::<LogId>)?]);
@@ -78,7 +79,7 @@ impl StaleLog {
     }
 }
 
-/// Returns when the log is complete: it has caught up with a leader elected by others, or no voter has more entries.
+/// If the log may be missing entries, waits until it is complete, and then lets this server vote and start elections.
 pub(super) async fn verify_log_loop(local: Arc<Member>) {
     if !local.stale_log.is_suspect() {
         return;
@@ -94,7 +95,7 @@ pub(super) async fn verify_log_loop(local: Arc<Member>) {
         sleep(CHECK_INTERVAL).await;
     }
     let this = local.clone();
-    match task::spawn_blocking(move || this.stale_log.clear()).await {
+    match task::spawn_blocking(move || this.stale_log.mark_complete()).await {
         Ok(Ok(())) => tracing::info!("replication log is complete; this server can vote again"),
         Ok(Err(error)) => {
             tracing::error!("cannot record that the replication log is complete: {error}")
@@ -126,7 +127,9 @@ pub(super) async fn may_follow(local: &Member, vote: &Vote) -> bool {
     }
 
     let positions = voter_positions(local).await;
-    let needed = (positions.len().div_ceil(2) + 1).min(positions.len());
+    // For example, 2 of 2 other voters must confirm, or 3 of 4.
+    let other_voters = positions.len();
+    let needed = (other_voters.div_ceil(2) + 1).min(other_voters);
     let confirming = positions.iter().flatten().filter(|position| position.vote <= *vote);
     if confirming.count() < needed {
         return false;
@@ -135,6 +138,7 @@ pub(super) async fn may_follow(local: &Member, vote: &Vote) -> bool {
     true
 }
 
+/// Whether the log now has every entry that this server may have acknowledged.
 async fn is_complete(local: &Member) -> bool {
     // A damaged log knows where it has ended. A copy does not, and must compare itself with the others.
     if local.stale_log.lost.is_some() && !local.stale_log.is_copy {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
 use super::log::{
-    Database, IDENTITY, IfDamaged, LogStore, discard, metadata_row, open_or, packs, wal,
+    Database, IDENTITY, IfDamaged, LogStore, discard, large_packs_of, metadata_row, open_or, wal,
 };
 use super::member::{Member, MemberParts};
 use super::raft::RaftEntry;
@@ -194,7 +194,7 @@ fn remove_orphaned_packs(inbox: &Inbox, database: &Database) -> io::Result<()> {
         return Ok(());
     }
     let entries: Vec<RaftEntry> = database.entries(..)?;
-    let referenced = packs(&entries);
+    let referenced = large_packs_of(&entries);
     inbox.remove_expired(|pack| referenced.contains(pack))
 }
 
@@ -216,7 +216,7 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
 pub fn move_repositories_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
     let log = layout.cluster_log();
     // A member that has only lost its log keeps its repositories.
-    let was_member = log.exists() || wal::WalContent::read(&log)?.is_valid();
+    let was_member = log.exists() || wal::WalContent::read(&log)?.has_own_records();
     let is_new = layout.introduction().exists() && !was_member;
     if !is_new {
         return Ok(None);

@@ -83,7 +83,7 @@ impl AppendQueue {
     }
 
     /// Waits until the entry at this index is durable, if it is in the log.
-    pub(crate) async fn written(&self, index: u64) {
+    pub(crate) async fn wait_until_durable(&self, index: u64) {
         let mut unwritten = self.unwritten.subscribe();
         // The sender lives as long as `self`.
         let _ = unwritten.wait_for(|range| range.is_none_or(|range| range.first > index)).await;
@@ -93,7 +93,7 @@ impl AppendQueue {
     pub(super) async fn wait_all(&self) {
         let unwritten = *self.unwritten.borrow();
         if let Some(range) = unwritten {
-            self.written(range.end - 1).await;
+            self.wait_until_durable(range.end - 1).await;
         }
     }
 }
@@ -174,11 +174,11 @@ mod tests {
         for part in [5..7, 7..8] {
             append_queue.write(entries(part), Box::new(|| ())).await.unwrap();
         }
-        assert!(is_ready(append_queue.written(4)).await);
-        assert!(!is_ready(append_queue.written(5)).await);
+        assert!(is_ready(append_queue.wait_until_durable(4)).await);
+        assert!(!is_ready(append_queue.wait_until_durable(5)).await);
         assert!(!is_ready(append_queue.wait_all()).await);
         drop(slow);
-        append_queue.written(7).await;
+        append_queue.wait_until_durable(7).await;
         append_queue.wait_all().await;
         assert_eq!(stored_indexes(&database), [5, 6, 7]);
     }

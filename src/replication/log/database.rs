@@ -69,7 +69,10 @@ pub(super) enum LogChange<'a> {
     /// Appends entries, given as index and JSON.
     Append(&'a [EncodedEntry]),
     /// Removes an inclusive range of indexes.
-    Remove(u64, u64),
+    Remove {
+        from: u64,
+        to: u64,
+    },
 }
 
 impl Database {
@@ -109,7 +112,8 @@ impl Database {
             reserve,
             failure: watch::Sender::default(),
         };
-        // Ensure that the WAL always has a record of this member's position.
+        // Even an empty write adds a WAL record with this member's identity, vote and last entry. The member needs one
+        // if it loses the database.
         this.put(&[]);
         Ok(this)
     }
@@ -199,7 +203,7 @@ impl Database {
         range: impl RangeBounds<u64>,
     ) -> io::Result<Vec<T>> {
         let range = (range.start_bound().cloned(), range.end_bound().cloned());
-        self.finish_write();
+        self.wait_for_current_write();
         let found = self.retry(|database| tables::entries(database, range));
         found.iter().map(|entry| self.parse(entry)).collect()
     }
@@ -209,12 +213,12 @@ impl Database {
     /// # Errors
     /// `InvalidData` if its checksum is wrong.
     pub(crate) fn last<T: DeserializeOwned>(&self) -> io::Result<Option<T>> {
-        self.finish_write();
+        self.wait_for_current_write();
         self.retry(tables::last).map(|(_, entry)| self.parse(&entry)).transpose()
     }
 
     /// Waits until every durable entry is in the redb file. An entry may reach the WAL first.
-    fn finish_write(&self) {
+    fn wait_for_current_write(&self) {
         drop(self.writer.lock());
     }
 
@@ -238,7 +242,7 @@ impl Database {
             Bound::Excluded(end) => end.saturating_sub(1),
             Bound::Unbounded => u64::MAX,
         };
-        self.write(LogChange::Remove(from, to), rows, Box::new(|| ()));
+        self.write(LogChange::Remove { from, to }, rows, Box::new(|| ()));
     }
 
     /// Waits for a failure that only a restart can repair, and returns its cause.
@@ -320,6 +324,7 @@ impl LogWriter {
     fn begin(&mut self, change: LogChange<'_>, rows: &[Row], on_durable: OnDurable) -> u64 {
         self.number += 1;
         self.last = self.last.max(last_entry::of_write(change, rows));
+        // Keep the latest identity and vote, because every record repeats them.
         for row in rows.iter().filter(|row| row.table == METADATA) {
             if MEMBER_METADATA.contains(&row.key.as_str())
                 && let Some(value) = &row.value

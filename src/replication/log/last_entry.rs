@@ -22,7 +22,7 @@ struct EntryId {
     log_id: LogId,
 }
 
-/// The last entry that a write refers to.
+/// The highest entry ID that a write appends, or records in a row as applied, purged or lost.
 pub(super) fn of_write(change: LogChange<'_>, rows: &[Row]) -> Option<LogId> {
     let mut last = match change {
         LogChange::Append(entries) => entries.last().and_then(|(_, entry)| of_entry(entry)),

@@ -56,6 +56,7 @@ pub fn check_log_is_readable(layout: &Layout) -> Result<(), NewerLog> {
     checked.map_err(|cause| NewerLog { path, cause })
 }
 
+/// Fails if this version cannot parse one of the rows, or does not know its table.
 fn check_rows(rows: Vec<Row>) -> io::Result<()> {
     let mut tables: BTreeMap<String, Vec<(String, Vec<u8>)>> = BTreeMap::new();
     for Row { table, key, value } in rows {

@@ -27,7 +27,7 @@ enum LogFile {
     Intact(redb::Database),
     /// Describes the problem as a verb phrase, such as "is empty".
     Damaged(String),
-    Missing,
+    NotCreated,
 }
 
 /// Opens or creates the log.
@@ -38,7 +38,7 @@ pub(crate) fn open(path: &Path) -> io::Result<Database> {
     open_or(path, IfDamaged::Fail)
 }
 
-/// Opens or creates the log.
+/// Opens or creates the log. If the disk is full, frees the space reserved for the log and tries once more.
 ///
 /// # Errors
 /// `InvalidData` if it is damaged and no other member has it.
@@ -55,23 +55,24 @@ pub(crate) fn open_or(path: &Path, if_damaged: IfDamaged) -> io::Result<Database
     }
 }
 
+/// Opens the database and replays its WAL, or creates a database if it is new or may be recreated.
 fn try_open(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
-    let found = WalContent::read(path)?;
-    match inspect(path, &found)? {
+    let wal = WalContent::read(path)?;
+    match inspect(path, &wal)? {
         LogFile::Intact(database) => {
-            warn_if_wal_is_damaged(path, &found);
-            replay_wal(path, &database, &found)?;
-            Database::new(path, database, &found)
+            warn_if_wal_is_damaged(path, &wal);
+            replay_wal(path, &database, &wal)?;
+            Database::new(path, database, &wal)
         }
-        LogFile::Missing => {
+        LogFile::NotCreated => {
             // Fail now if the disk is full. Once the log is open, its first write would be retried indefinitely.
             SpaceReserve::beside(path).fill()?;
-            Database::new(path, create(path)?, &found)
+            Database::new(path, create(path)?, &wal)
         }
         LogFile::Damaged(reason) if if_damaged == IfDamaged::Fail => {
             Err(io::Error::new(io::ErrorKind::InvalidData, reason))
         }
-        LogFile::Damaged(reason) => recreate(path, &found, &reason),
+        LogFile::Damaged(reason) => recreate(path, &wal, &reason),
     }
 }
 
@@ -81,8 +82,8 @@ fn try_open(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
 /// `Error::Corrupted` if that write is in neither the file nor the WAL.
 pub(super) fn reopen(path: &Path, written: u64) -> Result<redb::Database, Error> {
     let database = tables::open(path)?;
-    let found = WalContent::read(path).map_err(Error::Io)?;
-    replay(&database, &found.records)?;
+    let wal = WalContent::read(path).map_err(Error::Io)?;
+    replay(&database, &wal.records)?;
     if last_write_number(&database)? < written {
         return Err(Error::Corrupted(
             "entries that were already written to disk are missing".into(),
@@ -91,16 +92,17 @@ pub(super) fn reopen(path: &Path, written: u64) -> Result<redb::Database, Error>
     Ok(database)
 }
 
-fn inspect(path: &Path, found: &WalContent) -> io::Result<LogFile> {
+/// Opens the database file if it is intact, and otherwise tells a first start from damage.
+fn inspect(path: &Path, wal: &WalContent) -> io::Result<LogFile> {
     // Records in the WAL prove that a database has existed, so its absence is a loss and not a first start.
-    let is_used = found.is_valid();
+    let is_used = wal.has_own_records();
     match fs::metadata(path) {
         // A server that stopped right after creating the file leaves it empty.
-        Ok(file) if file.len() == 0 && !is_used => return Ok(LogFile::Missing),
+        Ok(file) if file.len() == 0 && !is_used => return Ok(LogFile::NotCreated),
         Ok(file) if file.len() == 0 => return Ok(LogFile::Damaged("is empty".into())),
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound && !is_used => {
-            return Ok(LogFile::Missing);
+            return Ok(LogFile::NotCreated);
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Ok(LogFile::Damaged("is missing".into()));
@@ -126,8 +128,8 @@ pub(super) fn is_damage(error: &Error) -> bool {
     }
 }
 
-fn warn_if_wal_is_damaged(path: &Path, found: &WalContent) {
-    if found.is_damaged {
+fn warn_if_wal_is_damaged(path: &Path, wal: &WalContent) {
+    if wal.is_damaged {
         tracing::warn!(
             "the write-ahead log of {} is damaged or incomplete, possibly after a power failure; \
              recreating it (the replication log itself is intact)",
@@ -137,13 +139,13 @@ fn warn_if_wal_is_damaged(path: &Path, found: &WalContent) {
 }
 
 /// Replays the WAL into the database. If writes are missing from both, records the ID of the last lost entry.
-fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io::Result<()> {
-    let before = last_write_number(database).map_err(io::Error::other)?;
-    if before == 0 && !found.is_own {
+fn replay_wal(path: &Path, database: &redb::Database, wal: &WalContent) -> io::Result<()> {
+    let is_new = last_write_number(database).map_err(io::Error::other)? == 0;
+    if is_new && !wal.is_own {
         // This is a new log next to a copy of another log's WAL.
         return Ok(());
     }
-    let replayed = replay(database, &found.records).map_err(io::Error::other)?;
+    let replayed = replay(database, &wal.records).map_err(io::Error::other)?;
     if replayed > 0 {
         tracing::info!(
             "replayed {replayed} writes from the write-ahead log into {}",
@@ -152,34 +154,34 @@ fn replay_wal(path: &Path, database: &redb::Database, found: &WalContent) -> io:
     }
 
     // The replay stops at a gap, if the database has lost more writes than the WAL still has.
-    let Some(newest) = found.newest_own_record() else { return Ok(()) };
+    let Some(newest) = wal.newest_own_record() else { return Ok(()) };
     if last_write_number(database).map_err(io::Error::other)? < newest.number {
         tracing::error!(
             "replication log {} is missing entries that this server acknowledged; it will not vote \
              until it has received them from the other members",
             path.display(),
         );
-        record_loss(database, newest, found.last())?;
+        record_loss(database, newest, wal.last_entry())?;
     }
     Ok(())
 }
 
 /// Moves a damaged log aside and creates an empty one. If the WAL is usable, the new log keeps this member's identity,
 /// vote and last position. Otherwise it belongs to a new member that has never voted.
-fn recreate(path: &Path, found: &WalContent, reason: &str) -> io::Result<Database> {
+fn recreate(path: &Path, wal: &WalContent, reason: &str) -> io::Result<Database> {
     let moved = match rename_aside(path, "damaged")? {
         Some(aside) => format!(" and was moved to {}", aside.display()),
         None => String::new(),
     };
     let database = create(path)?;
-    if let Some(newest) = found.newest_own_record() {
+    if let Some(newest) = wal.newest_own_record() {
         tracing::error!(
             "replication log {} {reason}{moved}; this server will not vote until it has received \
              the log from the other members",
             path.display(),
         );
-        record_loss(&database, newest, found.last())?;
-        return Database::new(path, database, found);
+        record_loss(&database, newest, wal.last_entry())?;
+        return Database::new(path, database, wal);
     }
     tracing::error!(
         "replication log {} {reason}{moved}, and its write-ahead log is unusable; this server will \
@@ -401,8 +403,8 @@ mod tests {
             assert_eq!(indexes(&database), all);
             drop(database);
             let found = WalContent::read(&path).unwrap();
-            assert!(!found.is_damaged && found.is_valid());
-            assert_eq!(found.last(), Some(log_id(ENTRIES)));
+            assert!(!found.is_damaged && found.has_own_records());
+            assert_eq!(found.last_entry(), Some(log_id(ENTRIES)));
             saved.restore();
         }
     }
@@ -414,7 +416,7 @@ mod tests {
         let database = open(&path).unwrap();
         assert_eq!(indexes(&database).len(), ENTRIES as usize);
         drop(database);
-        assert_eq!(WalContent::read(&path).unwrap().last(), Some(log_id(ENTRIES)));
+        assert_eq!(WalContent::read(&path).unwrap().last_entry(), Some(log_id(ENTRIES)));
     }
 
     #[test]

@@ -27,8 +27,8 @@ pub(crate) fn read_intact(path: &Path, mut on_entry: impl FnMut(&[u8])) -> Vec<R
     rows
 }
 
-/// Like [`read_intact`], but returns exactly the rows of the last checkpoint. An entry in the WAL comes after one with
-/// the same index in the database. Blocks.
+/// Passes every intact entry to `on_entry`, and returns the database's rows, which are those of the last checkpoint.
+/// The WAL's entries come last, so the same index may be passed twice. Blocks.
 ///
 /// # Errors
 /// If the database is missing or damaged.
@@ -45,6 +45,7 @@ pub(crate) fn read_checkpoint(
     Ok(rows)
 }
 
+/// Passes each entry with a correct checksum to `on_entry`, and returns the rows of all tables.
 fn read_database(path: &Path, on_entry: &mut impl FnMut(&[u8])) -> Result<Vec<Row>, Error> {
     let database = open(path)?;
     tables::for_each_entry(&database, |entry| {
@@ -91,6 +92,7 @@ impl StorageBackend for Overlay {
         Ok(self.changes.lock().length)
     }
 
+    /// Reads from the real file, and then lays the writes in memory over the result.
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let changes = self.changes.lock();
         let end = offset.saturating_add(out.len() as u64);

@@ -30,7 +30,7 @@ pub(super) fn last_write_number(database: &Database) -> Result<u64, Error> {
 pub(super) fn replay(database: &Database, records: &[Record]) -> Result<usize, Error> {
     let mut count = 0;
     for record in records {
-        // The database already has an earlier record, and a later one would hide a gap.
+        // Only the very next write fits. The database has the earlier ones, and replaying a later one would hide a gap.
         if record.number != last_write_number(database)? + 1 {
             continue;
         }
@@ -42,7 +42,8 @@ pub(super) fn replay(database: &Database, records: &[Record]) -> Result<usize, E
     Ok(count)
 }
 
-/// Returns false if the record's entries do not continue the log.
+/// Repeats one write in the database. Returns false, and writes nothing, if the record's entries do not continue the
+/// log.
 fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
     let mut recorded = record.unpack();
     let mut rows = std::mem::take(&mut recorded.rows);
@@ -53,8 +54,9 @@ fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
         {
             return Ok(false);
         }
-        // The stored state may be older than the state that allowed the purge, in which case it needs the entries.
-        LogChange::Remove(0, to)
+        // A removal from index 0 is a purge. Skip it if the stored state has not applied all of those entries, because
+        // it still needs them.
+        LogChange::Remove { from: 0, to }
             if last_entry::applied(database)?.is_none_or(|applied| applied.index < to) =>
         {
             change = LogChange::None;

@@ -61,14 +61,14 @@ impl LogStore {
 
     /// Deletes the packs that only these purged entries have referred to. Blocks.
     fn remove_packs_of(&self, purged: &[RaftEntry]) -> io::Result<()> {
-        let candidates = packs(purged);
+        let candidates = large_packs_of(purged);
         if candidates.is_empty() {
             return Ok(());
         }
 
         // The same pack may have been pushed again.
         let remaining: Vec<RaftEntry> = self.database.entries(..)?;
-        let referenced = packs(&remaining);
+        let referenced = large_packs_of(&remaining);
         // A leftover pack only wastes space.
         let _ = self
             .inbox
@@ -174,6 +174,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         self.blocking(move |this| {
             this.cache.lock().purge(log_id.index);
+            // The entries are read only to find their packs in the inbox.
             let purged: Vec<RaftEntry> = if this.inbox.is_empty() {
                 // Avoid blocking all commits while thousands of entries are read needlessly.
                 Vec::new()
@@ -210,7 +211,7 @@ fn encode(entries: &[RaftEntry]) -> io::Result<Vec<EncodedEntry>> {
 }
 
 /// The packs that these entries refer to but do not contain.
-pub(crate) fn packs(entries: &[RaftEntry]) -> HashSet<&str> {
+pub(crate) fn large_packs_of(entries: &[RaftEntry]) -> HashSet<&str> {
     let packs = entries.iter().filter_map(|entry| match &entry.payload {
         EntryPayload::Normal(proposal) => Some(proposal.large_packs()),
         _ => None,

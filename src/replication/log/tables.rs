@@ -41,6 +41,7 @@ pub(super) fn open(path: &Path) -> Result<Database, Error> {
     Ok(database)
 }
 
+/// Opens or creates the file, waiting for an exiting server to release its lock.
 fn open_when_free(path: &Path) -> Result<Database, DatabaseError> {
     let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
@@ -88,7 +89,7 @@ pub(super) fn write(database: &Database, change: LogChange<'_>, rows: &[Row]) ->
                 log.insert(index, checksum::add(entry).as_slice())?;
             }
         }
-        LogChange::Remove(from, to) => log.retain_in::<u64, _>(from..=to, |_, _| false)?,
+        LogChange::Remove { from, to } => log.retain_in::<u64, _>(from..=to, |_, _| false)?,
     }
     drop(log);
 

@@ -74,6 +74,8 @@ impl WalContent {
         Ok(found)
     }
 
+    /// Adds the intact records of one file, and notes whether it is damaged or a copy. `file` is its index in
+    /// [`paths`].
     fn scan_file(&mut self, file: usize, identity: &FileIdentity, content: &[u8]) {
         let mut begins_with_record = false;
         let mut offset = 0;
@@ -85,6 +87,7 @@ impl WalContent {
             };
             begins_with_record |= offset == 0;
             offset += length;
+            // A record names the inode that it was written to, which a copy of the file does not share.
             self.is_own &= record.file == *identity;
             let is_newest = self.records.iter().all(|other| other.number < record.number);
             if is_newest {
@@ -100,7 +103,7 @@ impl WalContent {
     }
 
     /// Whether records exist and belong to the adjacent database.
-    pub(crate) fn is_valid(&self) -> bool {
+    pub(crate) fn has_own_records(&self) -> bool {
         self.is_own && !self.records.is_empty()
     }
 
@@ -110,7 +113,7 @@ impl WalContent {
     }
 
     /// The last entry that the log has ever had, according to the records.
-    pub(super) fn last(&self) -> Option<LogId> {
+    pub(super) fn last_entry(&self) -> Option<LogId> {
         self.records.iter().filter_map(|record| record.last).max()
     }
 }
@@ -133,7 +136,7 @@ impl Wal {
         found: &WalContent,
         reserve: Arc<SpaceReserve>,
     ) -> io::Result<Self> {
-        let keep_content = found.is_valid() && !found.is_damaged;
+        let keep_content = found.has_own_records() && !found.is_damaged;
         let paths = paths(log);
         let files = [open(&paths[0], keep_content)?, open(&paths[1], keep_content)?];
         let identities = [FileIdentity::of(&paths[0])?, FileIdentity::of(&paths[1])?];
@@ -226,6 +229,7 @@ impl WalFiles {
         }
     }
 
+    /// Writes a record at the next position, and syncs it.
     fn try_write(&mut self, record: &Record) -> io::Result<()> {
         let bytes = record.bytes()?;
         let file = &self.files[self.next.file];

@@ -52,6 +52,8 @@ pub(super) struct Record {
 pub(super) type NamedValue = (String, Vec<u8>);
 
 impl Record {
+    /// Builds the record of one write. All values are joined into `content`, and the other fields keep their keys and
+    /// lengths.
     pub(super) fn new(
         number: u64,
         last: Option<LogId>,
@@ -73,7 +75,7 @@ impl Record {
             LogChange::Append(appended) => {
                 entries = appended.iter().map(|(index, entry)| (*index, add(entry))).collect();
             }
-            LogChange::Remove(from, to) => removed = Some((from, to)),
+            LogChange::Remove { from, to } => removed = Some((from, to)),
         }
 
         let mut metadata = Vec::new();
@@ -187,7 +189,7 @@ pub(super) struct RecordedWrite {
 impl RecordedWrite {
     pub(super) fn change(&self) -> LogChange<'_> {
         match self.removed {
-            Some((from, to)) => LogChange::Remove(from, to),
+            Some((from, to)) => LogChange::Remove { from, to },
             None if self.entries.is_empty() => LogChange::None,
             None => LogChange::Append(&self.entries),
         }

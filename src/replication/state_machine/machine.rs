@@ -132,7 +132,7 @@ impl StateMachine {
     pub(crate) async fn apply_committed(&self, entry: RaftEntry) -> io::Result<CommandResult> {
         let RaftEntry { log_id, payload } = entry;
         // Other members can commit an entry first, and the saved state must never be ahead of the local log.
-        self.append_queue.written(log_id.index).await;
+        self.append_queue.wait_until_durable(log_id.index).await;
         let _lock = self.apply_lock.lock().await;
         let mut state = (*self.state.current()).clone();
         state.applied = Some(log_id);
