@@ -84,12 +84,13 @@ impl Log {
             member.spawn_loops();
         }
 
-        // The log has it now, and a later log must not inherit an outdated state.
+        // A restore or recovery leaves this file to seed the log. Remove it, or a later log would inherit outdated
+        // state.
         if config.layout.initial_state().exists() {
             files::remove_durably(&config.layout.initial_state())?;
         }
-        // A new log has already read the copy, so it is safe to overwrite. `ecconfigd users` lists it, so it is
-        // repaired before the server is ready. The loop reports and retries a failure.
+        // Update the accounts file before the server is ready, because `ecconfigd users` lists it. This comes last,
+        // because a new log reads its accounts from that file. The loop reports and retries a failure.
         let _ = runtime.block_on(accounts::update_copy(&member));
         member.spawn("account copy", accounts::copy_loop(member.clone()));
         member.spawn("node key copy", node_keys::copy_loop(member.clone()));
@@ -98,7 +99,7 @@ impl Log {
     }
 
     /// This member, unless the server is standalone.
-    pub(super) fn cluster(&self) -> Option<Arc<Member>> {
+    pub(super) fn cluster_member(&self) -> Option<Arc<Member>> {
         (!self.member.is_standalone()).then(|| self.member.clone())
     }
 
@@ -207,7 +208,8 @@ impl Log {
         if !command.is_revocation() {
             self.member.machine.state.reserve_space()?;
         }
-        // The entry records the references that the retained repository must have.
+        // A deleted repository is later found by the references that the log has recorded, so the log must first adopt
+        // any manual changes to them.
         if matches!(command, Command::DeleteSubcluster { .. }) && self.member.is_standalone() {
             standalone::adopt_blocking(&self.member);
         }
@@ -241,6 +243,7 @@ impl Log {
     /// them. Blocks until a timeout, after which the work continues in the background.
     pub fn reread_repositories(&self) {
         let member = self.member.clone();
+        // The administrator may have fixed what keeps an entry from being applied.
         member.machine.state.retry_now.notify_one();
         let worker = member.clone();
         let read = self.config.runtime.spawn(async move {
@@ -314,7 +317,7 @@ impl Log {
 
     /// This server's role and health, for the systemd status line.
     pub fn status(&self) -> String {
-        let mut status = match &self.cluster() {
+        let mut status = match &self.cluster_member() {
             Some(cluster) => cluster.status(),
             None => format!("standalone{}", warning(self.impairment())),
         };
@@ -349,7 +352,8 @@ impl Log {
 
     /// Whether this server has been admitted to a cluster but has not received any of its state.
     pub fn is_joining(&self) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.machine.state.current().applied.is_none())
+        self.cluster_member()
+            .is_some_and(|cluster| cluster.machine.state.current().applied.is_none())
     }
 
     /// Whether the other members report that this server was removed, so that its data is out of date.
@@ -367,7 +371,7 @@ impl Log {
     /// # Errors
     /// Lists the members where the repair failed, with the reasons.
     pub fn compare(&self, subcluster: &str) -> Result<(), Error> {
-        match self.cluster() {
+        match self.cluster_member() {
             Some(cluster) => {
                 let compared = async { Ok(compare_on_all_members(&cluster, subcluster).await?) };
                 cluster.block_on(compared)
@@ -381,7 +385,7 @@ impl Log {
     /// # Errors
     /// If there is no quorum.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        let Some(cluster) = self.cluster() else { return Ok(()) };
+        let Some(cluster) = self.cluster_member() else { return Ok(()) };
         cluster.until_stopped(cluster.catch_up()).await
     }
 

@@ -16,39 +16,39 @@ use super::transport::wire::{
 /// Parses a message between members: the request path on the first line, then the JSON of a request or response.
 pub fn member_message(data: &[u8]) {
     let Some(end) = data.iter().position(|&byte| byte == b'\n') else { return };
-    let address = &data[..end];
+    let path = &data[..end];
     let json = &data[end + 1..];
-    match std::str::from_utf8(address).unwrap_or_default() {
+    match std::str::from_utf8(path).unwrap_or_default() {
         APPEND => {
-            read::<AppendEntriesRequest<Types>>(json);
-            read::<AppendResponse>(json);
+            check_round_trip::<AppendEntriesRequest<Types>>(json);
+            check_round_trip::<AppendResponse>(json);
         }
-        SUCCESSOR => read::<TransferLeaderRequest<Types>>(json),
+        SUCCESSOR => check_round_trip::<TransferLeaderRequest<Types>>(json),
         PRE_VOTE | VOTE => {
-            read::<VoteRequest<Types>>(json);
-            read::<VoteResponse<Types>>(json);
+            check_round_trip::<VoteRequest<Types>>(json);
+            check_round_trip::<VoteResponse<Types>>(json);
         }
-        SNAPSHOT => read::<SnapshotRequest>(json),
+        SNAPSHOT => check_round_trip::<SnapshotRequest>(json),
         PROPOSE => {
-            read::<Propose>(json);
-            read::<Proposed>(json);
+            check_round_trip::<Propose>(json);
+            check_round_trip::<Proposed>(json);
         }
-        FORWARD => read::<Propose>(json),
-        OBJECTS => read::<MissingObjects>(json),
-        LOG_POSITION => read::<LogPosition>(json),
-        STATUS => read::<PeerStatus>(json),
-        READ => read::<ReadIndex>(json),
-        HOST => read::<(Authority, HostRequest)>(json),
+        FORWARD => check_round_trip::<Propose>(json),
+        OBJECTS => check_round_trip::<MissingObjects>(json),
+        LOG_POSITION => check_round_trip::<LogPosition>(json),
+        STATUS => check_round_trip::<PeerStatus>(json),
+        READ => check_round_trip::<ReadIndex>(json),
+        HOST => check_round_trip::<(Authority, HostRequest)>(json),
         ANNOUNCE => {
-            read::<u64>(json);
-            read::<Vec<MemberInfo>>(json);
+            check_round_trip::<u64>(json);
+            check_round_trip::<Vec<MemberInfo>>(json);
         }
         _ => {}
     }
 }
 
 /// Checks that a parsed value survives a round trip, because members forward the messages that they parse.
-fn read<T: Serialize + DeserializeOwned>(json: &[u8]) {
+fn check_round_trip<T: Serialize + DeserializeOwned>(json: &[u8]) {
     let Ok(value) = serde_json::from_slice::<T>(json) else { return };
     let written = serde_json::to_vec(&value).expect("a parsed value serializes");
     let again: T = serde_json::from_slice(&written).expect("a serialized value parses");

@@ -94,17 +94,18 @@ impl Member {
         let LogConfig { is_witness, is_read_replica, .. } = *log_config;
         let key_file = KeyFile::open(log_config.layout.secret_keys())?;
         // A leader whose log lacks acknowledged entries would remove them from the other members too.
-        let is_suspect = stale_log.is_suspect();
-        let config = config(!is_suspect).validate().map_err(io::Error::other)?;
+        let may_elect = !stale_log.is_suspect();
+        let config = config(may_elect).validate().map_err(io::Error::other)?;
 
         let network = NetworkFactory { peers: machine.peers.clone() };
         let raft = Raft::new(id, config.into(), network, log, machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
-        membership.access.opened(raft.metrics());
+        membership.access.set_metrics(raft.metrics());
         let leadership = Leadership { is_witness, is_read_replica, ..Leadership::default() };
-        if !is_suspect && is_only_voter(&raft, id).await? {
-            // No other leader's lease has to expire first.
-            raft.trigger().elect(false).await.map_err(io::Error::other)?;
+        if may_elect && is_only_voter(&raft, id).await? {
+            // The only voter elects itself at once, because no other leader's lease has to expire first.
+            let with_pre_vote = false;
+            raft.trigger().elect(with_pre_vote).await.map_err(io::Error::other)?;
         }
         Ok(Self {
             id,
@@ -212,9 +213,11 @@ impl Member {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let state = self.machine.state.current();
         // openraft's metrics are empty until it has read the log.
-        let membership = match metrics.membership_config.nodes().next() {
-            Some(_) => metrics.membership_config.membership(),
-            None => state.membership.membership(),
+        let has_read_log = metrics.membership_config.nodes().next().is_some();
+        let membership = if has_read_log {
+            metrics.membership_config.membership()
+        } else {
+            state.membership.membership()
         };
         let voters: Vec<u64> = membership.voter_ids().collect();
         let mut members = BTreeMap::new();
@@ -249,7 +252,8 @@ impl Member {
         others
     }
 
-    /// The index that must be applied here for a linearizable read; `None` if no leader with a quorum responds.
+    /// The index up to which this member must apply the log to have every acknowledged change; `None` if no leader with
+    /// a quorum responds.
     pub(super) async fn read_index(&self) -> Option<u64> {
         let (leader_id, leader) = self.leader()?;
         if leader_id == self.id {

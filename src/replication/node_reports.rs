@@ -84,11 +84,10 @@ pub(super) async fn own_node_reports(
     query: Value,
 ) -> Result<Vec<u8>, ErrorResponse> {
     // The source is set before this server starts serving, and is never unset.
-    let this = local.node_reports.clone();
-    let response = task::spawn_blocking(move || this.get().map(|source| source(query)));
-    match response.await.map_err(unavailable)? {
-        Some(Some(response)) => Ok(response),
-        Some(None) => Err((StatusCode::BAD_REQUEST, "unsupported request format".into())),
-        None => Err(unavailable("this server is still starting")),
-    }
+    let source = local.node_reports.clone();
+    let respond = move || {
+        let source = source.get().ok_or_else(|| unavailable("this server is still starting"))?;
+        source(query).ok_or_else(|| (StatusCode::BAD_REQUEST, "unsupported request format".into()))
+    };
+    task::spawn_blocking(respond).await.map_err(unavailable)?
 }

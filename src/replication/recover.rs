@@ -67,10 +67,10 @@ pub struct Recovered {
 /// # Errors
 /// If the log, a repository or the accounts cannot be read or written. No data is lost in that case.
 pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
-    let known = [layout.introduction(), layout.cluster_members()];
+    let member_lists = [layout.introduction(), layout.cluster_members()];
     let log = layout.cluster_log();
     let has_log = log.exists() || wal::WalContent::read(&log)?.has_own_records();
-    if !has_log && !known.iter().any(|path| path.exists()) {
+    if !has_log && !member_lists.iter().any(|path| path.exists()) {
         return Ok(None);
     }
 
@@ -94,7 +94,9 @@ pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
 
 /// Applies the rest of the log, and saves the resulting state for the next log to inherit.
 fn salvage_log(layout: &Layout, database: Arc<Database>) -> Result<Recovered, RecoveryError> {
-    let store = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
+    // This server does not run as a member here, so it needs neither its log ID nor a member list.
+    let no_log_id = 0;
+    let store = Arc::new(StateStore::open(database.clone(), no_log_id, Vec::new())?);
     let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
     let not_applied = apply_remaining(layout, database, store.clone())?;
 
@@ -125,7 +127,7 @@ fn apply_remaining(
         return Ok(0);
     }
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let machine = machine(layout, database, state)?;
+    let machine = offline_state_machine(layout, database, state)?;
     let start = StartingPoint::of(&machine);
     for entry in entries {
         let index = entry.log_id.index;
@@ -153,6 +155,7 @@ async fn apply_once(machine: &StateMachine, entry: RaftEntry) -> Option<ApplyObs
             }
         }
     }
+    // `apply_committed` would retry forever, so it is canceled when it reports an obstacle.
     let mut obstacles = machine.obstacles.subscribe();
     tokio::select! {
         _ = obstacles.changed() => {}
@@ -213,7 +216,7 @@ impl StartingPoint {
 }
 
 /// The state machine of a member that is not running.
-fn machine(
+fn offline_state_machine(
     layout: &Layout,
     database: Arc<Database>,
     state: Arc<StateStore>,

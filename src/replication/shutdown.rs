@@ -81,6 +81,7 @@ impl Member {
         self.shutdown.begin(LAST_COMMITS_TIMEOUT);
     }
 
+    /// Fails all waiting requests, stops openraft, and writes a last checkpoint.
     pub(super) async fn stop(&self) {
         self.shutdown.close();
         let machine = self.machine.clone();

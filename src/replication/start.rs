@@ -1,4 +1,6 @@
 //! Starts a member from its files on disk.
+//!
+//! The *introduction* is the saved list of the cluster's members. A standalone server has none.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -58,10 +60,10 @@ impl LogConfig {
     pub(super) fn start(&self, name: &str) -> io::Result<Arc<Member>> {
         fs::create_dir_all(self.layout.cluster())?;
         let key = self.tls.key().to_string();
-        let introduction = self.introduction()?;
+        let introduction = self.read_introduction()?;
         let is_clustered = self.layout.introduction().exists();
 
-        let mut database = Arc::new(self.database(&introduction, &key)?);
+        let mut database = Arc::new(self.open_database(&introduction, &key)?);
         if !is_clustered && StaleLog::check(database.clone())?.is_copy {
             // In a copy of a standalone server, the log and the repositories may be from different moments.
             drop(database);
@@ -110,6 +112,7 @@ impl LogConfig {
         self.runtime.block_on(Member::start(parts, self)).map(Arc::new)
     }
 
+    /// Sets up the checks that decide which keys may connect as members, and what they may request.
     fn membership(
         &self,
         state: Arc<StateStore>,
@@ -123,7 +126,7 @@ impl LogConfig {
     }
 
     /// Opens the log. If it is damaged and other members exist, creates a new log for them to fill.
-    fn database(&self, introduction: &Introduction, key: &str) -> io::Result<Database> {
+    fn open_database(&self, introduction: &Introduction, key: &str) -> io::Result<Database> {
         let path = self.layout.cluster_log();
         let if_damaged = if introduction.members.iter().any(|member| member.key != key) {
             IfDamaged::Recreate
@@ -157,7 +160,8 @@ impl LogConfig {
         })
     }
 
-    fn introduction(&self) -> io::Result<Introduction> {
+    /// The saved member list, which is empty if the file is missing or damaged.
+    fn read_introduction(&self) -> io::Result<Introduction> {
         match fs::read(self.layout.introduction()) {
             Ok(content) => Ok(serde_json::from_slice(&content).unwrap_or_else(|error| {
                 tracing::warn!(
@@ -173,7 +177,8 @@ impl LogConfig {
     }
 }
 
-/// In a cluster, the stored name is kept because other members use it.
+/// The identity to run with. A new log gets a random ID. A standalone server takes `name`, but a cluster member keeps
+/// its stored name, because other members use it.
 fn current_identity(
     stored: Option<&Identity>,
     name: &str,

@@ -82,18 +82,7 @@ impl Member {
                 None => own_status.take(),
                 Some(request) => request.await.ok().flatten(),
             };
-            // A member that is cut off from the leader may still reach it.
-            let leads = match leader {
-                Some(leader) => leader == id,
-                None => status.as_ref().is_some_and(|status| status.is_leader),
-            };
-            let role = if leads {
-                MemberRole::Leader
-            } else if is_voter {
-                MemberRole::Follower
-            } else {
-                MemberRole::Learner
-            };
+            let role = role_of(id, is_voter, status.as_ref(), leader);
             let own = status.map(|status| status.public);
             let listed = self.machine.peers.addresses.listed(&key);
             let listed = listed.filter(|listed| *listed != address);
@@ -134,6 +123,7 @@ impl Member {
             public,
             has_leader: health.has_leader,
             is_leader: self.is_leader(),
+            // Only a leader has `last_quorum_acked`.
             has_lost_quorum: metrics.last_quorum_acked.is_some() && !health.has_leader,
             may_lead: health.is_intact() && !self.stale_log.is_suspect() && !is_stopping,
             unreachable: self.health.voters.unreachable(),
@@ -206,12 +196,12 @@ impl Member {
         let leader_and_members =
             |metrics: &RaftMetrics| (metrics.current_leader, *metrics.membership_config.log_id());
         let before = leader_and_members(&metrics.borrow_and_update());
-        // The status cannot change once the log is closed.
-        let closed = async {
-            metrics.wait_until(|latest| leader_and_members(latest) != before).await.is_err()
-        };
-        // openraft does not notify a leader that loses its quorum, so callers must also poll.
-        if timeout(ROLE_CHECK_INTERVAL, closed).await == Ok(true) {
+        let changed = metrics.wait_until(|latest| leader_and_members(latest) != before);
+
+        // openraft does not notify a leader that loses its quorum, so this also returns after a timeout.
+        let is_log_closed = matches!(timeout(ROLE_CHECK_INTERVAL, changed).await, Ok(Err(_)));
+        if is_log_closed {
+            // The status can no longer change, and returning would make the caller's loop spin.
             std::future::pending::<()>().await;
         }
     }
@@ -237,6 +227,27 @@ impl Member {
                     .into(),
             )),
         }
+    }
+}
+
+/// The role to show for the member `id`, which has reported `status`. `leader` is the leader that this server knows.
+fn role_of(
+    id: u64,
+    is_voter: bool,
+    status: Option<&PeerStatus>,
+    leader: Option<u64>,
+) -> MemberRole {
+    let leads = match leader {
+        Some(leader) => leader == id,
+        // This server may be cut off from the leader's requests, but still receive its status.
+        None => status.is_some_and(|status| status.is_leader),
+    };
+    if leads {
+        MemberRole::Leader
+    } else if is_voter {
+        MemberRole::Follower
+    } else {
+        MemberRole::Learner
     }
 }
 

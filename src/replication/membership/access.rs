@@ -58,7 +58,7 @@ impl KeyRights {
         Self { own_key, state, metrics: OnceLock::new(), unknown_peer: Notify::new() }
     }
 
-    pub fn opened(&self, metrics: Metrics) {
+    pub fn set_metrics(&self, metrics: Metrics) {
         // The log is opened only once.
         let _ = self.metrics.set(metrics);
     }

@@ -29,7 +29,7 @@ impl<'a> ClusterMembers<'a> {
 
     /// The host names of the servers that make up the cluster.
     pub fn names(self) -> Vec<String> {
-        match self.log.cluster() {
+        match self.log.cluster_member() {
             None => vec![this_host()],
             Some(cluster) => cluster.member_infos().map(|member| member.name).collect(),
         }
@@ -43,7 +43,7 @@ impl<'a> ClusterMembers<'a> {
 
     /// The host name of the leader, or of this server if it is standalone; `None` without a leader.
     pub fn leader(self) -> Option<String> {
-        match self.log.cluster() {
+        match self.log.cluster_member() {
             None => Some(this_host()),
             Some(cluster) => cluster.leader().map(|(_, member)| member.name),
         }
@@ -58,7 +58,7 @@ impl<'a> ClusterMembers<'a> {
 
     /// The status of each member. A member that does not respond promptly counts as unreachable.
     pub async fn statuses(self) -> Vec<MemberStatus> {
-        match self.log.cluster() {
+        match self.log.cluster_member() {
             Some(cluster) => cluster.member_statuses().await,
             None => Vec::new(),
         }
@@ -67,7 +67,7 @@ impl<'a> ClusterMembers<'a> {
     /// The [`member_list`] for nodes, voters first, because the others may be far away. `None` if this server's
     /// view may be outdated.
     pub fn for_nodes(self) -> Option<String> {
-        let Some(cluster) = self.log.cluster() else { return Some(String::new()) };
+        let Some(cluster) = self.log.cluster_member() else { return Some(String::new()) };
         if cluster.impairment().is_some() {
             return None;
         }
@@ -79,19 +79,19 @@ impl<'a> ClusterMembers<'a> {
 
     /// Transfers leadership to this member, if possible.
     pub async fn transfer_leadership(self, name: &str) {
-        if let Some(cluster) = self.log.cluster() {
+        if let Some(cluster) = self.log.cluster_member() {
             transfer::request(&cluster, name).await;
         }
     }
 
     /// The servers that have been admitted but are not members.
     pub fn admitted(self) -> Vec<Admitted> {
-        self.log.cluster().map(|cluster| admit::waiting(&cluster)).unwrap_or_default()
+        self.log.cluster_member().map(|cluster| admit::waiting(&cluster)).unwrap_or_default()
     }
 
     /// The information that a server needs to join, or `None` unless it is admitted with exactly this name and key.
     pub fn introduction(self, name: &str, key: KeyId) -> Option<Introduction> {
-        let cluster = self.log.cluster()?;
+        let cluster = self.log.cluster_member()?;
         let name = name.to_ascii_lowercase();
         let state = cluster.machine.state.current();
         let (admitted_as, _) = state.admissions.by_key(&key.to_string())?;
@@ -104,7 +104,7 @@ impl<'a> ClusterMembers<'a> {
     /// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
     /// [`Error::Unreplicated`] without a quorum.
     pub fn revoke_admission(self, submission: Submission, name: &str) -> Result<(), Error> {
-        match self.log.cluster() {
+        match self.log.cluster_member() {
             Some(cluster) => {
                 let revoked = admit::revoke(&cluster, submission, name);
                 cluster.block_on(revoked)
