@@ -70,14 +70,14 @@ impl MemberHealth {
     pub(super) const STARTING: Self =
         Self { impairment: Some(Impairment::NoLeader), has_leader: false, is_behind: false };
 
-    /// The health that follows this one.
+    /// Assesses the symptoms. `self` is the previous assessment, which decides how much lag is tolerated.
     pub(super) fn next(self, symptoms: &Symptoms) -> Self {
         // Only a healthy member can expect the missing changes in a moment.
         let allowed_lag = if self.impairment.is_none() { MAX_LAG } else { Duration::ZERO };
         let is_behind =
             symptoms.may_have_half_a_commit || symptoms.lag.is_some_and(|lag| lag >= allowed_lag);
         let has_leader = symptoms.leader.is_working();
-        // A cause comes before its consequences.
+        // The first condition that holds is reported, so a cause is listed before its consequences.
         let conditions = [
             (symptoms.has_unknown_key, Impairment::UnknownKey),
             (symptoms.is_removed, Impairment::Removed),

@@ -31,6 +31,7 @@ pub(crate) async fn check_loop(local: Arc<Member>) {
     }
 }
 
+/// Tests the disk, and records its condition. Logs an error only when the disk starts to fail. Blocks.
 fn check(local: &Member) {
     let condition = &local.health.disk;
     // The lock is not held during the check, so that a check that hangs can be observed.

@@ -103,6 +103,7 @@ impl ServerHealth<'_> {
     }
 }
 
+/// Collects the latest observations, without any I/O.
 fn symptoms(local: &Member) -> Symptoms {
     let state = &local.machine.state;
     let store = &local.machine.store;
@@ -140,6 +141,8 @@ pub(crate) fn has_leader(local: &Member) -> bool {
     leader_contact(local).is_working()
 }
 
+/// What this member knows about the leader. Also remembers the time of the last contact, which openraft forgets when an
+/// election begins.
 fn leader_contact(local: &Member) -> LeaderContact {
     let metrics = local.raft.metrics().borrow_watched().clone();
     // The only voter is its own quorum, so it has no contact to measure.
@@ -163,13 +166,13 @@ fn leader_contact(local: &Member) -> LeaderContact {
     contact
 }
 
-/// Keeps the assessment current, and logs its changes.
+/// Keeps the assessment current, and logs a change of health once it has lasted for [`LOG_DELAY`].
 pub(crate) async fn assess_loop(local: Arc<Member>) {
     let mut logged = None;
-    let mut last_as_logged = Instant::now();
+    let mut last_matched_log = Instant::now();
     loop {
         let impairment = local.impairment();
-        if impairment != logged && last_as_logged.elapsed() >= LOG_DELAY {
+        if impairment != logged && last_matched_log.elapsed() >= LOG_DELAY {
             match impairment {
                 Some(impairment) => tracing::warn!("this server is impaired ({impairment})"),
                 // Whoever sees the start of a problem must also see its end.
@@ -178,7 +181,7 @@ pub(crate) async fn assess_loop(local: Arc<Member>) {
             logged = impairment;
         }
         if impairment == logged {
-            last_as_logged = Instant::now();
+            last_matched_log = Instant::now();
         }
         sleep(CHECK_INTERVAL).await;
     }
@@ -207,6 +210,7 @@ pub(crate) async fn catch_up_unless_cut_off(local: &Member) -> Freshness {
         }
         *last_cut_off.lock() = Some(Instant::now());
     }
+    // This member has not caught up. If it has a leader or knows of missing changes, it is behind rather than cut off.
     let health = ServerHealth { local }.current();
     let log = local.log_status();
     if log.committed > log.applied || health.is_behind || health.has_leader {

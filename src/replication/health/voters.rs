@@ -36,6 +36,8 @@ struct PolledVoter {
 }
 
 impl PolledVoter {
+    /// Records the result of the request that was sent at `sent`. `status` is `None` if it failed, and `own_applied` is
+    /// this member's applied index.
     fn record(&mut self, status: Option<PeerStatus>, sent: Instant, own_applied: u64) {
         // Polls overlap, so the result of an older request can arrive after a newer one.
         if self.response.as_ref().is_some_and(|(_, last_sent)| *last_sent > sent) {
@@ -45,10 +47,13 @@ impl PolledVoter {
             self.failing_since.get_or_insert(sent);
             return;
         };
-        let applied = status.public.applied;
-        // Replacing an index that is still missing here would restart the lag with every poll of a busy voter.
-        if self.applied.is_none_or(|(index, _)| index <= own_applied || index > applied) {
-            self.applied = Some((applied, sent));
+        // The lag is measured from when a missing entry was first seen. Replacing that entry while it is still missing
+        // would restart the lag with every poll of a busy voter.
+        let voter_applied = status.public.applied;
+        let is_still_missing =
+            self.applied.is_some_and(|(index, _)| own_applied < index && index <= voter_applied);
+        if !is_still_missing {
+            self.applied = Some((voter_applied, sent));
         }
         self.failing_since = None;
         self.response = Some((status, sent));
@@ -66,7 +71,7 @@ impl PolledVoter {
     /// For how long this voter has been known to have an entry after the index `own_applied`.
     ///
     /// An outdated status counts too: a missing entry, which may stop a rollout, is still missing when the voter fails.
-    fn lead(&self, own_applied: u64, now: Instant) -> Option<Duration> {
+    fn ahead_for(&self, own_applied: u64, now: Instant) -> Option<Duration> {
         if let Some((index, since)) = self.applied
             && index > own_applied
         {
@@ -107,7 +112,7 @@ impl PolledVoters {
     /// For how long a voter has served an entry after the index `own_applied`.
     pub(super) fn lag(&self, own_applied: u64) -> Option<Duration> {
         let now = Instant::now();
-        self.by_id.lock().values().filter_map(|voter| voter.lead(own_applied, now)).max()
+        self.by_id.lock().values().filter_map(|voter| voter.ahead_for(own_applied, now)).max()
     }
 }
 
@@ -145,6 +150,8 @@ pub(crate) fn poll(local: &Member) -> JoinSet<Option<u64>> {
     requests
 }
 
+/// Polls the voters at an interval, and at once when this member's role or leader changes. Idles once the log is
+/// closed.
 pub(crate) async fn poll_loop(local: Arc<Member>) {
     let mut roles = local.raft.server_metrics();
     loop {
@@ -175,10 +182,10 @@ mod tests {
         let mut voter = PolledVoter::default();
         voter.record(applied(7), start, 3);
         voter.record(applied(9), start + SECOND, 4);
-        assert_eq!(voter.lead(6, start + 2 * SECOND), Some(2 * SECOND));
-        assert_eq!(voter.lead(7, start + 2 * SECOND), Some(SECOND));
-        assert_eq!(voter.lead(9, start + 2 * SECOND), None);
-        assert_eq!(voter.lead(6, start + 9 * SECOND), Some(9 * SECOND));
+        assert_eq!(voter.ahead_for(6, start + 2 * SECOND), Some(2 * SECOND));
+        assert_eq!(voter.ahead_for(7, start + 2 * SECOND), Some(SECOND));
+        assert_eq!(voter.ahead_for(9, start + 2 * SECOND), None);
+        assert_eq!(voter.ahead_for(6, start + 9 * SECOND), Some(9 * SECOND));
     }
 
     #[test]

@@ -135,7 +135,8 @@ impl LeaderChannel {
         let (_, leader) = leader.ok_or(LeaderCallError::NotHandled)?;
         let request = serde_json::to_vec(request).map_err(|_| LeaderCallError::Unsupported)?;
         let link = self.local.machine.peers.link(&leader, LinkPurpose::Rollouts);
-        // Not supervised: like `call_leader`, it reads the response even if the caller has given up.
+        // A separate task reads the response even if the caller has given up, because repeatedly canceling requests
+        // would close the connection.
         let response = tokio::spawn(async move { link.call(ROLLOUTS, request, limit).await });
         let response = tokio::select! {
             response = response => response.map_err(|_| LeaderCallError::NoResponse)?,

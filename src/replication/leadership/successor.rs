@@ -21,6 +21,7 @@ pub(super) struct Electorate {
 }
 
 impl Electorate {
+    /// How well a voter is suited to lead. It needs connections in both directions with a majority, counting itself.
     pub(super) fn fitness(&self, id: u64) -> Fitness {
         let Some(status) = self.statuses.get(&id) else { return Fitness::Unfit };
         let is_connected = |other: &&u64| self.reaches(id, **other) && self.reaches(**other, id);

@@ -62,7 +62,7 @@ pub async fn request(local: &Member, name: &str) {
     }
 }
 
-/// The leader's part of [`request`].
+/// On the leader: hands over to the member with this name, if it is another voter that is fit to lead.
 pub async fn to_named(local: &Member, name: &str) {
     let named =
         local.members().into_iter().find(|(_, member)| is_same_node(&member.info.name, name));
@@ -82,7 +82,8 @@ pub async fn before_stop(local: &Member) {
         return;
     }
     // A voter that has just restarted may not be fit yet, but it is better than none.
-    match transfer(local, |_, _| true).await {
+    let any_voter = |_: &Electorate, _| true;
+    match transfer(local, any_voter).await {
         Some(leader) => tracing::info!("transferred leadership to {}", leader.name),
         None => tracing::warn!(
             "cannot transfer leadership; the other members will elect a leader if a majority of \
@@ -91,7 +92,8 @@ pub async fn before_stop(local: &Member) {
     }
 }
 
-/// Returns the new leader.
+/// Hands over to the best voter for which `is_eligible` holds. Returns the new leader, or `None` if there is no such
+/// voter or the transfer times out.
 async fn transfer(
     local: &Member,
     is_eligible: impl Fn(&Electorate, u64) -> bool,
@@ -115,7 +117,7 @@ async fn find_successor(
         let Ok(Some(id)) = response else { continue };
         let electorate = electorate(local);
         let view = MembershipView::of(&local.raft.metrics().borrow_watched(), local.id);
-        if view.current.contains(&id) && is_eligible(&electorate, id) {
+        if view.caught_up.contains(&id) && is_eligible(&electorate, id) {
             best = best.max(Some((electorate.fitness(id), id)));
             // None can be better, so do not wait for voters that may be down.
             if electorate.fitness(id) == Fitness::Fit {
@@ -128,7 +130,7 @@ async fn find_successor(
     local.members().remove(&id).map(|member| (id, member.info))
 }
 
-/// Waits for the next leader, and returns it.
+/// Makes `successor` start an election. Waits until any other member leads, and returns that member.
 async fn hand_over(local: &Member, successor: u64) -> Option<MemberInfo> {
     local.raft.trigger().transfer_leader(successor).await.ok()?;
     let has_other_leader =

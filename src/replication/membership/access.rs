@@ -63,6 +63,7 @@ impl KeyRights {
         let _ = self.metrics.set(metrics);
     }
 
+    /// The highest right that this key has at the moment.
     pub fn right(&self, key: &KeyId) -> KeyRight {
         let is_own = self.is_own(key);
         let key = key.to_string();
@@ -81,6 +82,7 @@ impl KeyRights {
         (self.own_key)() == *key
     }
 
+    /// Whether this key belongs to a member, according to the log or to a list from other members, and is not revoked.
     fn is_member(&self, key: &str) -> bool {
         let name = self.with_newest(|newest| {
             let mut members = newest.nodes().map(|(_, member)| member);

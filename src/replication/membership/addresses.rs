@@ -83,7 +83,7 @@ impl Addresses {
     }
 
     /// Records a server's source address and advertised port.
-    pub fn announced(&self, key: &str, from: IpAddr, port: u16) {
+    pub fn record_source(&self, key: &str, from: IpAddr, port: u16) {
         let address = SocketAddr::new(from, port).to_string();
         self.known.lock().entry(key.to_owned()).or_default().announced = Some(address);
     }
@@ -115,7 +115,7 @@ mod tests {
         addresses.record_success("key", "log");
         addresses.set_listed([("key".into(), "listed".into())].into());
         addresses.set_by_administrator("key", "manual".into());
-        addresses.announced("key", "2001:db8::1".parse().unwrap(), 2027);
+        addresses.record_source("key", "2001:db8::1".parse().unwrap(), 2027);
         let announced = "[2001:db8::1]:2027";
         assert_eq!(addresses.of(&member("log")), ["log", "listed", "manual", announced, "first"]);
         addresses.set_listed(BTreeMap::new());

@@ -1,4 +1,7 @@
 //! Announcements, by which a server joins the cluster and learns who its members are.
+//!
+//! An announcement sends the ID of this server's log to a member, which responds with its member list. Repeating it
+//! changes nothing, so it also serves to query that list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,26 +71,31 @@ pub async fn announce_loop(local: Arc<Member>) {
             state.learn_members(members);
         }
         if started.elapsed() >= USUAL_JOIN_TIME && !std::mem::replace(&mut is_logged, true) {
-            if has_response {
-                tracing::warn!(
-                    "waiting to join the cluster; check that global/msgc_server.conf lists {} with \
-                     a reachable address",
-                    local.name,
-                )
-            } else {
-                tracing::warn!(
-                    "cannot join the cluster: no member is reachable, or none recognizes this \
-                     server's key; retrying",
-                )
-            }
+            warn_still_joining(&local.name, has_response);
         }
         sleep(ANNOUNCE_INTERVAL).await;
     }
     local.membership.set_removed(false);
     // From now on only the log determines the members, even if this server is removed.
-    state.learn_members(Vec::new());
+    state.forget_learned_members();
     if is_logged {
         tracing::info!("this server has joined the cluster");
+    }
+}
+
+/// Logs why joining takes so long. `has_response` is whether any member has recognized this server.
+fn warn_still_joining(name: &str, has_response: bool) {
+    if has_response {
+        tracing::warn!(
+            "waiting to join the cluster; check that global/msgc_server.conf lists {} with \
+             a reachable address",
+            name,
+        )
+    } else {
+        tracing::warn!(
+            "cannot join the cluster: no member is reachable, or none recognizes this \
+             server's key; retrying",
+        )
     }
 }
 
@@ -167,7 +175,7 @@ pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result
     match state.admissions.by_key(&key) {
         // A server that could claim another's log ID would take its place in the membership.
         Some((_, known)) if known.id != Some(id) && !state.admissions.has_id(id) => {
-            local.membership.announcements.count()?;
+            local.membership.announcements.try_acquire()?;
             submit(local, Submission::by_server(), Command::AnnounceMember { key, id }).await
         }
         // The log is known, or the server has not been admitted.

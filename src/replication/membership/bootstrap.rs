@@ -48,7 +48,9 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
 
     // The membership still has the name, address and key from the first start, and others are about to rely on them.
     let own = BTreeMap::from([(local.id, own_info(local).await)]);
-    let renamed = local.raft.change_membership(ChangeMembers::SetNodes(own), true).await;
+    let keep_demoted_as_learners = true;
+    let renamed =
+        local.raft.change_membership(ChangeMembers::SetNodes(own), keep_demoted_as_learners).await;
     renamed.map_err(io::Error::other)?;
 
     // The leader keeps only members that are admitted and announced, and that includes itself.
@@ -62,7 +64,8 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
     Ok(())
 }
 
-/// Replaces the first entries with a snapshot. No entry contains the initial state, which new members need.
+/// Replaces the entries so far with a snapshot, so that every new member starts from a snapshot. The entries would not
+/// be enough, because none of them contains the initial state.
 async fn purge_bootstrap_entries(local: &Member) -> io::Result<()> {
     let applied = local.raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index);
     // Purged entries cannot be replayed.

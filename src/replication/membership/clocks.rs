@@ -51,6 +51,8 @@ pub(crate) async fn time_for_entry(local: &Member) -> Option<ClusterTime> {
     readings.are_sufficient().then(|| readings.decide())
 }
 
+/// Collects the evidence for the current time: this host's clock, the voters' clocks as last polled, the last time that
+/// a majority confirmed, and the time of the newest audit record. Sends no requests.
 fn readings(local: &Member) -> ClockReadings {
     let own = unix_now();
     let metrics = local.raft.server_metrics().borrow_watched().clone();
@@ -70,6 +72,7 @@ fn readings(local: &Member) -> ClockReadings {
     ClockReadings { own, leader, voters, remembered, recorded }
 }
 
+/// Warns each time this host's clock starts to differ from the cluster's time.
 pub(crate) async fn check_loop(local: Arc<Member>) {
     let mut was_wrong = false;
     loop {

@@ -64,8 +64,8 @@ impl<'a> ClusterMembers<'a> {
         }
     }
 
-    /// The [`member_list`] for nodes, voters first, because the others may be far away. `None` if this server's
-    /// view may be outdated.
+    /// The [`member_list`] for nodes, voters first, because the others may be far away. It is empty on a standalone
+    /// server, and `None` if this server's view may be outdated.
     pub fn for_nodes(self) -> Option<String> {
         let Some(cluster) = self.log.cluster_member() else { return Some(String::new()) };
         if cluster.impairment().is_some() {

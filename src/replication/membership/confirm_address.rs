@@ -34,6 +34,7 @@ impl AddressChecks {
         };
         let (new, mut confirmed): (BTreeMap<_, _>, BTreeMap<_, _>) =
             wanted.into_iter().partition(|(id, member)| is_new(id, member));
+        // Forget the failures of addresses that no longer wait for confirmation.
         self.failed_at.retain(|failed, _| new.values().any(|member| *failed == check_key(member)));
 
         let mut checks = JoinSet::new();
@@ -70,6 +71,7 @@ fn check_key(member: &MemberInfo) -> (String, String) {
     (member.key.clone(), member.address.clone())
 }
 
+/// Warns that a server does not respond at its listed address. `known` is its entry in the membership, if it has one.
 fn log_unconfirmed(MemberInfo { name, address, .. }: &MemberInfo, known: Option<&MemberInfo>) {
     match known {
         Some(known) => tracing::warn!(

@@ -70,11 +70,11 @@ impl LocalMembership {
 pub struct AnnouncementLimit(Mutex<Option<Instant>>);
 
 impl AnnouncementLimit {
-    /// Counts an announcement.
+    /// Permits one announcement, and starts the next interval.
     ///
     /// # Errors
     /// If the previous announcement was less than half a second ago.
-    pub fn count(&self) -> Result<(), Error> {
+    pub fn try_acquire(&self) -> Result<(), Error> {
         let mut last = self.0.lock();
         if last.is_some_and(|when| when.elapsed() < ANNOUNCEMENT_INTERVAL) {
             let text = "too many requests to join the cluster; retry later";
@@ -92,9 +92,9 @@ mod tests {
     #[test]
     fn announcements_are_rate_limited() {
         let limit = AnnouncementLimit::default();
-        limit.count().unwrap();
-        assert!(limit.count().is_err());
+        limit.try_acquire().unwrap();
+        assert!(limit.try_acquire().is_err());
         *limit.0.lock() = Instant::now().checked_sub(ANNOUNCEMENT_INTERVAL);
-        limit.count().unwrap();
+        limit.try_acquire().unwrap();
     }
 }

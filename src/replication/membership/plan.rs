@@ -1,4 +1,6 @@
 //! Chooses the voters, and the next step toward the desired membership. No I/O.
+//!
+//! A *learner* is a member that receives the log but does not vote. Members are identified by the IDs of their logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +18,7 @@ pub struct MembershipView {
     pub members: BTreeMap<u64, MemberInfo>,
     pub voters: BTreeSet<u64>,
     /// The members that have nearly caught up.
-    pub current: BTreeSet<u64>,
+    pub caught_up: BTreeSet<u64>,
     /// The members that must not vote.
     pub non_voting: BTreeSet<u64>,
     /// The members that did not respond to the last status request.
@@ -30,12 +32,12 @@ impl MembershipView {
         let membership = metrics.membership_config.membership();
         let last = metrics.last_log_index.unwrap_or_default();
         let replication = metrics.replication.iter().flatten();
-        let current = replication
+        let caught_up = replication
             .filter(|(_, log_id)| log_id.is_some_and(|log_id| log_id.index + MAX_LAG >= last));
         Self {
             members: membership.nodes().map(|(id, node)| (*id, node.clone())).collect(),
             voters: membership.voter_ids().collect(),
-            current: current.map(|(id, _)| *id).chain([own_id]).collect(),
+            caught_up: caught_up.map(|(id, _)| *id).chain([own_id]).collect(),
             non_voting: BTreeSet::new(),
             silent: BTreeSet::new(),
             leader: own_id,
@@ -76,7 +78,7 @@ pub fn next_step(
         }
     }
 
-    let voters = voters(wanted, view);
+    let voters = desired_voters(wanted, view);
     if !voters.is_empty() && voters != view.voters {
         return Some(MembershipStep::SetVoters(voters));
     }
@@ -89,16 +91,16 @@ pub fn next_step(
 
 /// The desired voters: an odd number, because one more would tolerate no additional failure. If there are only two
 /// members, both vote, since losing one could otherwise lose entries. A voter keeps its vote while it is unreachable.
-fn voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet<u64> {
+fn desired_voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet<u64> {
     let ids = wanted.keys().copied().filter(|id| !view.non_voting.contains(id));
     let (mut old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));
     // If some must be demoted, prefer to keep the leader and the responsive voters.
     old.sort_by_key(|id| {
         let is_follower = *id != view.leader;
-        let is_lagging = view.silent.contains(id) || !view.current.contains(id);
+        let is_lagging = view.silent.contains(id) || !view.caught_up.contains(id);
         (is_follower, is_lagging)
     });
-    let ready = others.into_iter().filter(|id| view.current.contains(id));
+    let ready = others.into_iter().filter(|id| view.caught_up.contains(id));
     let candidates: Vec<u64> = old.into_iter().chain(ready).collect();
 
     let mut count = candidates.len().min(MAX_VOTERS);
@@ -129,7 +131,7 @@ mod tests {
         MembershipView {
             members: members(all.to_vec()),
             voters,
-            current: all.iter().copied().collect(),
+            caught_up: all.iter().copied().collect(),
             ..MembershipView::default()
         }
     }
@@ -155,9 +157,9 @@ mod tests {
         let single = view(&[1], &[1]);
         assert_eq!(next_step(&wanted, &single), Some(MembershipStep::AddLearner(2, member(2))));
         let mut learning = view(&[1, 2], &[1]);
-        learning.current.remove(&2);
+        learning.caught_up.remove(&2);
         assert_eq!(next_step(&wanted, &learning), None);
-        learning.current.insert(2);
+        learning.caught_up.insert(2);
         assert_eq!(next_step(&wanted, &learning), Some(MembershipStep::SetVoters([1, 2].into())));
         assert_eq!(next_step(&wanted, &view(&[1, 2], &[1, 2])), None);
     }
@@ -179,7 +181,7 @@ mod tests {
     #[test]
     fn unreachable_voter_keeps_its_vote_until_it_is_removed() {
         let mut view = view(&[1, 2, 3, 4], &[1, 2, 3]);
-        view.current.remove(&3);
+        view.caught_up.remove(&3);
         assert_eq!(next_step(&members([1, 2, 3, 4]), &view), None);
         assert_eq!(
             next_step(&members([1, 2, 4]), &view),

@@ -23,24 +23,28 @@ pub(super) struct ReadReplicaTracker {
 }
 
 impl ReadReplicaTracker {
-    /// Adds the read replicas to the view. A member that has never responded neither gains nor loses its vote.
+    /// Fills in the view's `non_voting` and `silent` members, polling them first if that is due. A member that has
+    /// never responded neither gains nor loses its vote.
     pub(super) async fn add_to(&mut self, view: &mut MembershipView, leader: &Member) {
         self.is_read_replica.retain(|id, _| view.members.contains_key(id));
         // A learner that has caught up is polled at once, because it cannot become a voter until it has responded.
         let is_new = |id: &u64| !view.voters.contains(id) && !self.is_read_replica.contains_key(id);
-        if view.current.iter().any(is_new)
+        if view.caught_up.iter().any(is_new)
             || self.last_polled.is_none_or(|at| at.elapsed() > POLL_INTERVAL.get())
         {
             self.poll(view, leader).await;
         }
 
-        let has_no_vote =
-            |id: &u64| self.is_read_replica.get(id).copied().unwrap_or(!view.voters.contains(id));
+        let has_no_vote = |id: &u64| match self.is_read_replica.get(id) {
+            Some(is_read_replica) => *is_read_replica,
+            None => !view.voters.contains(id),
+        };
         view.non_voting =
             view.members.keys().copied().filter(|id| *id != leader.id && has_no_vote(id)).collect();
         view.silent = self.silent.clone();
     }
 
+    /// Requests the status of all other members, and records which are read replicas and which do not respond.
     async fn poll(&mut self, view: &MembershipView, leader: &Member) {
         let mut requests = JoinSet::new();
         for (&id, member) in view.members.iter().filter(|(id, _)| **id != leader.id) {

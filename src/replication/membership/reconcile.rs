@@ -21,6 +21,8 @@ use crate::transport::{LinkPurpose, STATUS};
 static INTERVAL: Tunable = Tunable::new("MEMBERSHIP_INTERVAL", Duration::from_secs(1));
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Rereads the listed servers periodically. Every member notes their addresses, and the leader also changes the
+/// membership. A failure is logged only when its reason changes.
 pub async fn reconcile_loop(local: Arc<Member>) {
     let mut logged = String::new();
     let mut checks = AddressChecks::default();
@@ -59,12 +61,14 @@ fn update_addresses(local: &Member, peers: Option<&[Peer]>) {
     }
     let mut members = state.members();
     members.extend(local.member_infos());
+    // An address in the log counts as having worked, so that it is still tried after the log has replaced it.
     for member in &members {
         addresses.record_success(&member.key, &member.address);
     }
     local.machine.peers.retain_links(&members);
 }
 
+/// Takes at most one step toward the membership that `listed` and the admissions call for.
 async fn reconcile_once(
     local: &Member,
     listed: &[Peer],
@@ -108,6 +112,7 @@ async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), St
     }
 }
 
+/// Commits one membership change, and logs it.
 async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
     if let MembershipStep::SetVoters(ids) = &step {
         require_quorum(local, ids).await?;
@@ -117,30 +122,30 @@ async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
         let names = ids.iter().filter_map(|id| Some(members.get(id)?.info.name.clone()));
         names.collect::<Vec<_>>().join(", ")
     };
-    let (change, done) = match step {
+    let (change, message) = match step {
         MembershipStep::AddLearner(id, member) => {
-            let done = format!("added member {} at {}", member.name, member.address);
-            (ChangeMembers::AddNodes([(id, member)].into()), done)
+            let message = format!("added member {} at {}", member.name, member.address);
+            (ChangeMembers::AddNodes([(id, member)].into()), message)
         }
         MembershipStep::UpdateMember(id, member) => {
-            let done =
+            let message =
                 format!("changed the address of member {} to {}", member.name, member.address);
-            (ChangeMembers::SetNodes([(id, member)].into()), done)
+            (ChangeMembers::SetNodes([(id, member)].into()), message)
         }
         MembershipStep::SetVoters(ids) => {
-            let done = format!("voters are now: {}", names(&ids));
-            (ChangeMembers::ReplaceAllVoters(ids), done)
+            let message = format!("voters are now: {}", names(&ids));
+            (ChangeMembers::ReplaceAllVoters(ids), message)
         }
         MembershipStep::Remove(ids) => {
-            let done = format!("removed from the cluster: {}", names(&ids));
-            (ChangeMembers::RemoveNodes(ids), done)
+            let message = format!("removed from the cluster: {}", names(&ids));
+            (ChangeMembers::RemoveNodes(ids), message)
         }
     };
 
     let keep_demoted_as_learners = true;
     let changed = local.raft.change_membership(change, keep_demoted_as_learners).await;
     changed.map_err(|error| error.to_string())?;
-    tracing::info!("{done}");
+    tracing::info!("{message}");
 
     Ok(())
 }

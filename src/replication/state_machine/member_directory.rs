@@ -43,6 +43,10 @@ impl StateStore {
         self.announced.store(Arc::new(AnnouncedMembers { members, until: None }));
     }
 
+    pub(crate) fn forget_learned_members(&self) {
+        self.learn_members(Vec::new());
+    }
+
     /// Stores a member list that is valid until `end`, and only while `newest` is the newest local membership.
     pub(crate) fn learn_members_until(
         &self,

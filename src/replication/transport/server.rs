@@ -64,7 +64,7 @@ pub async fn serve(
             && let Some(port) = port_of(&request)
             && !is_address_noted.swap(true, Ordering::Relaxed)
         {
-            log.member.machine.peers.addresses.announced(&key.to_string(), from, port);
+            log.member.machine.peers.addresses.record_source(&key.to_string(), from, port);
         }
         let log = log.clone();
         async move {
