@@ -53,7 +53,8 @@ impl AuditFiles {
         Ok(())
     }
 
-    /// Only a checkpoint may call this. Beside another caller, it could return before the files are durable.
+    /// Makes all writes so far durable. Only a checkpoint may call this: a second, concurrent caller would find nothing
+    /// left to sync, and return before the files are durable.
     pub(crate) fn sync(&self) -> io::Result<()> {
         let Unsynced { files, has_new_file } = std::mem::take(&mut *self.unsynced.lock());
         files.values().try_for_each(File::sync_data)?;
@@ -96,6 +97,7 @@ impl AuditFiles {
         Ok(())
     }
 
+    /// The names of the audit files on disk, in no particular order.
     fn names(&self) -> io::Result<Vec<String>> {
         let Some(entries) = if_present(fs::read_dir(&self.dir))? else { return Ok(Vec::new()) };
         let mut names = Vec::new();

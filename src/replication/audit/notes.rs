@@ -1,4 +1,6 @@
 //! Imports the notes of local subcommands and of secrets that nodes have read. See [`ecconfigd_base::audit`].
+//!
+//! A *note* is an event that waits in the local file `audit-notes` until this member has submitted it to the log.
 
 use std::io;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A record has the time of its import. If the note is older than this many seconds, its own time is added.
 const MAX_SILENT_DELAY: i64 = 60;
 
+/// Imports new notes as they appear. Of consecutive failures, only the first is logged.
 pub(crate) async fn import_loop(local: Arc<Member>) {
     let notes = Arc::new(AuditNotes::of(&local.layout));
     // The notes before this offset are in the audit log. After a crash, they are imported again.
@@ -46,7 +49,8 @@ async fn import_batch(local: &Member, notes: &Arc<AuditNotes>, offset: u64) -> i
     let notes = notes.clone();
     let read = move || {
         let mut batch = notes.read(offset)?;
-        if offset > 0 && batch.end == offset && notes.clear_if_ends_at(offset)? {
+        let is_fully_imported = offset > 0 && batch.end == offset;
+        if is_fully_imported && notes.clear_if_ends_at(offset)? {
             batch.end = 0;
         }
         io::Result::Ok(batch)
@@ -65,7 +69,8 @@ async fn import_batch(local: &Member, notes: &Arc<AuditNotes>, offset: u64) -> i
     Ok(batch.end)
 }
 
-/// Submits the note of one command, or several notes of nodes. `id` is that of the previous attempt, if there was one.
+/// Submits one entry, with the note of one command or several notes of nodes. `id` keeps the request ID between
+/// attempts, and is `None` before the first.
 async fn import(
     local: &Member,
     notes: &[AuditNote],
@@ -87,6 +92,7 @@ async fn import(
     submit(local, Submission { intent, id: *id, ..authority.into() }, Command::RecordAudit).await
 }
 
+/// The audit event for a note, which records a node's read of secrets or a subcommand on this host.
 fn event_of(note: &AuditNote) -> AuditEvent {
     let mut what = note.what.clone();
     if unix_now() - note.when > MAX_SILENT_DELAY {

@@ -43,7 +43,7 @@ impl<'a> AuditLog<'a> {
         page
     }
 
-    /// Searches the records of the entries that this member has applied.
+    /// Searches the records of the entries that this member has applied. Returns the newest matches, oldest first.
     pub fn query_applied(self, query: &AuditQuery) -> AuditPage {
         let count = query.count.min(MAX_AUDIT_PAGE);
         let state = self.local.machine.state.current();
@@ -72,7 +72,8 @@ impl<'a> AuditLog<'a> {
     }
 }
 
-/// The verified content of a file. If no reachable member has it, the error is this member's content. Blocks.
+/// Reads an audit file. If it does not match its checksum, replaces it with another member's copy. If no reachable
+/// member has an intact one, `Err` holds the damaged content. Blocks.
 pub(crate) fn read_or_repair(
     local: &Member,
     name: &str,
@@ -90,6 +91,7 @@ pub(crate) fn read_or_repair(
         let fetched = local.runtime.block_on(link.call(AUDIT_FILE, request.clone(), FETCH_TIMEOUT));
         let Some(content) = fetched.ok().filter(|content| file.matches(content)) else { continue };
         let written = machine.audit.write(name, 0, &content);
+        // Only a checkpoint may sync the file.
         match written.and_then(|()| local.runtime.block_on(machine.checkpoint())) {
             Ok(()) if has_only_gaps(&own, &content) => {}
             Ok(()) => tracing::warn!(

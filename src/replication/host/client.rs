@@ -117,6 +117,8 @@ impl HostClient {
         )
     }
 
+    /// Executes a request as the user who runs this subcommand, and parses the result. `limit` applies only to a
+    /// request to a running server.
     fn call<T: DeserializeOwned>(
         &self,
         request: HostRequest,
@@ -158,6 +160,8 @@ impl HostClient {
     }
 }
 
+/// Sends one request to the running server, and returns the response body. Both ends use the server's own key, which
+/// proves that the subcommand can read its files.
 fn send(
     layout: &Layout,
     address: SocketAddr,

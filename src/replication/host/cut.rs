@@ -15,7 +15,7 @@ use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::AuditFiles;
-use crate::log::{APPLIED, RAFT_STATE, read_checkpoint};
+use crate::log::{APPLIED, RAFT_STATE, Row, read_checkpoint};
 use crate::member::Member;
 use crate::raft::{LogId, RaftEntry};
 use crate::repair::retained;
@@ -40,7 +40,7 @@ pub struct Cut {
 }
 
 impl Cut {
-    /// Blocks.
+    /// Captures a running server's state, after fetching from other members what this one lacks. Blocks.
     pub(super) fn of_running(local: &Arc<Member>) -> io::Result<Self> {
         let mut cut = Self::default();
         if local.runtime.block_on(local.catch_up()).is_err() {
@@ -49,7 +49,7 @@ impl Cut {
                     .into(),
             );
         }
-        // The command checks the file of keys afterwards.
+        // A failure is ignored here, because the backup checks the file of keys afterwards.
         let _ = local.runtime.block_on(secret_keys::update_and_fetch_missing(local));
         let (state, keys) =
             local.key_file.export(|| local.machine.state.current().state.clone())?;
@@ -122,7 +122,8 @@ impl Cut {
         Ok(Self { state: Some(state), ..self })
     }
 
-    /// Applies in memory the entries since the last checkpoint, which a killed server leaves.
+    /// Returns the state of the last checkpoint, with the later entries applied in memory. A killed server leaves such
+    /// entries. Stops at one whose git objects are not in the repositories.
     fn replay(&mut self, layout: &Layout) -> io::Result<State> {
         let mut entries = BTreeMap::new();
         let rows = read_checkpoint(&layout.cluster_log(), |entry| {
@@ -130,17 +131,11 @@ impl Cut {
                 entries.insert(entry.log_id.index, entry);
             }
         })?;
-        let rows_of = |table: &str| {
-            let rows = rows.iter().filter(|row| row.table == table);
-            Vec::from_iter(rows.filter_map(|row| Some((row.key.clone(), row.value.clone()?))))
-        };
-        let mut state = State::from_rows(rows_of)?;
-        let applied = rows_of(RAFT_STATE).into_iter().find(|(key, _)| key == APPLIED);
-        let (_, applied) = applied.ok_or_else(|| io::Error::other("it has no state yet"))?;
-        let mut last: Option<LogId> = serde_json::from_slice(&applied)?;
+        let (mut state, mut last) = parse_checkpoint(&rows)?;
 
         self.adopts_repositories = !is_clustered(layout);
-        // An entry of an earlier term has been replaced, and only the WAL still has it.
+        // Follow the consecutive indexes. Stop at an entry of an earlier term: it has been replaced, and only the WAL
+        // still has it.
         while let Some(entry) = entries.get(&last.map_or(0, |id| id.index + 1))
             && Some(entry.log_id) > last
         {
@@ -178,8 +173,23 @@ impl Cut {
     }
 }
 
-/// A backup must not adopt the commit, because that would deploy it.
+/// The state in the rows of a checkpoint, and the last entry that it includes.
+fn parse_checkpoint(rows: &[Row]) -> io::Result<(State, Option<LogId>)> {
+    let rows_of = |table: &str| {
+        let rows = rows.iter().filter(|row| row.table == table);
+        Vec::from_iter(rows.filter_map(|row| Some((row.key.clone(), row.value.clone()?))))
+    };
+    let state = State::from_rows(rows_of)?;
+    let applied = rows_of(RAFT_STATE).into_iter().find(|(key, _)| key == APPLIED);
+    let (_, applied) = applied.ok_or_else(|| io::Error::other("it has no state yet"))?;
+    let last: Option<LogId> = serde_json::from_slice(&applied)?;
+    Ok((state, last))
+}
+
+/// Whether `boot` was moved on disk without the log. A backup must not adopt such a commit, because that would deploy
+/// it.
 fn has_manual_commit(local: &Member, name: &str) -> bool {
+    // Only the name of the reference is used.
     let boot = [RefUpdate { name: BOOT.into(), old: Id::ZERO, new: Id::ZERO }];
     let subcluster = local.machine.store.get(name);
     subcluster.and_then(|subcluster| subcluster.is_changed_manually(&boot)).unwrap_or(false)

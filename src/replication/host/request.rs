@@ -85,7 +85,7 @@ impl From<Error> for HostError {
     }
 }
 
-/// Returns the JSON of a `Result` with a [`HostError`].
+/// Executes a subcommand's request on behalf of `operator`. Returns the JSON of a `Result` with a [`HostError`].
 pub(crate) async fn execute(
     log: &Arc<Log>,
     operator: Authority,
@@ -121,20 +121,24 @@ pub(crate) async fn execute(
             task::spawn_blocking(move || encode(confirmed.map(|()| log.state().clone()))).await?
         }
         HostRequest::Submit(command) => {
-            let result = change(&local, move || log.submit_blocking(submission, *command)).await;
+            let result =
+                run_with_quorum(&local, move || log.submit_blocking(submission, *command)).await;
             // `ecconfigd users` lists the file, and this process may be about to exit. A server retries a failure.
             let _ = accounts::update_copy(&local).await;
             encode(result)
         }
         HostRequest::Import(history) => {
-            encode(change(&local, move || submit::import(&log.member, submission, history)).await)
+            let import = move || submit::import(&log.member, submission, history);
+            encode(run_with_quorum(&local, import).await)
         }
         HostRequest::Admit { name, key } => {
             let key = key.parse().map_err(|()| io::Error::other("invalid key"))?;
-            encode(change(&local, move || log.admit(submission, &name, key).map(drop)).await)
+            let admit = move || log.admit(submission, &name, key).map(drop);
+            encode(run_with_quorum(&local, admit).await)
         }
         HostRequest::Remove { name } => {
-            encode(change(&local, move || log.members().revoke_admission(submission, &name)).await)
+            let revoke = move || log.members().revoke_admission(submission, &name);
+            encode(run_with_quorum(&local, revoke).await)
         }
         HostRequest::TryAddress { name, address } => {
             encode(admit::try_address(&local, &name, &address).await.map_err(Error::Unreplicated))
@@ -144,7 +148,7 @@ pub(crate) async fn execute(
 
 /// Runs blocking work that appends to the log. The quorum is checked first, because an entry that an isolated leader
 /// has appended can still be committed much later.
-async fn change(
+async fn run_with_quorum(
     local: &Member,
     work: impl FnOnce() -> Result<(), Error> + Send + 'static,
 ) -> Result<(), Error> {

@@ -65,8 +65,8 @@ impl Repairer {
         }
         loop {
             let mut are_intact = true;
-            for name in self.names() {
-                are_intact &= self.check_and_log(&name).await;
+            for name in self.subcluster_names() {
+                are_intact &= self.ensure_intact(&name).await;
             }
             if are_intact {
                 self.check_requested.notified().await;
@@ -84,7 +84,7 @@ impl Repairer {
             for name in self.machine.store.suspected_corruption().wait().await {
                 checked.retain(|_, at| at.elapsed() < SUSPECT_INTERVAL);
                 let is_due = checked.insert(name.clone(), Instant::now()).is_none();
-                if is_due && !self.check_and_log(name.as_str()).await {
+                if is_due && !self.ensure_intact(name.as_str()).await {
                     self.request_check();
                 }
             }
@@ -92,8 +92,8 @@ impl Repairer {
     }
 
     pub async fn check_all(&self) {
-        for name in self.names() {
-            if !self.check_and_log(&name).await {
+        for name in self.subcluster_names() {
+            if !self.ensure_intact(&name).await {
                 self.request_check();
             }
         }
@@ -120,28 +120,31 @@ impl Repairer {
         self.failures.lock().len()
     }
 
+    /// Repairs the repositories that match neither the current state nor the state after any entry that is still to be
+    /// applied.
     async fn repair_diverged(&self) {
-        for name in self.names() {
+        for name in self.subcluster_names() {
             let machine = self.machine.clone();
             let owned_name = name.clone();
             let has_diverged =
                 task::spawn_blocking(move || machine.has_diverged(&owned_name)).await;
             if has_diverged.unwrap_or(true) {
                 let _lock = self.machine.apply_lock.lock().await;
-                self.log_failure(&name, self.machine.repair(&name).await);
+                self.record_outcome(&name, self.machine.repair(&name).await);
             }
         }
     }
 
-    pub(super) fn names(&self) -> Vec<String> {
+    pub(super) fn subcluster_names(&self) -> Vec<String> {
         self.machine.state.current().subcluster_names().cloned().collect()
     }
 
     /// Checks and repairs a repository. Returns whether it is intact afterwards.
-    pub(super) async fn check_and_log(&self, name: &str) -> bool {
-        self.log_failure(name, self.check_and_repair(name).await)
+    pub(super) async fn ensure_intact(&self, name: &str) -> bool {
+        self.record_outcome(name, self.check_and_repair(name).await)
     }
 
+    /// Repairs a repository that is damaged or differs from the state, unless it is merely ahead of the state.
     async fn check_and_repair(&self, name: &str) -> Result<(), Error> {
         let machine = self.machine.clone();
         let owned_name = name.to_owned();
@@ -164,10 +167,11 @@ impl Repairer {
         self.machine.repair(name).await
     }
 
-    /// Logs a failed repair, unless the same cause was logged before. Returns whether the repair succeeded.
-    pub(super) fn log_failure(&self, name: &str, repaired: Result<(), Error>) -> bool {
+    /// Records whether a repair has succeeded, and returns that. Logs a failure unless its cause is the same as last
+    /// time.
+    pub(super) fn record_outcome(&self, name: &str, repaired: Result<(), Error>) -> bool {
         let cause = repaired.as_ref().err().map(text_with_cause);
-        if let Some(cause) = self.new_failure(name, cause) {
+        if let Some(cause) = self.update_failure(name, cause) {
             tracing::error!(
                 subcluster = name,
                 "cannot repair the repository of subcluster {name}, which differs from the \
@@ -178,7 +182,7 @@ impl Repairer {
     }
 
     /// Records or clears a failure. Returns the cause if it is new.
-    fn new_failure(&self, name: &str, cause: Option<String>) -> Option<String> {
+    fn update_failure(&self, name: &str, cause: Option<String>) -> Option<String> {
         let mut failures = self.failures.lock();
         let before = match &cause {
             Some(cause) => failures.insert(name.to_owned(), cause.clone()),
@@ -200,7 +204,7 @@ impl StateMachine {
         if !is_intact.unwrap_or(false) {
             return false;
         }
-        // git may have repacked the repository.
+        // Reload the repository, because git may have repacked it.
         self.store.get(name).is_ok_and(|subcluster| subcluster.reread().is_ok())
     }
 
@@ -221,6 +225,7 @@ impl StateMachine {
             state.refs_of(name) == Some(on_disk.collect())
                 && state.overrides_of(name) == *snapshot.overrides()
         };
+        // Apply the remaining entries in memory, to see whether one of them leads to what is on disk.
         for entry in later {
             if let EntryPayload::Normal(proposal) = entry.payload {
                 let index = entry.log_id.index;
@@ -274,10 +279,10 @@ mod tests {
         let (_dir, _log, machine) = Builder.build().await.unwrap();
         let repairer = Repairer::new(machine);
         let cause = || Some("missing".to_owned());
-        assert_eq!(repairer.new_failure("default", cause()), cause());
-        assert_eq!(repairer.new_failure("default", cause()), None);
-        assert_eq!(repairer.new_failure("other", cause()), cause());
-        assert_eq!(repairer.new_failure("default", None), None);
-        assert_eq!(repairer.new_failure("default", cause()), cause());
+        assert_eq!(repairer.update_failure("default", cause()), cause());
+        assert_eq!(repairer.update_failure("default", cause()), None);
+        assert_eq!(repairer.update_failure("other", cause()), cause());
+        assert_eq!(repairer.update_failure("default", None), None);
+        assert_eq!(repairer.update_failure("default", cause()), cause());
     }
 }

@@ -35,10 +35,10 @@ impl StateMachine {
         let Some(mut repaired) = self.repair_files(name, &refs, &overrides).await? else {
             return Ok(());
         };
-        let set = self.blocking(name, move |store, name| {
+        let brought_online = self.blocking(name, move |store, name| {
             repair::bring_online(store, name, &refs, &stored_overrides(&overrides))
         });
-        let RepairedRefs { lost, manual } = set.await?;
+        let RepairedRefs { lost, manual } = brought_online.await?;
         repaired.damaged.extend(lost);
         repaired.damaged.dedup();
         let was_damaged = repaired.log(name);
@@ -91,14 +91,16 @@ impl StateMachine {
 
     /// Fetches the objects missing for these references. Returns the member that supplied them, if any were missing.
     async fn fetch_missing(&self, name: &str, refs: &[Ref]) -> Result<Option<String>, Error> {
-        let Some(mut reason) = self.missing_history(name, refs).await? else { return Ok(None) };
+        let Some(mut reason) = self.describe_missing_history(name, refs).await? else {
+            return Ok(None);
+        };
         let members = self.state.members();
         for member in self.peers.others(&members) {
             if let Err(error) = self.peers.fetch_all(member, &self.store, name, refs).await {
                 reason = format!("{reason}; {}: {error}", member.name);
                 continue;
             }
-            let Some(missing) = self.missing_history(name, refs).await? else {
+            let Some(missing) = self.describe_missing_history(name, refs).await? else {
                 return Ok(Some(member.name.clone()));
             };
             reason = format!("{reason}; after fetching from {}: {missing}", member.name);
@@ -118,12 +120,17 @@ impl StateMachine {
         self.blocking(name, check).await.unwrap_or(false)
     }
 
-    async fn missing_history(&self, name: &str, refs: &[Ref]) -> Result<Option<String>, Error> {
+    async fn describe_missing_history(
+        &self,
+        name: &str,
+        refs: &[Ref],
+    ) -> Result<Option<String>, Error> {
         let refs = refs.to_vec();
         self.blocking(name, move |store, name| repair::find_missing_history(store, name, &refs))
             .await
     }
 
+    /// Runs `work` with the store and the subcluster's name, on a thread that may block.
     async fn blocking<T: Send + 'static>(
         &self,
         name: &str,

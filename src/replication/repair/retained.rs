@@ -84,7 +84,8 @@ fn fetch_deleted(
     local.runtime.block_on(fetched)
 }
 
-/// Deletes what the state no longer refers to. This host's clock can only delay that. Blocks.
+/// Deletes the audit files and the repositories of deleted subclusters that have expired. A repository must have
+/// expired by both the state and this host's clock, so a wrong clock can only delay its deletion. Blocks.
 fn remove_expired(local: &Member, state: &AppliedState) {
     // A member that has lost its log does not know what is still needed.
     if state.applied.is_none() {
@@ -97,11 +98,11 @@ fn remove_expired(local: &Member, state: &AppliedState) {
         );
     }
     let store = &local.machine.store;
-    let limit = unix_now()
+    let keep_since = unix_now()
         .min(state.expired_until())
         .saturating_sub_unsigned(RETENTION_DAYS * 24 * 60 * 60);
     for removed in RemovedRepository::all(store.dir()) {
-        if removed.since >= limit || may_be_needed(local, &removed) {
+        if removed.since >= keep_since || may_be_needed(local, &removed) {
             continue;
         }
         if let Err(error) = removed.delete() {
@@ -122,6 +123,8 @@ fn may_be_needed(local: &Member, removed: &RemovedRepository) -> bool {
     needed.is_none_or(|needed| needed == *removed)
 }
 
+/// Deletes expired data and fetches missing data, periodically and after each snapshot. An item that stays missing is
+/// retried with backoff, and reported once.
 pub(crate) async fn check_loop(local: Arc<Member>) {
     let mut delay = FIRST_DELAY;
     let mut failures = 0;

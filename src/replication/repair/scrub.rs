@@ -26,13 +26,14 @@ impl Repairer {
         }
     }
 
+    /// Checks each repository once, with a pause after each. In a cluster, the repair loop retries a failed repair.
     pub(super) async fn scrub_once(&self, is_standalone: impl Fn() -> bool) {
-        for name in self.names() {
+        for name in self.subcluster_names() {
             let started = Instant::now();
             let is_intact = if is_standalone() {
                 self.check_only(&name).await
             } else {
-                self.check_and_log(&name).await
+                self.ensure_intact(&name).await
             };
             if !is_intact {
                 self.request_check();
@@ -47,7 +48,7 @@ impl Repairer {
         let owned_name = name.to_owned();
         let checked = task::spawn_blocking(move || check_repository(&store, &owned_name)).await;
         let checked = checked.map_err(io::Error::other).map_err(Into::into).flatten();
-        self.log_failure(name, checked)
+        self.record_outcome(name, checked)
     }
 }
 
