@@ -160,7 +160,9 @@ fn option_list(values: &[EffectiveValue], inspection: &Inspection) -> Vec<String
             lines.extend(hanging("", 4, &text));
             lines.extend(wrapped(&" ".repeat(column), &source));
         }
-        lines.extend(value.notes.iter().flat_map(|it| note(&Label::Note.line(""), it)));
+        for remark in &value.notes {
+            lines.extend(note(&format!("  {}", Label::Note.line("")), remark));
+        }
     }
     lines
 }
