@@ -167,9 +167,13 @@ fn rejected(server: &Address, reason: &CertificateError, command: TrustCommand) 
         }
         // rustls reports `BadSignature` if a different CA with the same name is trusted.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            let accept = match command {
+                TrustCommand::Trust => format!("run `eccfg trust --ca-file FILE {server}`"),
+                TrustCommand::Login => format!("run `eccfg login --ca-file FILE {server}`"),
+            };
             Message::new(format!("{certificate} is not signed by a CA in etc/.eccfg/ca.pem"))
                 .note(format!("either the CA has changed, or {INTERCEPTED}"))
-                .hint(format!("if the CA has changed, run `eccfg trust --ca-file FILE {server}`"))
+                .hint(format!("if the CA has changed, {accept}"))
         }
         other => Message::new(format!("{certificate} is invalid ({other:?})"))
             .note("the certificate must be replaced on the server"),
