@@ -139,7 +139,7 @@ impl Visit {
     pub(crate) fn location(&self) -> Result<BrowsedLocation<'_>, Error> {
         let name = self.parameters.get("s");
         let path = self.parameters.get("path").trim_matches('/');
-        // Errors quote the path, so a line break in it could inject a hint.
+        // Errors quote the path, so a line break in it could add a line to them.
         if path.contains(char::is_control) {
             return Err(Error::BadUrl);
         }

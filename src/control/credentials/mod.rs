@@ -193,7 +193,7 @@ fn lifetime(seconds: u64, max_days: u64) -> Result<i64, Error> {
 }
 
 fn parse_role(text: &str) -> Result<Role, Error> {
-    // The error quotes the text, where a line break could add a hint.
+    // The error quotes the text, where a line break could add a line.
     text.escape_default()
         .to_string()
         .parse()

@@ -123,7 +123,7 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
 /// Revokes a server's admission, and waits until it has left the membership.
 ///
 /// # Errors
-/// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
+/// [`Error::NoMember`] if it has not been admitted,
 /// [`Error::RejectedMembership`] if it is this server, and
 /// [`Error::Unreplicated`] if it may still be a member.
 pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Result<(), Error> {

@@ -101,7 +101,7 @@ impl<'a> ClusterMembers<'a> {
     /// Revokes a server's admission, and blocks until it has left the membership.
     ///
     /// # Errors
-    /// [`NotFound`](ecconfigd_repository::Error::NotFound) if it has not been admitted,
+    /// [`Error::NoMember`] if it has not been admitted,
     /// [`Error::Unreplicated`] without a quorum.
     pub fn revoke_admission(self, submission: Submission, name: &str) -> Result<(), Error> {
         match self.log.cluster_member() {
