@@ -1,5 +1,8 @@
 //! What the planner knows about a change: its commits, what its author has asked for, and which other changes that
 //! covers.
+//!
+//! A change has one *part* for each repository that it commits to: a subcluster, `global`, or both. A *candidate* is
+//! the release that is being rolled out, and can contain the changes of several authors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +51,8 @@ impl ChangeOptions {
     #[must_use]
     pub fn amended_by(&self, approver: Self) -> Self {
         let reverts = [&self.reverts[..], &approver.reverts].concat();
-        // `now` excludes a plan, and a retry starts at the first wave.
+        // `now` skips the waves, so it cannot be combined with a plan, or with a retry, which starts at the first wave.
+        // In such a conflict, here and below, the approver's choice wins.
         if approver.now && !self.now {
             return Self { reverts, ..approver };
         }
@@ -157,8 +161,8 @@ pub(super) fn between(
     changes
 }
 
-/// The commits of the changes that one of these has reverted, unless that one was reverted in turn. The oldest
-/// of `changes` comes first.
+/// The commits that `changes`, which are oldest first, have reverted. A revert that was itself reverted does not count:
+/// if B reverts A and C reverts B, the result has only B.
 pub fn reverted(changes: &[CommittedChange]) -> Vec<Id> {
     let mut reverted = Vec::new();
     // Newest first, because only a later change can cancel a revert.
@@ -170,7 +174,8 @@ pub fn reverted(changes: &[CommittedChange]) -> Vec<Id> {
     reverted
 }
 
-/// Whether a change that a release has and `base` lacks reverts one that `base` has.
+/// Whether one of the changes from `base` to `release` reverts a change that was already in `base`. Reverts of the
+/// settings alone do not count.
 pub(super) fn reverts_part_of(
     log: &dyn ChangeLog,
     subcluster: &str,
@@ -178,6 +183,7 @@ pub(super) fn reverts_part_of(
     release: ReleaseId,
 ) -> bool {
     let changes = between(log, subcluster, base, release);
+    // A reverted commit that is not among the new changes must be older than them.
     let is_in_base = |commit: &Id| !changes.iter().any(|change| change.is_among(&[*commit]));
     changes.iter().any(|change| {
         change.options.reverts.iter().any(is_in_base) && !change.is_settings_only(log)
@@ -194,8 +200,11 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// `changes` are those that a candidate of `subcluster` takes to its nodes, oldest first. `now` counts only on
-    /// the ones in `arrived`, which have just been committed: it is consent to a deployment at that moment.
+    /// Combines the options of `changes`, which a candidate of `subcluster` takes to its nodes, oldest first. A change
+    /// without options requests the plan in the settings.
+    ///
+    /// `now` counts only on the changes in `arrived`, which have just been committed, because it is consent to a
+    /// deployment at that moment.
     pub(super) fn of(
         log: &dyn ChangeLog,
         subcluster: &str,
@@ -236,10 +245,15 @@ fn remove_included(earlier: &mut Vec<CommittedChange>, change: &CommittedChange,
     let Some(included) = change.options.includes else { return };
     let Some(newest) = earlier.iter().rfind(|other| other.is_among(&[included])) else { return };
     let last_confirmed = newest.number;
-    // The author was shown what waits in the subcluster of the change, or else the changes to `global`.
-    let was_shown = |other: &CommittedChange| match &*change.parts[0].subcluster {
-        GLOBAL => subcluster == GLOBAL || !other.has_part_in(subcluster),
-        own => own == subcluster,
+    let committed_to = &change.parts[0].subcluster;
+    let was_shown = |other: &CommittedChange| {
+        if committed_to == GLOBAL {
+            // The author saw the waiting changes to `global`, but not what they or others change in a subcluster.
+            subcluster == GLOBAL || !other.has_part_in(subcluster)
+        } else {
+            // The author saw everything that waits in that one subcluster.
+            committed_to == subcluster
+        }
     };
     earlier.retain(|other| other.number > last_confirmed || !was_shown(other));
 }

@@ -1,4 +1,7 @@
 //! What administrators and pushes can request from the planner.
+//!
+//! Starting a *generation* sends all nodes of a subcluster a new assignment. A *stop* is what a failed or aborted
+//! rollout leaves behind, and holds back its changes until they are undone or retried.
 
 use ecconfigd_api::{NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase, RolloutStatus};
 use ecconfigd_momentum::GLOBAL;
@@ -7,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::planner::{Draft, RolloutEvent};
 use super::releases::{add_tracks, ensure_rollout};
 use super::state::{Hold, Stage};
-use super::status::{participants, status_of};
+use super::status::{status_of, subclusters_changing_global};
 use super::stops::{self, StopCause, stop_to_retry};
 
 /// Maximum number of held nodes in a subcluster. Each is part of the state that every step rewrites.
@@ -102,6 +105,7 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
     Ok(())
 }
 
+/// Pins a node to the release that it is assigned now. If it is held already, only the details change.
 fn hold(
     draft: &mut Draft<'_>,
     subcluster: &str,
@@ -119,16 +123,17 @@ fn hold(
     // Not what the node reports, or a forged report could choose the release.
     let assigned = state.assignment(&node, newest.release()).release;
     if state.held.insert(node, Hold { release: assigned, details }).is_none() {
-        state.next_generation();
+        state.start_generation();
     }
     Ok(())
 }
 
+/// Ends the hold on a node, in whichever subcluster it is held.
 fn unhold(draft: &mut Draft<'_>, node: &str) -> Result<(), CommandError> {
     let mut was_held = false;
     for state in draft.states.values_mut() {
         if state.held.remove(&node.to_ascii_lowercase()).is_some() {
-            state.next_generation();
+            state.start_generation();
             was_held = true;
         }
     }
@@ -147,11 +152,13 @@ pub(super) fn end_expired_holds(draft: &mut Draft<'_>) {
             !has_expired
         });
         if state.held.len() < count {
-            state.next_generation();
+            state.start_generation();
         }
     }
 }
 
+/// Pauses, resumes, aborts, promotes or retries a rollout for the account `by`. `release` and `stop_time` are from the
+/// status that this administrator has seen.
 fn control(
     draft: &mut Draft<'_>,
     subcluster: &str,
@@ -161,6 +168,46 @@ fn control(
     by: &str,
 ) -> Result<(), CommandError> {
     let input = draft.input;
+    let names = controlled_subclusters(draft, subcluster, action, release, stop_time)?;
+    if action == RolloutAction::Abort {
+        // The first stop of a shared rollout ends the others, which must all exist by then.
+        for name in &names {
+            ensure_rollout(draft, name);
+        }
+    }
+    for name in &names {
+        match action {
+            RolloutAction::Pause => pause_or_resume(draft, name, Some(by)),
+            RolloutAction::Resume => pause_or_resume(draft, name, None),
+            RolloutAction::Abort => {
+                stops::stop(draft, name, StopCause::Aborted { by: by.to_owned() })
+            }
+            RolloutAction::Promote => promote(draft, name, by),
+            RolloutAction::Retry => {
+                // A stop that has arisen in this very step is not one that the administrator has seen.
+                let Some(stop) = stop_to_retry(input.states, name) else {
+                    return Err(CommandError::WrongPhase(action, RolloutPhase::Running));
+                };
+                stops::retry(draft, &stop);
+            }
+            // These have commands of their own.
+            RolloutAction::Hold | RolloutAction::Unhold => {}
+        }
+    }
+    Ok(())
+}
+
+/// The subclusters that an action on `subcluster` applies to. For `global`, these are all that have yet to complete its
+/// newest revision, except where the action would also release their own changes. Fails if none is left, or if
+/// `release` and `stop_time`, which the administrator has seen, are out of date.
+fn controlled_subclusters(
+    draft: &Draft<'_>,
+    subcluster: &str,
+    action: RolloutAction,
+    release: ReleaseId,
+    stop_time: Option<u64>,
+) -> Result<Vec<String>, CommandError> {
+    let input = draft.input;
     let status = |name: &str| {
         let newest = input.newest(name).map(|heads| heads.release());
         status_of(&draft.states, newest, input.settings, name)
@@ -169,7 +216,7 @@ fn control(
     check_target(&shown, action, release, stop_time)?;
 
     let mut names = match subcluster {
-        GLOBAL => participants(&draft.states),
+        GLOBAL => subclusters_changing_global(&draft.states),
         _ => vec![subcluster.to_owned()],
     };
     names.retain(|name| action.applies_to(status(name).state));
@@ -182,32 +229,7 @@ fn control(
             return Err(CommandError::OwnChanges(first));
         }
     }
-
-    if action == RolloutAction::Abort {
-        // The first stop of a shared rollout ends the others, which must all exist by then.
-        for name in &names {
-            ensure_rollout(draft, name);
-        }
-    }
-    for name in &names {
-        match action {
-            RolloutAction::Pause => set_paused(draft, name, Some(by)),
-            RolloutAction::Resume => set_paused(draft, name, None),
-            RolloutAction::Abort => {
-                stops::stop(draft, name, StopCause::Aborted { by: by.to_owned() })
-            }
-            RolloutAction::Promote => promote(draft, name, by),
-            RolloutAction::Retry => {
-                // A stop that has arisen in this very step is not one that the administrator has seen.
-                let Some(stop) = stop_to_retry(input.states, name) else {
-                    return Err(CommandError::WrongPhase(action, RolloutPhase::Running));
-                };
-                stops::retry(draft, &stop);
-            }
-            RolloutAction::Hold | RolloutAction::Unhold => {}
-        }
-    }
-    Ok(())
+    Ok(names)
 }
 
 /// Rejects a command if the status has changed since the administrator saw it. It could otherwise release a change that
@@ -258,11 +280,12 @@ fn releases_only_global(draft: &Draft<'_>, name: &str, action: RolloutAction) ->
     }
 }
 
-fn set_paused(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {
-    let generation = draft.state(name).next_generation();
+/// Pauses a subcluster's rollout in the name of the account `by`, or resumes it if that is `None`.
+fn pause_or_resume(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {
+    let generation = draft.state(name).start_generation();
     let Some(track) = draft.track_mut(name) else { return };
     track.paused_by = by.map(str::to_owned);
-    // Reports from before or during the pause are not fresh.
+    // A wave that is waiting for its final health reports must not pass on those from before or during the pause.
     if let Some(rollout) = &mut track.rollout
         && let Stage::Verifying { generation: required } = &mut rollout.stage
     {
@@ -270,9 +293,10 @@ fn set_paused(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {
     }
 }
 
+/// Assigns the candidate to all nodes at once, which skips its remaining waves and ends a pause.
 fn promote(draft: &mut Draft<'_>, name: &str, by: &str) {
     ensure_rollout(draft, name);
-    draft.state(name).next_generation();
+    draft.state(name).start_generation();
     let Some(track) = draft.track_mut(name) else { return };
     track.paused_by = None;
     if let Some(rollout) = &mut track.rollout {

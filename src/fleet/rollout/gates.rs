@@ -1,6 +1,9 @@
 //! Which nodes the gates compare, how often, and what their verdict does to a wave. [`canary`] has the statistics.
 //!
 //! A verdict depends only on the nodes' latest reports, so a new leader reaches the same one.
+//!
+//! A gate compares one measure of the mail, such as the share of rejections, between the nodes that the current wave
+//! has updated and other nodes. The verdict on a wave is that of its worst gate.
 
 use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
@@ -21,7 +24,7 @@ const ANALYSIS_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct GateWatch {
     analyzed: Timestamp,
     /// The wave's number and its stage at that time.
-    position: Option<(usize, Discriminant<Stage>)>,
+    wave_and_stage: Option<(usize, Discriminant<Stage>)>,
     verdict: Option<WaveVerdict>,
 }
 
@@ -41,13 +44,14 @@ impl GateWatch {
         (verdict.wave == rollout.waves.len() && !rollout.is_finished()).then_some(verdict)
     }
 
-    /// Makes the next [`Self::update`] use the latest reports.
-    pub(super) fn expire(&mut self) {
-        self.position = None;
+    /// Makes the next [`Self::analyze_if_due`] use the latest reports.
+    pub(super) fn invalidate_cache(&mut self) {
+        self.wave_and_stage = None;
     }
 
-    /// Analyzes the traffic if that is due, and returns the verdict. A failure is final.
-    pub(super) fn update(
+    /// Returns the verdict on the current wave, or `None` if gates do not apply to it. The cached verdict is used
+    /// unless it is old or the rollout has moved on. A failure is final for its wave, and is never analyzed again.
+    pub(super) fn analyze_if_due(
         &mut self,
         rollout: &Rollout,
         nodes: &[NodeProgress<'_>],
@@ -57,15 +61,15 @@ impl GateWatch {
             return None;
         }
         let gates = rollout.plan.gates.as_ref()?;
-        let position = Some((rollout.waves.len(), discriminant(&rollout.stage)));
+        let wave_and_stage = Some((rollout.waves.len(), discriminant(&rollout.stage)));
         // The nodes that a verdict is about may have been removed or held since.
-        let is_wave_empty = wave_members(rollout, nodes).next().is_none();
-        let is_due = self.position != position
+        let is_wave_empty = wave_mail_servers(rollout, nodes).next().is_none();
+        let is_due = self.wave_and_stage != wave_and_stage
             || is_wave_empty
             || now.after(self.analyzed) >= ANALYSIS_INTERVAL;
         if is_due && !self.verdict(rollout).is_some_and(has_failed) {
             let verdict = analyze(gates, rollout, nodes, now);
-            *self = Self { analyzed: now, position, verdict };
+            *self = Self { analyzed: now, wave_and_stage, verdict };
         }
         self.verdict(rollout)
     }
@@ -75,7 +79,7 @@ pub(super) fn has_failed(verdict: &WaveVerdict) -> bool {
     verdict.verdict == GateVerdict::Failed
 }
 
-/// `can_wait` is whether the bake time may still be extended.
+/// What a verdict does to its wave. `can_wait` is whether the bake time may still be extended to see more mail.
 pub(super) fn action(gates: &GatePlan, verdict: &WaveVerdict, can_wait: bool) -> GateAction {
     if !gates.is_enforced {
         return GateAction::Continue;
@@ -93,7 +97,7 @@ pub(super) fn action(gates: &GatePlan, verdict: &WaveVerdict, can_wait: bool) ->
 }
 
 /// The mail servers of the current wave that count and have not failed.
-pub(super) fn wave_members<'a, 'b>(
+pub(super) fn wave_mail_servers<'a, 'b>(
     rollout: &Rollout,
     nodes: &'a [NodeProgress<'b>],
 ) -> impl Iterator<Item = &'a NodeProgress<'b>> + Clone + use<'a, 'b> {
@@ -106,21 +110,22 @@ pub(super) fn wave_members<'a, 'b>(
     })
 }
 
-/// Returns `None` if the wave has no mail server, because waiting for its traffic would be pointless.
+/// Compares the traffic of the current wave's updated mail servers with that of other nodes. Returns `None` if the wave
+/// has no mail server, because waiting for its traffic would be pointless.
 fn analyze(
     gates: &GatePlan,
     rollout: &Rollout,
     nodes: &[NodeProgress<'_>],
     now: Timestamp,
 ) -> Option<WaveVerdict> {
-    let members = wave_members(rollout, nodes);
-    members.clone().next()?;
-    let updated = members.filter(|node| node.has_confirmed());
+    let mut mail_servers = wave_mail_servers(rollout, nodes).peekable();
+    mail_servers.peek()?;
+    let updated = mail_servers.filter(|node| node.has_confirmed());
     let mut sample = NodeSample::default();
     updated.clone().for_each(|node| sample.add(&node.node.node));
 
     let updated: Vec<_> = updated.filter_map(|node| series(node, now)).take(MAX_NODES).collect();
-    let others = comparison(gates, rollout, nodes, now);
+    let others = control_group(gates, rollout, nodes, now);
     let results = canary::analyze(&updated, &others, &gates.thresholds(), rollout.plan.bake);
     Some(WaveVerdict {
         wave: rollout.waves.len(),
@@ -131,16 +136,20 @@ fn analyze(
     })
 }
 
-/// The series of the nodes that no wave has reached, or else of those in earlier waves. Nodes that do not count are
-/// left out, because a forged report could pass a change by feigning an outage.
-fn comparison<'a>(
+/// The traffic to compare the current wave with: that of the nodes that no wave has reached. If there is none, as in
+/// the last wave, the nodes of earlier waves serve instead.
+///
+/// Nodes that do not count in the rollout are left out, because a forged report could pass a change by feigning an
+/// outage.
+fn control_group<'a>(
     gates: &GatePlan,
     rollout: &Rollout,
     nodes: &[NodeProgress<'a>],
     now: Timestamp,
 ) -> Vec<NodeSeries<'a>> {
-    let select = |is_selected: &dyn Fn(&NodeProgress<'a>) -> bool| -> Vec<_> {
-        let is_recent = |node: &NodeProgress<'a>| now.after(node.seen) <= gates.lag() + NEXT_POLL;
+    let recent_series_of = |is_selected: &dyn Fn(&NodeProgress<'a>) -> bool| -> Vec<_> {
+        let is_recent =
+            |node: &NodeProgress<'a>| now.after(node.seen) <= gates.max_report_delay() + NEXT_POLL;
         let nodes = nodes.iter().filter(|node| is_selected(node) && is_recent(node));
         nodes.filter_map(|node| series(node, now)).take(MAX_NODES).collect()
     };
@@ -149,12 +158,12 @@ fn comparison<'a>(
         let current = node.node.agent.current;
         current == rollout.candidate.id() || rollout.has_superseded(current)
     };
-    let pending = select(&|node| node.progress == Progress::Pending && !is_ahead(node));
+    let pending = recent_series_of(&|node| node.progress == Progress::Pending && !is_ahead(node));
     if !pending.is_empty() {
         return pending;
     }
     let is_earlier = |index: usize| index + 1 < rollout.waves.len();
-    select(&|node| node.has_confirmed() && node.wave.is_some_and(is_earlier))
+    recent_series_of(&|node| node.has_confirmed() && node.wave.is_some_and(is_earlier))
 }
 
 fn series<'a>(node: &NodeProgress<'a>, now: Timestamp) -> Option<NodeSeries<'a>> {

@@ -3,6 +3,10 @@
 //! The release is stable once half of the counted nodes have confirmed it, and stops when it has failed on more than
 //! half. A node that can give no answer drops out of the count, so that one broken host never holds up a site that
 //! has not asked for waves.
+//!
+//! The *candidate* is the release that is being rolled out. It has *superseded* the earlier candidates whose rollouts
+//! it cut short. *Unheard* nodes have a key, but have not reported to this leader. A report names the *generation* of
+//! the last assignment that the node has *handled*, which shows whether it is about this rollout.
 
 use ecconfigd_api::{
     NodeHealth, ReleaseId, RolloutOutcome, RolloutWait, Timestamp, UpdateMethod, WaitReason,
@@ -14,7 +18,7 @@ use super::planner::{Draft, PlannerInput, RolloutEvent};
 use super::progress::failure_of;
 use super::state::{ReleaseHeads, Rollout, RolloutState, Stage};
 use super::stops::StopCause;
-use super::waves::{MAX_NAMED, UnheardNodes, WaveTimers, is_evidence};
+use super::waves::{MAX_NAMED, UnheardNodes, WaveTimers, can_prove_global};
 use crate::OFFLINE_AFTER;
 
 /// What a node says about the candidate.
@@ -36,6 +40,24 @@ struct Vote<'a> {
     answer: Answer,
 }
 
+impl Vote<'_> {
+    /// The index of the newest superseded candidate that this node vouches for. A healthy node vouches for the one that
+    /// it runs, or for all of them if it runs the current candidate.
+    fn confirmed_position(&self, rollout: &Rollout) -> Option<usize> {
+        if !self.node.is_healthy() {
+            return None;
+        }
+        // This comes first: after a revert, an early release has the candidate's files and so confirms it, but says
+        // nothing about the releases in between.
+        let current = self.node.agent.current;
+        if let Some(index) = rollout.superseded.iter().position(|release| release.id() == current) {
+            return Some(index);
+        }
+        let last = rollout.superseded.len().checked_sub(1)?;
+        (self.answer == Answer::Confirmed).then_some(last)
+    }
+}
+
 /// The votes of the nodes that decide a rollout.
 struct Tally<'a> {
     votes: Vec<Vote<'a>>,
@@ -45,7 +67,7 @@ struct Tally<'a> {
 }
 
 impl<'a> Tally<'a> {
-    /// `since` is when this leader began to wait for the nodes.
+    /// Collects the votes of the nodes of the subcluster `name`. `since` is when this leader began to wait for them.
     fn of(
         input: &PlannerInput<'a>,
         name: &str,
@@ -72,8 +94,8 @@ impl<'a> Tally<'a> {
 
         // Nodes that went down with the release under an earlier leader have left no report with this one.
         let is_inherited = rollout.started < input.leading_since;
-        let lost =
-            if is_inherited && !knows_mail_server { unheard.count - unheard.awaited() } else { 0 };
+        let overdue = unheard.count - unheard.awaited();
+        let lost = if is_inherited && !knows_mail_server { overdue } else { 0 };
         Self { votes, unheard, lost }
     }
 
@@ -92,7 +114,8 @@ impl<'a> Tally<'a> {
         self.counted().count() + self.unheard.awaited()
     }
 
-    /// The nodes to blame if the rollout has to stop.
+    /// The votes that stop the rollout: the failures if they are a majority, or all votes if every node has dropped
+    /// out. Empty if the rollout can go on. `has_successor` is whether a newer release is waiting.
     fn casualties(&self, has_successor: bool) -> Vec<&Vote<'a>> {
         // A newer release would load the failed files again, so the decision cannot wait for unheard nodes then.
         let counted = if has_successor { self.counted().count() } else { self.total() };
@@ -110,18 +133,10 @@ impl<'a> Tally<'a> {
     /// The newest superseded candidate that half of the nodes run, or have gone beyond. Without this, commits that
     /// come faster than the nodes poll would keep the stable release ever further behind.
     fn confirmed_predecessor(&self, rollout: &Rollout) -> Option<ReleaseHeads> {
-        let position = |vote: &Vote<'_>| {
-            if !vote.node.is_healthy() {
-                return None;
-            }
-            let agent = &vote.node.agent;
-            // After a revert, an early release has the candidate's files, but says nothing about those in between.
-            let own = rollout.superseded.iter().position(|release| release.id() == agent.current);
-            let last = rollout.superseded.len().checked_sub(1);
-            own.or(last.filter(|_| vote.answer == Answer::Confirmed))
-        };
-        // `None` sorts first, so at least half of all nodes are at the median or beyond.
-        let mut positions: Vec<Option<usize>> = self.counted().map(position).collect();
+        // Unheard nodes are added as `None`, which sorts first. At least half of all nodes are then at the median or
+        // beyond.
+        let mut positions: Vec<Option<usize>> =
+            self.counted().map(|vote| vote.confirmed_position(rollout)).collect();
         positions.resize(self.total(), None);
         positions.sort_unstable();
         let median = positions.get(positions.len() / 2).copied().flatten()?;
@@ -129,7 +144,8 @@ impl<'a> Tally<'a> {
     }
 }
 
-/// `None` if the node does not count, or has dropped out for a reason that has nothing to do with the release.
+/// What a node's latest report says about the candidate. `None` if the node does not count, or has dropped out for a
+/// reason that has nothing to do with the release. `since` is when this leader began to wait for the nodes.
 fn answer(
     input: &PlannerInput<'_>,
     state: &RolloutState,
@@ -146,31 +162,38 @@ fn answer(
     // A change to the settings gives the same files another ID, and the node may report either.
     let newest = state.track.as_ref().map(|track| track.newest);
     let equivalent = newest.filter(|newest| newest.has_same_files(&rollout.candidate));
-    let releases = || rollout.superseded.iter().chain([&rollout.candidate]).chain(&equivalent);
-    let is_candidate = |id: ReleaseId| {
-        releases().any(|release| release.id() == id && release.has_same_files(&rollout.candidate))
+    let releases_of_rollout =
+        || rollout.superseded.iter().chain([&rollout.candidate]).chain(&equivalent);
+    let has_candidate_files = |id: ReleaseId| {
+        releases_of_rollout()
+            .any(|release| release.id() == id && release.has_same_files(&rollout.candidate))
     };
+    // Generations from before a restore, which starts a new epoch, cannot be compared with the current ones.
     let handled = agent.handled.filter(|handled| handled.epoch == input.epoch);
     let deadline = node.seen.max(since).plus(rollout.plan.timeout(agent.updates));
     let is_silent = input.now > deadline;
     let is_unhealthy = agent.health == NodeHealth::Unhealthy;
 
-    if is_candidate(agent.current) && agent.health == NodeHealth::Healthy && node.has_error() {
-        // After a retry, the node first has to run its hook again.
-        let is_current = handled.is_some_and(|handled| handled.generation >= rollout.generation);
-        return Some(if is_current || is_silent {
+    if has_candidate_files(agent.current) && agent.health == NodeHealth::Healthy && node.has_error()
+    {
+        // The mail server is fine, but something else has failed, such as a hook. If that was before a retry, the node
+        // gets time to try again.
+        let is_about_this_rollout =
+            handled.is_some_and(|handled| handled.generation >= rollout.generation);
+        return Some(if is_about_this_rollout || is_silent {
             Answer::Failed
         } else {
             Answer::Awaited(deadline)
         });
     }
-    if is_candidate(agent.current) && node.is_healthy() {
+    if has_candidate_files(agent.current) && node.is_healthy() {
         return Some(Answer::Confirmed);
     }
 
     // Only the node's health after its revert shows whether the release was the cause.
     let failed = agent.failed.filter(|failed| {
-        failed.attempt >= state.attempt && releases().any(|release| release.id() == failed.release)
+        failed.attempt >= state.attempt
+            && releases_of_rollout().any(|release| release.id() == failed.release)
     });
     if let (Some(failed), Some(handled)) = (failed, handled) {
         let has_reverted = handled.generation >= failed.generation;
@@ -185,7 +208,7 @@ fn answer(
 
     // A node that has acted without confirming has a local conflict, or is ahead with a commit of its own.
     let has_acted = handled.is_some_and(|handled| {
-        handled.generation >= rollout.generation && is_candidate(handled.release)
+        handled.generation >= rollout.generation && has_candidate_files(handled.release)
     });
     if has_acted || is_unhealthy {
         return None;
@@ -194,14 +217,16 @@ fn answer(
         return Some(Answer::Awaited(deadline));
     }
     // Silence counts against the release only if the node has fetched it.
-    let has_commit = |release: &ReleaseHeads| {
+    let was_fetched = |release: &ReleaseHeads| {
         [Some(release.own.commit), Some(release.global.commit)].contains(&node.fetched)
     };
-    releases().any(has_commit).then_some(Answer::Vanished)
+    releases_of_rollout().any(was_fetched).then_some(Answer::Vanished)
 }
 
-/// Counts the votes on a release that all nodes are assigned. Returns the cause if they stop its rollout.
-pub(super) fn count(
+/// Counts the votes on a candidate that all nodes are assigned, and acts on them. With a majority, it marks the
+/// candidate as confirmed. Without one, it may make a superseded candidate stable. Returns the cause if the votes stop
+/// the rollout.
+pub(super) fn decide(
     draft: &mut Draft<'_>,
     name: &str,
     timers: &mut WaveTimers,
@@ -223,26 +248,25 @@ pub(super) fn count(
     }
     let has_successor =
         input.newest(name).is_some_and(|newest| !newest.has_same_files(&rollout.candidate));
-    let mut casualties = tally.casualties(has_successor);
+    let casualties = tally.casualties(has_successor);
     let confirmed = tally.with(Answer::Confirmed).count();
     let is_confirmed = casualties.is_empty() && 2 * confirmed >= tally.total();
-    let is_evidence = is_evidence(input, &rollout.plan, tally.votes.iter().map(|vote| vote.node));
+    let is_evidence =
+        can_prove_global(input, &rollout.plan, tally.votes.iter().map(|vote| vote.node));
 
-    // Other subclusters may still be testing the revision of `global`, and a subcluster with waves waits for them.
-    let may_advance = !is_confirmed
+    // A predecessor becomes stable without waiting for other subclusters to test its revision of `global`. Only a
+    // subcluster without waves may do that, and only if its own nodes can prove the revision.
+    let may_predecessor_become_stable = !is_confirmed
         && (is_evidence || !rollout.is_shared)
         && !state.is_paused()
         && rollout.plan.waves.is_empty()
         && name != GLOBAL;
     let stable = &state.track.as_ref()?.stable;
-    let predecessor = tally
-        .confirmed_predecessor(rollout)
-        .filter(|release| may_advance && is_step_toward(&rollout.candidate, stable, release));
+    let predecessor = tally.confirmed_predecessor(rollout).filter(|release| {
+        may_predecessor_become_stable && is_step_toward(&rollout.candidate, stable, release)
+    });
 
-    casualties.sort_by_key(|vote| &vote.node.node);
-    let named = casualties.iter().take(MAX_NAMED);
-    let nodes = named.map(|vote| failure_of(vote.node, rollout, vote.answer == Answer::Vanished));
-    let cause = StopCause::Failed { count: casualties.len(), nodes: nodes.collect() };
+    let cause = stop_cause(casualties, rollout);
 
     // Also before a stop, so that the nodes return to the newest release that has worked.
     if let Some(release) = predecessor {
@@ -255,7 +279,18 @@ pub(super) fn count(
             *is_confirmed = true;
         }
     }
-    (!casualties.is_empty()).then_some(cause)
+    cause
+}
+
+/// Counts the nodes that stop a rollout, and describes the first few by name. `None` if there are none.
+fn stop_cause(mut casualties: Vec<&Vote<'_>>, rollout: &Rollout) -> Option<StopCause> {
+    if casualties.is_empty() {
+        return None;
+    }
+    casualties.sort_by_key(|vote| &vote.node.node);
+    let named = casualties.iter().take(MAX_NAMED);
+    let nodes = named.map(|vote| failure_of(vote.node, rollout, vote.answer == Answer::Vanished));
+    Some(StopCause::Failed { count: casualties.len(), nodes: nodes.collect() })
 }
 
 /// Whether a superseded `release` may become stable before the candidate. It must neither bring back a revision of
@@ -271,21 +306,23 @@ fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     let log = draft.input.log;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
-    track.set_stable(log, name, release);
+    track.make_stable(log, name, release);
     if let Some(rollout) = &mut track.rollout {
         // If these stayed in the list, a later count could move the stable release backward.
         let earlier = rollout.superseded.iter().take_while(|other| **other != release).count();
         rollout.superseded.drain(..=earlier);
+        // If the candidate's revision of `global` is now stable here, the rollout no longer depends on other
+        // subclusters.
         rollout.is_shared &= rollout.candidate.global.content != release.global.content;
     }
     if !track.follows_newest {
-        state.next_generation();
+        state.start_generation();
     }
     let event = RolloutEvent::Stable(release.release(), RolloutOutcome::Immediate);
     draft.events.push((name.to_owned(), event));
 }
 
-/// The nodes whose answer could decide the rollout.
+/// For the status: the nodes that have yet to answer and their earliest deadline, or else the unheard nodes.
 pub(super) fn waiting_for(
     input: &PlannerInput<'_>,
     name: &str,
@@ -304,5 +341,5 @@ pub(super) fn waiting_for(
             }
         }
     }
-    if wait.nodes.count == 0 && unheard.awaited() > 0 { unheard.wait() } else { wait }
+    if wait.nodes.count == 0 && unheard.awaited() > 0 { unheard.to_wait() } else { wait }
 }

@@ -1,4 +1,7 @@
 //! The leader's table of what each node last reported. Members send only the entries that have changed.
+//!
+//! A node is identified by its *bucket*, the hash of its name. Its *series* is its mail traffic over time, from which a
+//! rollout's gates compare updated nodes with the others.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -13,9 +16,10 @@ use crate::node_state::{MailServerState, is_about_other_release};
 /// Maximum length of [`NodeTable::removed`].
 const MAX_REMOVED: usize = 1024;
 /// Maximum number of traffic series in a [`NodeTable`]. Other nodes keep only their recent total.
-pub const MAX_TABLE_SERIES: usize = 3 * SERIES_SHARE;
-/// That many are of nodes that reloaded last, of a sample of the rest, and of reports since those were selected.
-const SERIES_SHARE: usize = 1000;
+pub const MAX_TABLE_SERIES: usize = 3 * SERIES_QUOTA;
+/// The number of series for each of three groups: the nodes that reloaded last, a sample of the other nodes, and the
+/// reports that have arrived since those two were selected.
+const SERIES_QUOTA: usize = 1000;
 
 /// The part of a node's report that the planner needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,7 +122,7 @@ pub struct NodeTable {
 impl NodeTable {
     /// Stores an observation unless the table has a later one. Returns whether the node's status has changed.
     pub fn record(&mut self, observation: NodeObservation) -> bool {
-        if self.new_series == SERIES_SHARE {
+        if self.new_series == SERIES_QUOTA {
             self.limit_series();
         }
         self.new_series += usize::from(observation.series().is_some());
@@ -185,7 +189,8 @@ impl NodeTable {
         self.removed.contains(&bucket)
     }
 
-    /// Keeps the series that the gates need: those of the current wave, which reloaded last, and a sample of the rest.
+    /// Bounds the table's memory by reducing series to a single total. Each subcluster keeps the series that its gates
+    /// need: one quota for the nodes that reloaded last, which are the current wave, and one for a sample of the rest.
     /// Reports without a key come last, so that forged ones displace nothing.
     fn limit_series(&mut self) {
         self.new_series = 0;
@@ -193,17 +198,18 @@ impl NodeTable {
             nodes.iter_mut().filter(|(_, node)| node.series().is_some()).collect::<Vec<_>>()
         });
         let subclusters: Vec<_> = with_series.filter(|nodes| !nodes.is_empty()).collect();
-        let share = SERIES_SHARE / subclusters.len().max(1);
+        let quota = SERIES_QUOTA / subclusters.len().max(1);
         for mut nodes in subclusters {
             nodes.sort_by_key(|(_, node)| {
                 let age = node.series().and_then(|series| series.loaded);
                 let loaded = age.map(|age| node.seen.seconds().saturating_sub(age.into()));
                 Reverse((node.has_key, loaded))
             });
-            let Some(rest) = nodes.get_mut(share..) else { continue };
-            // Waves follow the high bits of the buckets, so the low bits sample all waves.
+            let Some(rest) = nodes.get_mut(quota..) else { continue };
+            // Waves take nodes in the order of their buckets. Sorting by the reversed bits mixes the nodes of all
+            // waves.
             rest.sort_by_key(|(bucket, node)| (!node.has_key, bucket.reverse_bits()));
-            for traffic in rest.iter_mut().skip(share).filter_map(|(_, node)| node.traffic.as_mut())
+            for traffic in rest.iter_mut().skip(quota).filter_map(|(_, node)| node.traffic.as_mut())
             {
                 **traffic = traffic.recent_total();
             }
@@ -254,7 +260,7 @@ mod tests {
         (0..2000).for_each(|index| report(format!("forged{index}"), false, Some(0)));
         let kept = || table.of("west").filter(|(_, node)| node.series().is_some());
         assert!(kept().count() <= MAX_TABLE_SERIES);
-        assert_eq!(kept().filter(|(_, node)| node.has_key).count(), 2 * SERIES_SHARE);
+        assert_eq!(kept().filter(|(_, node)| node.has_key).count(), 2 * SERIES_QUOTA);
         assert!(table.get("canary").unwrap().series().is_some());
     }
 

@@ -1,4 +1,7 @@
 //! Rollout plans: the waves and the failure threshold.
+//!
+//! A plan comes from a `rollout` stanza of the settings, which a commit can override. Its gates compare the mail
+//! traffic of updated nodes with that of the others. `changes_global` is whether the release has a change to `global`.
 
 use std::time::Duration;
 
@@ -101,6 +104,14 @@ pub(crate) enum Wave {
     Group { name: String, patterns: Vec<String> },
 }
 
+/// Orders waves by how many nodes they cover. The percentage breaks ties, so that 100% is always the largest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct WaveSize {
+    nodes: usize,
+    /// Zero for a group.
+    percent: u8,
+}
+
 impl Plan {
     /// The plan for a release of a subcluster, with its author's overrides applied.
     pub(crate) fn new(
@@ -129,7 +140,8 @@ impl Plan {
         }
     }
 
-    /// A plan that is as careful as both, for a rollout in `subcluster` whose first `started` waves cannot change.
+    /// Combines two plans for `subcluster`, taking the more careful value of each limit. The first `started` waves of
+    /// `self` have already begun, and stay as they are.
     pub(crate) fn strictest(
         self,
         other: Self,
@@ -138,24 +150,18 @@ impl Plan {
         subcluster: &str,
     ) -> Self {
         let reverts_on_failure = self.reverts_on_failure || other.reverts_on_failure;
+        // A plan without waves updates all nodes at once, so it has no limits on waves to contribute.
         if self.waves.is_empty() || other.waves.is_empty() {
             let plan = if self.waves.is_empty() { other } else { self };
             return Self { reverts_on_failure, ..plan };
         }
 
-        // Merge the waves by size, smaller first, so that the result has the steps of both plans.
-        let size = |wave: &Wave| wave.size(nodes, subcluster);
-        let mut waves = self.waves[..started].to_vec();
-        let mut own = self.waves[started..].iter().peekable();
-        let mut others = other.waves.iter().peekable();
-        while let Some(next) = own.peek() {
-            let smaller = others.next_if(|other| size(other) < size(next));
-            if let Some(wave) = smaller.or_else(|| own.next())
-                && !waves.contains(wave)
-            {
-                waves.push(wave.clone());
-            }
-        }
+        let waves =
+            merge_waves(&self.waves, &other.waves, started, |wave| wave.size(nodes, subcluster));
+        let gates = match (self.gates, other.gates) {
+            (Some(own), Some(other)) => Some(own.tightened_by(other)),
+            (own, other) => own.or(other),
+        };
         Self {
             waves,
             bake: self.bake.max(other.bake),
@@ -164,7 +170,7 @@ impl Plan {
             // A node that is given longer to become healthy must not time out meanwhile.
             node_timeout: self.node_timeout.max(other.node_timeout),
             reverts_on_failure,
-            gates: [self.gates, other.gates].into_iter().flatten().reduce(GatePlan::strictest),
+            gates,
         }
     }
 
@@ -192,7 +198,33 @@ impl Plan {
     }
 }
 
+/// Inserts each of the `others` before the first larger wave of `own`, but not among the first `started` ones.
+///
+/// For example, `20% 100%` and `5% 50% 100%` become `5% 20% 50% 100%`.
+fn merge_waves(
+    own: &[Wave],
+    others: &[Wave],
+    started: usize,
+    size: impl Fn(&Wave) -> WaveSize,
+) -> Vec<Wave> {
+    let mut merged = own[..started].to_vec();
+    let mut add_once = |wave: &Wave| {
+        if !merged.contains(wave) {
+            merged.push(wave.clone());
+        }
+    };
+    let mut others = others.iter().peekable();
+    for wave in &own[started..] {
+        while let Some(smaller) = others.next_if(|other| size(other) < size(wave)) {
+            add_once(smaller);
+        }
+        add_once(wave);
+    }
+    merged
+}
+
 impl GatePlan {
+    /// The gates that a stanza sets for a bake time of `bake` seconds, or `None` if they are off.
     fn new(rollout: &RolloutSettings, bake: u32) -> Option<Self> {
         (rollout.gates != GateMode::Off).then(|| Self {
             is_enforced: rollout.gates == GateMode::Enforce,
@@ -207,7 +239,8 @@ impl GatePlan {
         })
     }
 
-    fn strictest(self, other: Self) -> Self {
+    /// These gates, with each condition replaced by that of `other` where that makes a wave harder to pass.
+    fn tightened_by(self, other: Self) -> Self {
         use InconclusivePolicy::{Continue, Pause, Stop};
         let on_inconclusive = match (self.on_inconclusive, other.on_inconclusive) {
             (Stop, _) | (_, Stop) => Stop,
@@ -216,12 +249,16 @@ impl GatePlan {
         };
         Self {
             is_enforced: self.is_enforced || other.is_enforced,
+            // These are the rises at which a gate fails, so lower is stricter.
             rejected: self.rejected.min(other.rejected),
             deferred: self.deferred.min(other.deferred),
             failed: self.failed.min(other.failed),
+            // It is stricter to require more mail, and to wait longer for it.
             min_messages: self.min_messages.max(other.min_messages),
             wait: self.wait.max(other.wait),
             on_inconclusive,
+            // How often nodes report is not a condition for passing. In a rollout in progress, `self` has the interval
+            // that the nodes were assigned.
             traffic_interval: self.traffic_interval,
         }
     }
@@ -232,7 +269,7 @@ impl GatePlan {
     }
 
     /// The time within which every node that holds a long poll reports its traffic.
-    pub(crate) fn lag(&self) -> Duration {
+    pub(crate) fn max_report_delay(&self) -> Duration {
         2 * Duration::from_secs(self.traffic_interval.into())
     }
 }
@@ -243,14 +280,15 @@ impl PlanRequest {
     /// # Errors
     /// If a wave is not a percentage or a group with nodes, or if there would be no waves.
     pub fn validate(&self, settings: &Settings, subcluster: &str) -> Result<(), PlanError> {
-        let is_empty = |word: &&String| match Wave::new(settings, word) {
+        let is_unknown = |word: &&String| match Wave::new(settings, word) {
             Wave::Group { patterns, .. } => patterns.is_empty(),
             Wave::Percent(_) => false,
         };
-        if let Some(word) = self.waves.iter().find(is_empty) {
+        if let Some(word) = self.waves.iter().find(is_unknown) {
             return Err(PlanError::UnknownWave(format!("{word:.40}")));
         }
         let has_waves = match subcluster {
+            // A commit to `global` rolls out in every subcluster, so waves in any stanza will do.
             GLOBAL => settings.rollout.explicit().any(|rollout| !rollout.waves.is_empty()),
             _ => !settings.rollout.of(subcluster).waves.is_empty(),
         };
@@ -314,26 +352,32 @@ impl Wave {
         match self {
             Self::Percent(_) => true,
             Self::Group { patterns, .. } => {
-                // Every planning step asks this for every node, and few nodes get past the literal prefix.
-                let may_match = |pattern: &&String| {
+                // Only an optimization, because every planning step asks this for every node: the literal start of a
+                // pattern, such as `test-` in `test-*`, rules out most names.
+                let has_matching_prefix = |pattern: &&String| {
                     let prefix = pattern
                         .bytes()
                         .take_while(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(byte));
                     prefix.zip(node.bytes()).all(|(expected, byte)| expected == byte)
                 };
-                patterns.iter().filter(may_match).any(|pattern| glob::matches(pattern, node))
+                patterns
+                    .iter()
+                    .filter(has_matching_prefix)
+                    .any(|pattern| glob::matches(pattern, node))
             }
         }
     }
 
-    /// Orders waves: by how many nodes of a subcluster they cover, and then by their percentage, so 100% is the last.
-    fn size(&self, nodes: &NodeTable, subcluster: &str) -> (usize, u8) {
+    fn size(&self, nodes: &NodeTable, subcluster: &str) -> WaveSize {
         let nodes = nodes.of(subcluster);
-        match self {
+        match *self {
             Self::Percent(percent) => {
-                ((nodes.len() * usize::from(*percent)).div_ceil(100), *percent)
+                WaveSize { nodes: (nodes.len() * usize::from(percent)).div_ceil(100), percent }
             }
-            Self::Group { .. } => (nodes.filter(|(_, node)| self.admits(&node.node)).count(), 0),
+            Self::Group { .. } => {
+                let admitted = nodes.filter(|(_, node)| self.admits(&node.node));
+                WaveSize { nodes: admitted.count(), percent: 0 }
+            }
         }
     }
 

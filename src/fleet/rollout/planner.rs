@@ -144,7 +144,8 @@ impl Planner {
         status::leader_status(input, &self.timers, subcluster)
     }
 
-    /// Failures come before commits, so that a commit cannot hide a failure that has already been reported.
+    /// Starts a draft of the next state, and applies what has happened since the last step: failures, commits and
+    /// expired holds. Failures come first, so that a commit cannot hide one that has already been reported.
     fn catch_up<'a>(&mut self, input: &'a PlannerInput<'a>) -> Draft<'a> {
         let mut draft = Draft {
             input,
@@ -154,12 +155,13 @@ impl Planner {
         };
         self.timers
             .retain(|name, _| draft.states.get(name).and_then(RolloutState::rollout).is_some());
-        for name in draft.names() {
+        for name in draft.subclusters() {
             let timers = self.timers.entry(name.clone()).or_default();
-            let failures = waves::failures(&mut draft, &name, timers)
-                .or_else(|| majority::count(&mut draft, &name, timers));
-            if let Some(failures) = failures {
-                stops::stop(&mut draft, &name, failures);
+            // A rollout either goes in waves, or goes to all nodes and is decided by their majority.
+            let cause = waves::find_stop_cause(&mut draft, &name, timers)
+                .or_else(|| majority::decide(&mut draft, &name, timers));
+            if let Some(cause) = cause {
+                stops::stop(&mut draft, &name, cause);
             }
         }
         releases::follow_commits(&mut draft);
@@ -169,13 +171,14 @@ impl Planner {
         draft
     }
 
+    /// Moves each rollout forward as far as the reports allow, stops those that fail, and completes the finished ones.
     fn advance(&mut self, draft: &mut Draft<'_>) {
         // With only some of the reports, a wave could pass without the nodes that have failed.
         if draft.input.has_asked_all_members {
-            for name in draft.names() {
+            for name in draft.subclusters() {
                 let timers = self.timers.entry(name.clone()).or_default();
                 let cause = waves::advance(draft, &name, timers)
-                    .or_else(|| majority::count(draft, &name, timers));
+                    .or_else(|| majority::decide(draft, &name, timers));
                 if let Some(cause) = cause {
                     stops::stop(draft, &name, cause);
                 }
@@ -187,7 +190,7 @@ impl Planner {
 
 impl Draft<'_> {
     /// The subclusters that have a release.
-    pub(super) fn names(&self) -> Vec<String> {
+    pub(super) fn subclusters(&self) -> Vec<String> {
         if !self.input.heads.contains_key(GLOBAL) {
             return Vec::new();
         }

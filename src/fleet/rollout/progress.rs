@@ -1,8 +1,14 @@
 //! Whether a node counts in a rollout, and whether it has confirmed or failed.
+//!
+//! The *candidate* is the release that is being rolled out, and a wave has *reached* a node once that is assigned it. A
+//! report names the last assignment that the node has *handled*. Assignments are numbered by their *generation*,
+//! retries by their *attempt*, and restores from a backup by their *epoch*.
 
 use std::time::Duration;
 
-use ecconfigd_api::{FailedNode, NodeHealth, Obstacle, ReleaseId, Timestamp, UpdateMethod};
+use ecconfigd_api::{
+    FailedNode, HandledAssignment, NodeHealth, Obstacle, ReleaseId, Timestamp, UpdateMethod,
+};
 use ecconfigd_base::message::shorten;
 
 use super::nodes::NodeObservation;
@@ -46,10 +52,10 @@ pub(super) enum Progress {
     TimedOut,
 }
 
-/// The progress of all nodes of a subcluster, in the order of their buckets. It does not consider deadlines.
+/// The progress of all nodes of a subcluster, in the order in which they update. It does not consider deadlines.
 ///
-/// `earlier` is empty, or the result for the same nodes before the current wave last changed. Only the reports of
-/// nodes that have been reached are then read again.
+/// `earlier` only saves work. It is empty, or the previous result within this planning step. Its entries for nodes that
+/// are still not reached are reused, because nothing has changed for them.
 pub(super) fn of_nodes<'a>(
     input: &PlannerInput<'a>,
     subcluster: &str,
@@ -91,8 +97,8 @@ pub(super) fn of_nodes<'a>(
     earlier
 }
 
-/// `candidate_ids` are the releases that count as the candidate. `wave_started` is `None` if no wave has reached
-/// the node.
+/// What one node's latest report means for the rollout. `candidate_ids` are the releases that count as the candidate.
+/// `wave_started` is `None` if no wave has reached the node.
 fn progress(
     input: &PlannerInput<'_>,
     state: &RolloutState,
@@ -126,7 +132,6 @@ fn progress(
     let handled = handled.filter(|handled| {
         handled.generation > rollout.generation && handled.release == rollout.candidate.id()
     });
-    let has_candidate = candidate_ids.contains(&agent.current);
     let Some(handled) = handled.filter(|_| wave_started.is_some()) else {
         return match (agent.health, wave_started) {
             // The rollout has not changed this node yet, so it is not to blame.
@@ -135,16 +140,42 @@ fn progress(
             (_, None) => Progress::Pending,
         };
     };
-    match (handled.obstacle, &rollout.stage) {
-        (Some(Obstacle::Blocked), _) => Progress::Failed,
+    let has_candidate = candidate_ids.contains(&agent.current);
+    progress_after_response(node, handled, has_candidate, &rollout.stage)
+}
+
+/// The progress of a node that has `handled` the assignment of the candidate. `has_candidate` is whether it has
+/// checked out those files.
+fn progress_after_response(
+    node: &NodeObservation,
+    handled: HandledAssignment,
+    has_candidate: bool,
+    stage: &Stage,
+) -> Progress {
+    match handled.obstacle {
+        // The node cannot apply the release, for example because of a local conflict.
+        Some(Obstacle::Blocked) => return Progress::Failed,
         // The node keeps a newer release, so it will never confirm this one.
-        (Some(Obstacle::Ahead), _) if !has_candidate => Progress::Skipped,
-        _ if has_candidate && agent.was_unhealthy => Progress::Skipped,
-        _ if has_candidate && node.has_error() => Progress::Failed,
-        _ if !has_candidate || !node.is_healthy() => Progress::Updating,
-        (_, Stage::Verifying { generation }) if handled.generation < *generation => {
-            Progress::Unverified
-        }
+        Some(Obstacle::Ahead) if !has_candidate => return Progress::Skipped,
+        Some(Obstacle::Ahead) | None => {}
+    }
+    if !has_candidate {
+        return Progress::Updating;
+    }
+    // The candidate is not to blame for a mail server that was unhealthy before it.
+    if node.agent.was_unhealthy {
+        return Progress::Skipped;
+    }
+    if node.has_error() {
+        return Progress::Failed;
+    }
+    // The node will yet become healthy, report a failure or miss its deadline.
+    if !node.is_healthy() {
+        return Progress::Updating;
+    }
+    match stage {
+        // The report is from before the end of the bake time.
+        Stage::Verifying { generation } if handled.generation < *generation => Progress::Unverified,
         _ => Progress::Healthy,
     }
 }
@@ -152,6 +183,11 @@ fn progress(
 impl NodeProgress<'_> {
     pub(super) fn is_counted(&self) -> bool {
         self.progress != Progress::Skipped
+    }
+
+    /// Whether a wave has reached the node.
+    pub(super) fn is_reached(&self) -> bool {
+        self.wave.is_some()
     }
 
     pub(super) fn has_failed(&self) -> bool {

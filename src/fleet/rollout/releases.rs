@@ -2,6 +2,16 @@
 //!
 //! A candidate is always the newest revision of a subcluster together with the newest revision of `global`. That is
 //! the only combination that was validated, and it cannot contain half of a change.
+//!
+//! Terms:
+//! - The *candidate* is the release that is being rolled out. When its rollout completes, it becomes *stable*.
+//! - A *track* holds the stable, candidate and newest releases of one subcluster, which `name` identifies. `global` has
+//!   a track too.
+//! - A track *follows the newest* release if the site has no waves, freeze or window, and nothing has stopped. Its
+//!   rollouts are then hidden: nodes are simply assigned each commit, and the history omits those that succeed.
+//! - A revision of `global` is *proven* once the subclusters have tested it. Until then their rollouts of it are
+//!   *shared*: they complete and stop together.
+//! - Starting a *generation* sends all nodes of the subcluster a new assignment.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +28,8 @@ use super::state::{
 };
 use super::{stops, windows};
 
-/// Handles new changes and new settings.
+/// Applies the commits since the last planning step: notes each subcluster's newest release, ends the stops that they
+/// undo or retry, and starts the rollouts that nothing holds back.
 pub(super) fn follow_commits(draft: &mut Draft<'_>) {
     let log = draft.input.log;
     // Until its first commit, a site without waves has nothing to plan or to store.
@@ -35,8 +46,8 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
         track.proven.advance(log, head);
     }
     let mut arrivals = BTreeMap::new();
-    for name in draft.names() {
-        if let Some(arrived) = take_newest(draft, &name) {
+    for name in draft.subclusters() {
+        if let Some(arrived) = update_newest(draft, &name) {
             arrivals.insert(name, arrived);
         }
     }
@@ -52,19 +63,21 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
 
     // Only now is it known which stops remain, and so which releases are free.
     stops::spread_global_stop(draft);
-    for name in draft.names() {
+    for name in draft.subclusters() {
         start_if_free(draft, &name, arrivals.get(&name).map_or(&[], Vec::as_slice));
     }
 }
 
-/// A backup lacks the stops and reverts that came after it, so a person decides whether its rollouts continue.
+/// Pauses the subclusters that were restored from a backup with changes still to roll out. A backup lacks the stops and
+/// reverts that came after it, so a person decides whether they continue.
 fn pause_after_restore(draft: &mut Draft<'_>) {
     let epoch = draft.input.epoch;
-    for name in draft.names() {
+    for name in draft.subclusters() {
+        // A restore starts a new epoch, so only a state from the backup has another one.
         if draft.track(&name).is_none_or(|track| track.epoch == epoch) {
             continue;
         }
-        // The epoch stays until the state first changes, so what has happened in this step is not from the backup.
+        // This reads the stored state, because what the draft has gained in this step is not from the backup.
         let restored = draft.input.states.get(&name).zip(draft.input.states.get(GLOBAL));
         let is_pending = restored.is_some_and(|(state, global)| state.has_pending_changes(global));
         let Some(track) = draft.track_mut(&name) else { continue };
@@ -75,11 +88,12 @@ fn pause_after_restore(draft: &mut Draft<'_>) {
     }
 }
 
-/// The first release of a subcluster is stable, because there is nothing to return to.
+/// Gives a track to each subcluster that has none. Its first release is stable at once, because there is nothing to
+/// return to.
 pub(super) fn add_tracks(draft: &mut Draft<'_>) {
     let proven = draft.track(GLOBAL).map(|track| track.proven.head);
     let is_delayed = delays_releases(draft.input.settings);
-    for name in draft.names() {
+    for name in draft.subclusters() {
         let Some(newest) = draft.input.newest(&name) else { continue };
         let state = draft.state(&name);
         if state.track.is_none() {
@@ -88,15 +102,16 @@ pub(super) fn add_tracks(draft: &mut Draft<'_>) {
             let mut track = Track::new(ReleaseHeads { global, ..newest });
             track.follows_newest = !is_delayed && global == newest.global;
             if !track.follows_newest {
-                state.next_generation();
+                state.start_generation();
             }
             state.track = Some(track);
         }
     }
 }
 
-/// Notes a subcluster's newest release. Returns the changes that have arrived, or `None` if it has not moved.
-fn take_newest(draft: &mut Draft<'_>, name: &str) -> Option<Vec<CommittedChange>> {
+/// Moves a subcluster's track to its newest release, and applies what takes effect without a rollout: undos and
+/// stricter settings. Returns the changes that have arrived, or `None` if there is no new release.
+fn update_newest(draft: &mut Draft<'_>, name: &str) -> Option<Vec<CommittedChange>> {
     let input = draft.input;
     let newest = input.newest(name)?;
     let state = draft.state(name);
@@ -106,19 +121,20 @@ fn take_newest(draft: &mut Draft<'_>, name: &str) -> Option<Vec<CommittedChange>
         && before != rollout.candidate
         && before.has_same_files(&rollout.candidate)
     {
-        // After a change to the settings, nodes may report either release.
+        // `before` is the candidate under another ID, as after a change to the settings. Nodes may report that ID, so
+        // it has to be remembered.
         rollout.add_superseded(before);
     }
 
     if is_rewound(before.own, newest.own) || is_rewound(before.global, newest.global) {
         state.revert_nodes();
     } else if track.follows_newest {
-        state.next_generation();
+        state.start_generation();
     }
 
     let arrived = change::between(input.log, name, before.id(), newest.id());
     if !newest.has_same_files(&before) {
-        undo(draft, name, &arrived);
+        apply_undo(draft, name, &arrived);
     }
     // The settings are a file in `global`.
     if before.global != newest.global {
@@ -132,42 +148,48 @@ fn is_rewound(before: RepositoryHead, after: RepositoryHead) -> bool {
     after.commit != before.commit && after.revision <= before.revision
 }
 
-/// Makes the newest release stable without waves if it restores a stable one. A candidate that has been undone only
-/// in part is withdrawn, because a freeze or a pause could keep its successor from replacing it.
-fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
+/// Takes undone changes off the nodes at once, if the changes that have just `arrived` undo any.
+///
+/// - If the newest release restores the stable files, or the previous ones, it becomes stable without a rollout.
+/// - If it undoes only part of what is being rolled out or has stopped, the nodes return to the stable release. They do
+///   not wait for the next rollout, which a freeze or a pause could hold back.
+/// - Any other undo rolls out like an ordinary change.
+fn apply_undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     let input = draft.input;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
     let newest = track.newest;
-    let is_visible = !track.follows_newest;
+    let shows_rollouts = !track.follows_newest;
     // Where nothing is delayed, the previous release has nothing to skip, and is confirmed like any other.
-    let is_undo =
-        newest.has_same_files(&track.stable) || is_visible && track.is_restored_by(&newest);
+    let is_full_undo =
+        newest.has_same_files(&track.stable) || shows_rollouts && track.is_restored_by(&newest);
     let has_revert = arrived.iter().any(|change| !change.options.reverts.is_empty());
     // With `on_failure = stop`, nodes keep a stopped release only until somebody reverts a change.
     let is_kept_release_undone = state.is_revert_deferred && has_revert;
-    if !is_undo && !is_kept_release_undone && !is_candidate_undone(input, name, track, arrived) {
-        // The nodes still have to know, because an undo restarts a mail server that has died.
-        let reaches_all = !is_visible
-            || track.rollout.is_none() && arrived.iter().all(|change| change.options.now);
-        if reaches_all && (has_revert || track.is_restored_by(&newest)) {
+    let takes_effect_now =
+        is_full_undo || is_kept_release_undone || is_candidate_undone(input, name, track, arrived);
+    if !takes_effect_now {
+        let is_urgent = track.rollout.is_none() && arrived.iter().all(|change| change.options.now);
+        let reaches_all_at_once = !shows_rollouts || is_urgent;
+        // Nodes that get an undo now must know that it is one, because they then restart a mail server that has died.
+        if reaches_all_at_once && (has_revert || track.is_restored_by(&newest)) {
             state.revert_nodes();
         }
         return;
     }
 
     let rollout = track.rollout.take();
-    if is_undo {
-        track.set_stable(input.log, name, newest);
+    if is_full_undo {
+        track.make_stable(input.log, name, newest);
     }
     state.revert_nodes();
     if let Some(rollout) = rollout
-        && is_visible
+        && shows_rollouts
     {
         state.record(&rollout, input.now, RolloutOutcome::Superseded, None);
     }
-    if is_undo {
-        if is_visible {
+    if is_full_undo {
+        if shows_rollouts {
             state.record_undo(newest.release(), input.now);
         }
         let event = RolloutEvent::Stable(newest.release(), RolloutOutcome::Undo);
@@ -175,14 +197,15 @@ fn undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     }
 }
 
-/// Whether the changes that have arrived revert one of the candidate's, or restore one of its halves.
+/// Whether a candidate that is rolling out in waves has been undone at least in part: its changes to the subcluster or
+/// to `global` are gone from the newest release, or one of the changes that have `arrived` reverts one of its changes.
 fn is_candidate_undone(
     input: &PlannerInput<'_>,
     name: &str,
     track: &Track,
     arrived: &[CommittedChange],
 ) -> bool {
-    let rollout = track.rollout.as_ref().filter(|rollout| !rollout.is_released());
+    let rollout = track.rollout.as_ref().filter(|rollout| !rollout.is_released_to_all());
     let Some(Rollout { candidate, .. }) = rollout else { return false };
     let Track { stable, newest, .. } = track;
     let is_restored = |half: fn(&ReleaseHeads) -> RepositoryHead| {
@@ -191,13 +214,13 @@ fn is_candidate_undone(
     };
     let reverted: Vec<_> =
         arrived.iter().flat_map(|change| change.options.reverts.clone()).collect();
-    let has_reverted = || {
+    let contains_reverted_change = || {
         let changes = change::between(input.log, name, stable.id(), candidate.id());
         changes.iter().any(|change| change.is_among(&reverted))
     };
     is_restored(|release| release.own)
         || is_restored(|release| release.global)
-        || !reverted.is_empty() && has_reverted()
+        || !reverted.is_empty() && contains_reverted_change()
 }
 
 /// Tightens the plan of the rollout in progress. Settings take effect without waves, so looser ones must not weaken it.
@@ -205,7 +228,7 @@ fn apply_stricter_settings(draft: &mut Draft<'_>, name: &str) {
     let input = draft.input;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
-    let rollout = track.rollout.as_mut().filter(|rollout| !rollout.is_released());
+    let rollout = track.rollout.as_mut().filter(|rollout| !rollout.is_released_to_all());
     let Some(rollout) = rollout else { return };
     let changes = change::between(input.log, name, track.stable.id(), rollout.candidate.id());
     let changes_global = rollout.candidate.global.content != track.stable.global.content;
@@ -216,11 +239,11 @@ fn apply_stricter_settings(draft: &mut Draft<'_>, name: &str) {
     rollout.plan = plan;
     // Nodes send their traffic series only once an assignment requests it.
     if has_new_gates {
-        state.next_generation();
+        state.start_generation();
     }
 }
 
-/// The strictest of the requested plans.
+/// The strictest of the plans that the authors of a release's changes have requested, adjusted to the number of nodes.
 fn plan_for(
     input: &PlannerInput<'_>,
     name: &str,
@@ -230,14 +253,14 @@ fn plan_for(
     let plan = |request| Plan::new(input.settings, name, changes_global, request);
     let plans = requests.plans.iter().map(plan);
     let strictest = plans.reduce(|merged, plan| merged.strictest(plan, 0, input.nodes, name));
-    // A new leader may not have the reports yet.
+    // A new leader may not have the reports yet, but knows how many nodes have keys.
     let nodes = input.nodes.of(name).len().max(input.keys.get(name).copied().unwrap_or(0));
     strictest.expect("there is always a request").scaled_to(nodes)
 }
 
 /// Starts the rollout of each release that nothing holds back any longer.
 pub(super) fn start_waiting(draft: &mut Draft<'_>) {
-    for name in draft.names() {
+    for name in draft.subclusters() {
         start_if_free(draft, &name, &[]);
     }
 }
@@ -259,23 +282,26 @@ fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange])
         return;
     }
 
+    // The release is urgent only if `--now` covers all of its changes.
     let (plan, is_urgent) = plan_newest(input, name, track, arrived);
-    let is_released = is_urgent || plan.waves.is_empty() && track.paused_by.is_none();
-    // Waves would take a release that was meant for all nodes away from those that have not polled yet.
-    // One that they have confirmed in this step becomes stable first.
-    let before = input.states.get(name).and_then(RolloutState::rollout);
-    let is_unsettled = |rollout: &Rollout| {
-        rollout.awaits_majority() || before.is_some_and(Rollout::awaits_majority)
-    };
-    let must_wait = !is_released && track.rollout.as_ref().is_some_and(is_unsettled);
-    if is_urgent || may_start && !must_wait {
-        let stage = if is_released {
-            Stage::Released { promoted_by: None, is_confirmed: false }
-        } else {
-            Stage::Updating
-        };
-        start(draft, name, plan, stage);
+    let goes_to_all = is_urgent || (plan.waves.is_empty() && track.paused_by.is_none());
+    if !may_start && !is_urgent {
+        return;
     }
+    if goes_to_all {
+        start(draft, name, plan, Stage::Released { promoted_by: None, is_confirmed: false });
+    } else if !must_settle_first(input, name, track) {
+        start(draft, name, plan, Stage::Updating);
+    }
+}
+
+/// Whether the current candidate went to all nodes at once, and has to become stable or stop before waves can start.
+/// Waves would take it away from the nodes that have not polled yet.
+fn must_settle_first(input: &PlannerInput<'_>, name: &str, track: &Track) -> bool {
+    let Some(rollout) = &track.rollout else { return false };
+    // A candidate that got its majority in this planning step becomes stable only at the end of the step.
+    let before_this_step = input.states.get(name).and_then(RolloutState::rollout);
+    rollout.awaits_majority() || before_this_step.is_some_and(Rollout::awaits_majority)
 }
 
 /// The plan for the newest release, and whether its authors have all asked to skip it.
@@ -298,12 +324,12 @@ pub(super) fn ensure_rollout(draft: &mut Draft<'_>, name: &str) {
     }
 }
 
-/// Makes the newest release the candidate.
+/// Makes the newest release the candidate, in a new rollout that supersedes the one in progress.
 fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, stage: Stage) {
     let input = draft.input;
     let proven = draft.track(GLOBAL).map(|track| track.proven.head.content);
     let state = draft.state(name);
-    let generation = state.next_generation();
+    let generation = state.start_generation();
     let Some(track) = &mut state.track else { return };
     let candidate = track.newest;
     let mut rollout = Rollout {
@@ -325,12 +351,13 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, stage: Stage) {
     // Nodes may still run the earlier candidates, and their reports count. But a majority can make such a candidate
     // stable, so a rollout without waves does not inherit one that had waves to pass.
     if let Some(before) = &before
-        && (!rollout.is_released() || before.is_released())
+        && (!rollout.is_released_to_all() || before.is_released_to_all())
     {
         rollout.superseded.clone_from(&before.superseded);
         rollout.add_superseded(before.candidate);
-        if !before.is_released() {
-            rollout.restarts = before.restarts + u32::from(!before.waves.is_empty());
+        if !before.is_released_to_all() {
+            let had_started_a_wave = !before.waves.is_empty();
+            rollout.restarts = before.restarts + u32::from(had_started_a_wave);
         }
     }
     track.rollout = Some(rollout);
@@ -345,7 +372,7 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, stage: Stage) {
 pub(super) fn complete(draft: &mut Draft<'_>) {
     // First, because a shared rollout waits for its revision of `global` to be proven.
     prove_global(draft);
-    for name in draft.names() {
+    for name in draft.subclusters() {
         complete_rollout(draft, &name);
     }
     update_follows_newest(draft);
@@ -354,18 +381,18 @@ pub(super) fn complete(draft: &mut Draft<'_>) {
 /// Sets [`Track::follows_newest`]. It changes every assignment, so it takes a new generation.
 fn update_follows_newest(draft: &mut Draft<'_>) {
     let may_follow = !delays_releases(draft.input.settings);
-    for name in draft.names() {
+    for name in draft.subclusters() {
         let Some(track) = draft.track(&name) else { continue };
         let follows_newest = may_follow
             && !track.has_waiting_release()
             && track.paused_by.is_none()
-            && track.rollout.as_ref().is_none_or(Rollout::is_released);
+            && track.rollout.as_ref().is_none_or(Rollout::is_released_to_all);
         let state = draft.state(&name);
         if let Some(track) = &mut state.track
             && track.follows_newest != follows_newest
         {
             track.follows_newest = follows_newest;
-            state.next_generation();
+            state.start_generation();
         }
     }
 }
@@ -380,29 +407,20 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     let finished = track.rollout.take_if(|rollout| {
         // Without waves, a subcluster keeps what its nodes have confirmed, whatever happens in the others. The
         // rollout of `global` itself stays until they are done, because it is what proves the revision.
-        let is_kept = name != GLOBAL && rollout.plan.waves.is_empty() && rollout.census.is_evidence;
-        rollout.is_finished() && !is_paused && (!rollout.is_shared || is_kept)
+        let completes_alone =
+            name != GLOBAL && rollout.plan.waves.is_empty() && rollout.census.is_evidence;
+        rollout.is_finished() && !is_paused && (!rollout.is_shared || completes_alone)
     });
     if let Some(rollout) = &finished {
-        track.set_stable(input.log, name, rollout.candidate);
+        track.make_stable(input.log, name, rollout.candidate);
     }
 
     if track.rollout.is_none() {
-        // A revision with the same files needs no rollout. That includes changes to the settings.
-        if track.stable.own.content == track.newest.own.content {
-            track.stable.own = track.newest.own;
-        }
-        if !track.changes_global() {
-            track.stable.global = track.newest.global;
-        }
-        // A pause with nothing left to hold back would otherwise catch some later, unrelated change.
-        if !track.has_waiting_release() {
-            track.paused_by = None;
-        }
+        settle_idle_track(track);
     }
-    let is_visible = !track.follows_newest;
-    if is_visible && track.stable != before {
-        state.next_generation();
+    let shows_rollouts = !track.follows_newest;
+    if shows_rollouts && track.stable != before {
+        state.start_generation();
     }
 
     let Some(rollout) = finished else { return };
@@ -413,64 +431,51 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         Stage::Released { .. } => (RolloutOutcome::Immediate, None),
         _ => (RolloutOutcome::Complete, None),
     };
-    if is_visible {
+    if shows_rollouts {
         state.record(&rollout, input.now, outcome, reason);
     }
     let event = RolloutEvent::Stable(rollout.candidate.release(), outcome);
     draft.events.push((name.to_owned(), event));
 }
 
+/// Brings a track without a rollout up to date with the commits that leave nothing to roll out.
+fn settle_idle_track(track: &mut Track) {
+    // A revision with the same files needs no rollout. That includes changes to the settings.
+    if track.stable.own.content == track.newest.own.content {
+        track.stable.own = track.newest.own;
+    }
+    if !track.changes_global() {
+        track.stable.global = track.newest.global;
+    }
+    // A pause with nothing left to hold back would otherwise catch some later, unrelated change.
+    if !track.has_waiting_release() {
+        track.paused_by = None;
+    }
+}
+
 /// The subclusters that keep the newest unproven `global` revision from becoming stable.
 ///
-/// Subclusters that are stopped, paused, frozen or have yet to start in their window are not waited for, unless no other
-/// subcluster has tested the revision on a node and they have waves: it would then become stable without the evidence
-/// that the settings ask for. Without waves, they are waited for only until some nodes have confirmed the revision, so
-/// that its first failure stops it everywhere.
+/// These are the ones that are rolling it out. Those that are held up by a stop, a pause, a freeze or a closed window
+/// are waited for only if the revision would otherwise become stable untested.
 pub(super) fn awaited_subclusters(states: &RolloutStates, settings: &Settings) -> Vec<String> {
-    let tracks = states.iter().filter_map(|(name, state)| Some((name, state.track.as_ref()?)));
-    let shared = tracks.clone().filter_map(|(_, track)| shared_rollout(track));
-    let revisions = shared.map(|rollout| rollout.candidate.global);
-    let Some(newest) = revisions.max_by_key(|head| head.revision) else { return Vec::new() };
+    let Some(newest) = newest_shared_revision(states) else { return Vec::new() };
     let has_newest = |rollout: &Rollout| rollout.candidate.global.content == newest.content;
-
-    let mut running = Vec::new();
-    let mut skipped = Vec::new();
-    let mut skipped_without_waves = Vec::new();
-    // Whether the revision has passed its waves somewhere, or a person has chosen to skip them.
-    let mut is_tested = false;
-    // The weaker evidence that is enough without waves: some subcluster has accepted the revision.
-    let mut is_confirmed = false;
-    for (name, track) in tracks.clone() {
-        match shared_rollout(track).filter(|rollout| has_newest(rollout)) {
-            Some(rollout) if track.paused_by.is_none() => match &rollout.stage {
-                Stage::Passed => is_tested |= rollout.census.is_evidence,
-                Stage::Released { promoted_by, is_confirmed: true } => {
-                    let has_skipped_waves = promoted_by.is_some() || !rollout.plan.waves.is_empty();
-                    is_tested |=
-                        has_skipped_waves && (name == GLOBAL || rollout.census.is_evidence);
-                    is_confirmed |= name != GLOBAL && rollout.census.is_evidence;
-                }
-                _ => running.push(name.clone()),
-            },
-            _ if track.stable.global.content == newest.content => is_confirmed = true,
-            _ if !Plan::new(settings, name, true, &PlanRequest::default()).waves.is_empty() => {
-                skipped.push((name, track))
-            }
-            _ if track.newest.global.content == newest.content => {
-                skipped_without_waves.push((name, track))
-            }
-            _ => {}
-        }
-    }
-    if !is_confirmed {
-        skipped.extend(skipped_without_waves);
-    }
-    if !running.is_empty() || is_tested || skipped.is_empty() {
-        return running;
+    let progress = GlobalProgress::of(states, settings, newest);
+    if !progress.running.is_empty() || progress.is_tested {
+        return progress.running;
     }
 
-    // The evidence is lacking, so wait for the skipped subclusters that can still supply it.
-    let mut awaited = skipped;
+    let mut awaited = progress.held_up_with_waves;
+    // Those without waves are waited for only until some subcluster has accepted the revision, so that its first
+    // failure stops it everywhere.
+    if !progress.is_accepted {
+        awaited.extend(progress.held_up_without_waves);
+    }
+    if awaited.is_empty() {
+        return Vec::new();
+    }
+
+    // Only a subcluster that has something left to roll out can still test the revision.
     awaited.retain(|(_, track)| {
         track.has_waiting_release()
             || track.paused_by.is_some()
@@ -478,25 +483,99 @@ pub(super) fn awaited_subclusters(states: &RolloutStates, settings: &Settings) -
     });
     if awaited.is_empty() {
         // No subcluster will test a revision that has been undone, so those that have it must replace their candidate.
-        awaited.extend(tracks.filter(|(_, track)| shared_rollout(track).is_some_and(has_newest)));
+        awaited.extend(
+            tracks(states).filter(|(_, track)| shared_rollout(track).is_some_and(has_newest)),
+        );
     }
     awaited.into_iter().map(|(name, _)| name.clone()).collect()
+}
+
+/// How far the subclusters have come with an unproven revision of `global`.
+#[derive(Default)]
+struct GlobalProgress<'a> {
+    /// The subclusters that are rolling it out, and have not finished.
+    running: Vec<String>,
+    /// The subclusters with waves that are paused, or have not started to roll it out.
+    held_up_with_waves: Vec<(&'a String, &'a Track)>,
+    /// The same for subclusters without waves.
+    held_up_without_waves: Vec<(&'a String, &'a Track)>,
+    /// Whether it has passed its waves somewhere, or a person has chosen to skip them.
+    is_tested: bool,
+    /// Whether it is stable in some subcluster, or the majority of one has confirmed it.
+    is_accepted: bool,
+}
+
+impl<'a> GlobalProgress<'a> {
+    /// Sorts the subclusters by what they have done with `revision`.
+    fn of(states: &'a RolloutStates, settings: &Settings, revision: RepositoryHead) -> Self {
+        let has_revision = |release: &ReleaseHeads| release.global.content == revision.content;
+        let has_waves = |name: &str| {
+            let changes_global = true;
+            !Plan::new(settings, name, changes_global, &PlanRequest::default()).waves.is_empty()
+        };
+        let mut progress = Self::default();
+        for (name, track) in tracks(states) {
+            if let Some(rollout) = shared_rollout(track)
+                && has_revision(&rollout.candidate)
+                && track.paused_by.is_none()
+            {
+                progress.add_rollout(name, rollout);
+            } else if has_revision(&track.stable) {
+                progress.is_accepted = true;
+            } else if has_waves(name) {
+                progress.held_up_with_waves.push((name, track));
+            } else if has_revision(&track.newest) {
+                progress.held_up_without_waves.push((name, track));
+            }
+        }
+        progress
+    }
+
+    /// Notes what a subcluster's rollout of the revision has shown, or that it is still running.
+    fn add_rollout(&mut self, name: &str, rollout: &Rollout) {
+        // A rollout also finishes if it has no mail server to test the revision on, but that shows nothing.
+        let is_evidence = rollout.census.is_evidence;
+        match &rollout.stage {
+            Stage::Passed => self.is_tested |= is_evidence,
+            Stage::Released { promoted_by, is_confirmed: true } => {
+                // A plan with waves gets to this stage only through `promote` or `--now`.
+                let has_skipped_waves = promoted_by.is_some() || !rollout.plan.waves.is_empty();
+                if name == GLOBAL {
+                    // Skipping the waves of `global` itself is a decision for the whole site.
+                    self.is_tested |= has_skipped_waves;
+                } else if is_evidence {
+                    self.is_tested |= has_skipped_waves;
+                    self.is_accepted = true;
+                }
+            }
+            _ => self.running.push(name.to_owned()),
+        }
+    }
+}
+
+fn tracks(states: &RolloutStates) -> impl Iterator<Item = (&String, &Track)> {
+    states.iter().filter_map(|(name, state)| Some((name, state.track.as_ref()?)))
+}
+
+/// The newest unproven revision of `global` that any subcluster is rolling out.
+fn newest_shared_revision(states: &RolloutStates) -> Option<RepositoryHead> {
+    let shared = tracks(states).filter_map(|(_, track)| shared_rollout(track));
+    shared.map(|rollout| rollout.candidate.global).max_by_key(|head| head.revision)
 }
 
 fn shared_rollout(track: &Track) -> Option<&Rollout> {
     track.rollout.as_ref().filter(|rollout| rollout.is_shared)
 }
 
-/// Lets shared rollouts complete once no subcluster is awaited.
+/// Once no subcluster is awaited, marks the newest revision of `global` that was rolled out as proven. The rollouts are
+/// then no longer shared, so each can complete by itself.
 fn prove_global(draft: &mut Draft<'_>) {
     let log = draft.input.log;
     if !awaited_subclusters(&draft.states, draft.input.settings).is_empty() {
         return;
     }
 
-    let tracks = draft.states.values().filter_map(|state| state.track.as_ref());
-    let revisions = tracks.filter_map(shared_rollout).map(|rollout| rollout.candidate.global);
-    let newest = revisions.max_by_key(|head| head.revision);
+    let newest = newest_shared_revision(&draft.states);
     for track in draft.states.values_mut().filter_map(|state| state.track.as_mut()) {
         if let Some(rollout) = &mut track.rollout {
             rollout.is_shared = false;

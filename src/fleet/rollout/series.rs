@@ -2,6 +2,9 @@
 //!
 //! It is only for display, and no decision depends on it. The last minutes are computed afresh from the nodes' reports
 //! each time, so a late report is included and a repeated one is not counted twice.
+//!
+//! Older traffic is *settled*: it is summed up once, and no longer revised. A node's *exposure* is the period in which
+//! it runs the candidate, which is the release that is being rolled out. A node's *bucket* is the hash of its name.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -28,6 +31,8 @@ const INCOMPLETE: u64 = 30;
 const MIN_STORE_INTERVAL: u64 = 10;
 /// The most seconds between them. Charts show only what is stored.
 const MAX_STORE_INTERVAL: u64 = 60;
+/// The end of a period that has not ended yet.
+const ONGOING: u64 = u64::MAX;
 
 /// The traffic during one rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +52,9 @@ pub type StoredSeries<'a> = &'a dyn Fn(&str, Timestamp) -> Option<Arc<TrafficSer
 
 /// The leader's unfinished series, by subcluster. A new leader continues from the stored ones.
 #[derive(Debug, Default)]
-pub struct TrafficRecorder(BTreeMap<String, Recording>);
+pub struct TrafficRecorder {
+    recordings: BTreeMap<String, Recording>,
+}
 
 impl TrafficRecorder {
     /// Follows a planning step that has resulted in `changes`. Returns the series to store. Each is returned
@@ -59,42 +66,44 @@ impl TrafficRecorder {
         stored: StoredSeries<'_>,
     ) -> Vec<TrafficSeries> {
         // Only the recordings of rollouts that are still in progress are put back.
-        let mut known = std::mem::take(&mut self.0);
+        let mut known = std::mem::take(&mut self.recordings);
         if !input.has_asked_all_members {
             return Vec::new();
         }
 
         let mut due = Vec::new();
         let now = input.now.seconds();
-        let position = |rollout: &Rollout| (rollout.started, rollout.waves.len());
+        let rollout_and_wave = |rollout: &Rollout| (rollout.started, rollout.waves.len());
         for (name, state) in input.states {
-            let Some(rollout) = state.rollout().filter(|_| state.traffic_interval().is_some())
-            else {
+            let has_gates = state.traffic_interval().is_some();
+            let Some(rollout) = state.rollout().filter(|_| has_gates) else {
                 continue;
             };
             let started = rollout.started;
             let recording = known.remove(name).filter(|recording| recording.started == started);
             let mut recording =
                 recording.unwrap_or_else(|| Recording::new(started, stored(name, started)));
-            let has_moved = changes
-                .get(name)
-                .is_some_and(|next| next.rollout().map(position) != Some(position(rollout)));
-            let is_due = has_moved || now >= recording.due;
+            let has_wave_ended = changes.get(name).is_some_and(|next| {
+                next.rollout().map(rollout_and_wave) != Some(rollout_and_wave(rollout))
+            });
+            let is_due = has_wave_ended || now >= recording.due;
 
             let nodes = || input.nodes.of(name).filter(|(_, node)| input.trusts(node));
             // Steps can follow each other much faster than once a second, and this reads every node.
-            if is_due || now > recording.tracked {
-                recording.tracked = now;
-                nodes().for_each(|(bucket, node)| recording.track(state, rollout, bucket, node));
+            if is_due || now > recording.exposures_updated {
+                recording.exposures_updated = now;
+                nodes().for_each(|(bucket, node)| {
+                    recording.update_exposure(state, rollout, bucket, node)
+                });
             }
             if is_due {
-                let points = recording.points(now, &Vec::from_iter(nodes()));
+                let points = recording.next_version(now, &Vec::from_iter(nodes()));
                 if !points.is_empty() {
                     let release = rollout.candidate.release();
                     due.push(TrafficSeries { subcluster: name.clone(), release, started, points });
                 }
             }
-            self.0.insert(name.clone(), recording);
+            self.recordings.insert(name.clone(), recording);
         }
         due
     }
@@ -110,7 +119,7 @@ struct Recording {
     /// The nodes that run the candidate or have run it, by bucket.
     exposures: BTreeMap<u64, Exposure>,
     /// When `exposures` was last updated.
-    tracked: u64,
+    exposures_updated: u64,
     /// When the series should be stored next.
     due: u64,
 }
@@ -118,7 +127,7 @@ struct Recording {
 /// A node's time with the candidate. It is remembered, because a node that reverts leaves it out of its reports.
 #[derive(Debug)]
 struct Exposure {
-    /// It ends at `u64::MAX` while the node runs the candidate.
+    /// It ends at [`ONGOING`] while the node runs the candidate.
     period: Range<u64>,
     /// The time of the report from which `intervals` were taken.
     seen: Timestamp,
@@ -127,25 +136,34 @@ struct Exposure {
 }
 
 impl Recording {
+    /// Begins to record the rollout that started at this time. If an earlier leader has `stored` a series, its points
+    /// are taken as settled, except for the last ones, which may lack reports.
     fn new(started: Timestamp, stored: Option<Arc<TrafficSeries>>) -> Self {
         let origin = started.seconds().saturating_sub(LEAD_IN);
         let mut settled = Grid::new(origin);
         let mut settled_until = origin;
         let points = stored.as_ref().map_or(&[][..], |series| &series.points);
-        let incomplete = points.last().map_or(0, |last| last.time.saturating_sub(INCOMPLETE));
+        let incomplete_from = points.last().map_or(0, |last| last.time.saturating_sub(INCOMPLETE));
         for point in points {
             let period = point.time.saturating_sub(point.seconds.into())..point.time;
-            if period.start < incomplete {
+            if period.start < incomplete_from {
                 settled.add(&period, &period, &point.updated, Cohort::Updated);
                 settled.add(&period, &period, &point.others, Cohort::Others);
                 settled_until = point.time;
             }
         }
-        Self { started, settled, settled_until, exposures: BTreeMap::new(), tracked: 0, due: 0 }
+        Self {
+            started,
+            settled,
+            settled_until,
+            exposures: BTreeMap::new(),
+            exposures_updated: 0,
+            due: 0,
+        }
     }
 
     /// Starts, extends or ends a node's [`Exposure`], according to its latest report.
-    fn track(
+    fn update_exposure(
         &mut self,
         state: &RolloutState,
         rollout: &Rollout,
@@ -162,19 +180,23 @@ impl Recording {
             });
         let seen = node.seen.seconds();
         let loaded = traffic.loaded.map(|age| seen.saturating_sub(age.into()));
-        let open =
-            self.exposures.get_mut(&bucket).filter(|exposure| exposure.period.end == u64::MAX);
-        let since = match (open, loaded) {
-            (Some(open), _) if !has_candidate => {
-                open.period.end = loaded.unwrap_or(seen);
-                return;
+        let ongoing =
+            self.exposures.get_mut(&bucket).filter(|exposure| exposure.period.end == ONGOING);
+        if !has_candidate {
+            if let Some(exposure) = ongoing {
+                exposure.period.end = loaded.unwrap_or(seen);
             }
-            (Some(open), _) if open.seen == node.seen => return,
-            (Some(open), _) => open.period.start,
-            (None, Some(loaded)) if has_candidate => loaded,
-            (None, _) => return,
+            return;
+        }
+
+        let since = match ongoing {
+            // This report has been read before.
+            Some(exposure) if exposure.seen == node.seen => return,
+            Some(exposure) => Some(exposure.period.start),
+            None => loaded,
         };
-        let period = since..u64::MAX;
+        let Some(since) = since else { return };
+        let period = since..ONGOING;
         let intervals = intervals(node)
             .filter(|(interval, _)| {
                 is_within(interval, &period) && interval.end > self.settled_until
@@ -184,9 +206,10 @@ impl Recording {
     }
 
     /// The series up to `now`. Also settles what is too old to be revised, and schedules the next version.
-    fn points(&mut self, now: u64, nodes: &[(u64, &NodeObservation)]) -> Vec<TrafficPoint> {
+    fn next_version(&mut self, now: u64, nodes: &[(u64, &NodeObservation)]) -> Vec<TrafficPoint> {
         let mut grid = self.settled.clone();
-        // Reports have whole seconds, so each boundary blurs the counts a little. Hence it moves rarely.
+        // Reports have whole seconds, so each cut between settled and revisable traffic blurs the counts a little.
+        // Traffic is therefore settled in large pieces.
         if now >= self.settled_until + REVISABLE + MAX_STORE_INTERVAL {
             self.add_reports(&mut grid, nodes, &(self.settled_until..now - REVISABLE));
             self.settled = grid.clone();
@@ -197,6 +220,8 @@ impl Recording {
         grid.points()
     }
 
+    /// Adds the traffic within `window` to the grid. What a node handled during its exposure counts as updated, and all
+    /// else as the others' traffic.
     fn add_reports(&self, grid: &mut Grid, nodes: &[(u64, &NodeObservation)], window: &Range<u64>) {
         for (period, counts) in self.exposures.values().flat_map(|exposure| &exposure.intervals) {
             grid.add(period, window, counts, Cohort::Updated);
@@ -267,8 +292,8 @@ impl Grid {
             return;
         }
         self.extend_to(end);
-        // Differences of rounded running totals, so that rounding loses no message.
-        let until = |count: u64, time: u64| {
+        // Each cell gets the difference of two rounded running totals, so that rounding loses no message.
+        let count_until = |count: u64, time: u64| {
             let elapsed = time - period.start;
             let length = period.end - period.start;
             (u128::from(count) * u128::from(elapsed) / u128::from(length)) as u64
@@ -281,7 +306,7 @@ impl Grid {
                 Cohort::Updated => &mut cell.updated,
                 Cohort::Others => &mut cell.others,
             };
-            add_counts(sum, counts, |count| until(count, to) - until(count, from));
+            add_counts(sum, counts, |count| count_until(count, to) - count_until(count, from));
             from = to;
         }
     }

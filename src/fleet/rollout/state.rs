@@ -2,6 +2,13 @@
 //!
 //! A node's assignment depends only on the state of its own subcluster, so it can never combine the halves of two
 //! releases.
+//!
+//! Terms:
+//! - A *release* has two halves: a revision of the subcluster (`own`) and one of `global`.
+//! - The *stable* release is the last one whose rollout completed, and the *candidate* is the one being rolled out.
+//! - A revision of `global` is *proven* once its rollout across the subclusters has completed.
+//! - A *stop* is what a failed or aborted rollout leaves behind. It holds back newer releases until a person ends it.
+//! - A *generation* numbers the assignments, so that a node can ignore an outdated one.
 
 use std::collections::BTreeMap;
 
@@ -266,34 +273,32 @@ impl RolloutState {
         let node = lowered.as_deref().unwrap_or(node);
 
         // Without waves, nodes are told that the newest release is stable. See `Track::follows_newest`.
-        let followed = match &self.track {
+        let newest_if_followed = match &self.track {
             Some(track) => track.follows_newest.then(|| track.newest.release()),
             None => Some(newest),
         };
-        let stable = followed.or(self.stable()).unwrap_or(newest);
+        let stable = newest_if_followed.or(self.stable()).unwrap_or(newest);
         let candidate = self.rollout().and_then(|rollout| {
-            let kind = match rollout.stage {
-                Stage::Released { .. } => AssignmentKind::Released,
-                _ if rollout.wave_of(node, bucket_of(node)).is_some() => AssignmentKind::Wave,
-                _ => return None,
-            };
+            let kind = rollout.assignment_kind(node)?;
             Some((rollout.candidate.release(), kind))
         });
-        let (release, kind) = match (self.held.get(node), candidate) {
-            (Some(hold), _) => (hold.release, AssignmentKind::Held),
-            (None, _) if followed.is_some() => (stable, AssignmentKind::Newest),
-            (None, Some(candidate)) => candidate,
-            (None, None) => (stable, AssignmentKind::Stable),
+        let (release, kind) = if let Some(hold) = self.held.get(node) {
+            (hold.release, AssignmentKind::Held)
+        } else if let Some(newest) = newest_if_followed {
+            (newest, AssignmentKind::Newest)
+        } else {
+            candidate.unwrap_or((stable, AssignmentKind::Stable))
         };
         let bake = match self.rollout() {
-            Some(rollout) if followed.is_none() => rollout.plan.bake,
+            Some(rollout) if newest_if_followed.is_none() => rollout.plan.bake,
             _ => 0,
         };
 
         Assignment {
             epoch: 0,
-            // Being reached does not increment `generation`, so it takes the odd number in between. Otherwise the
-            // node could not tell this assignment from the earlier one of a server that lags behind.
+            // Nodes see twice the stored generation, plus one once a wave has reached them. Reaching a node does not
+            // change the stored number, yet the node must be able to tell this assignment from the earlier one, which a
+            // lagging server may still send.
             generation: 2 * self.generation + u64::from(kind == AssignmentKind::Wave),
             release,
             kind,
@@ -390,13 +395,14 @@ impl RolloutState {
     pub fn has_pending_changes(&self, global: &Self) -> bool {
         let Some(track) = &self.track else { return false };
         let newest = track.newest;
-        let has_all_changes = |stop: &RolloutStop| {
-            let has_own = stop.release.own.commit == newest.own.commit
+        let covers_newest = |stop: &RolloutStop| {
+            let is_own_stopped_or_stable = stop.release.own.commit == newest.own.commit
                 || track.stable.own.content == newest.own.content;
-            has_own
-                && (stop.release.global.commit == newest.global.commit || !track.changes_global())
+            let is_global_stopped_or_stable =
+                stop.release.global.commit == newest.global.commit || !track.changes_global();
+            is_own_stopped_or_stable && is_global_stopped_or_stable
         };
-        let is_stopped = !self.is_rolling_out() && self.stop(global).is_some_and(has_all_changes);
+        let is_stopped = !self.is_rolling_out() && self.stop(global).is_some_and(covers_newest);
         !newest.has_same_files(&track.released()) && !self.is_paused() && !is_stopped
     }
 
@@ -444,18 +450,18 @@ impl RolloutState {
 
     /// The rollout, unless all nodes are assigned its candidate at once.
     pub(crate) fn rollout_in_waves(&self) -> Option<&Rollout> {
-        self.rollout().filter(|rollout| !rollout.is_released())
+        self.rollout().filter(|rollout| !rollout.is_released_to_all())
     }
 
     /// Starts a generation, and returns it as nodes see it. [`Self::assignment`] uses the odd numbers.
-    pub(crate) fn next_generation(&mut self) -> u64 {
+    pub(crate) fn start_generation(&mut self) -> u64 {
         self.generation += 1;
         2 * self.generation
     }
 
     /// Tells all nodes to leave unproven releases.
     pub(crate) fn revert_nodes(&mut self) {
-        self.next_generation();
+        self.start_generation();
         self.reverted_at = self.generation;
         self.is_revert_deferred = false;
     }
@@ -468,7 +474,8 @@ impl RolloutState {
         outcome: RolloutOutcome,
         reason: Option<String>,
     ) {
-        // Of several equal verdicts, this is the first, which compared the wave with the most other nodes.
+        // The history keeps only the worst verdict. Among equal ones, `rev` selects the earliest wave, which was
+        // compared with the most other nodes.
         let gates = rollout.verdicts.iter().rev().max_by_key(|wave| wave.verdict).cloned();
         let waves =
             rollout.plan.waves.iter().zip(&rollout.waves).map(|(planned, wave)| WaveRecord {
@@ -487,6 +494,7 @@ impl RolloutState {
         });
     }
 
+    /// Adds a release to the history that became stable without a rollout, because it restores stable files.
     pub(crate) fn record_undo(&mut self, release: Release, now: Timestamp) {
         self.add_record(RolloutRecord {
             release,
@@ -499,7 +507,8 @@ impl RolloutState {
         });
     }
 
-    /// Older records lose their details, because every step rewrites the whole state.
+    /// Puts a record at the front of the history. Older records lose their details, because every planning step that
+    /// changes the state stores all of it.
     fn add_record(&mut self, record: RolloutRecord) {
         if let Some(verdict) = self.history.first_mut().and_then(|last| last.gates.as_mut()) {
             keep_failures(verdict);
@@ -536,7 +545,7 @@ impl Track {
 
     /// The newest release that all nodes are assigned.
     pub(crate) fn released(&self) -> ReleaseHeads {
-        let rollout = self.rollout.as_ref().filter(|rollout| rollout.is_released());
+        let rollout = self.rollout.as_ref().filter(|rollout| rollout.is_released_to_all());
         rollout.map_or(self.stable, |rollout| rollout.candidate)
     }
 
@@ -551,7 +560,9 @@ impl Track {
         known.any(|known| known.has_same_files(release))
     }
 
-    pub(crate) fn set_stable(&mut self, log: &dyn ChangeLog, name: &str, release: ReleaseHeads) {
+    /// Makes `release` stable. The release that it replaces becomes `previous`, to which a later commit can return
+    /// without waves, unless `release` undoes it.
+    pub(crate) fn make_stable(&mut self, log: &dyn ChangeLog, name: &str, release: ReleaseHeads) {
         if !release.has_same_files(&self.stable) {
             // A job that commits a reverted file again must not skip the waves.
             let is_undone = self.is_restored_by(&release)
@@ -601,8 +612,11 @@ impl ProvenRevision {
         head.content == self.head.content || Some(head.content) == self.previous
     }
 
+    /// Makes `head` the proven revision. The content that it replaces becomes `previous`, to which a later commit can
+    /// return without waves, unless `head` undoes it.
     pub(crate) fn advance(&mut self, log: &dyn ChangeLog, head: RepositoryHead) {
         if head.content != self.head.content {
+            // In a release of `global` itself, both halves are the same commit.
             let release =
                 |head: RepositoryHead| ReleaseId { own: head.commit, global: head.commit };
             let is_undone = self.is_restored_by(head)
@@ -620,8 +634,17 @@ impl Rollout {
 
     /// The number of the wave that is in progress, starting at 1.
     pub(crate) fn current_wave(&self) -> Option<usize> {
-        let is_in_wave = !self.waves.is_empty() && !self.is_finished() && !self.is_released();
+        let is_in_wave =
+            !self.waves.is_empty() && !self.is_finished() && !self.is_released_to_all();
         is_in_wave.then_some(self.waves.len())
+    }
+
+    /// Why a node is assigned the candidate, or `None` if the rollout has not reached it.
+    fn assignment_kind(&self, node: &str) -> Option<AssignmentKind> {
+        if self.is_released_to_all() {
+            return Some(AssignmentKind::Released);
+        }
+        self.wave_of(node, bucket_of(node)).map(|_| AssignmentKind::Wave)
     }
 
     /// The index of the wave that has reached a node.
@@ -639,8 +662,9 @@ impl Rollout {
         (is_in_range && planned.admits(node)) || started.added.iter().any(|added| added == node)
     }
 
-    /// Stores the verdict on the current wave, unless that wave has already failed. Returns whether it did.
-    pub(crate) fn set_verdict(&mut self, verdict: &WaveVerdict) -> bool {
+    /// Stores the verdict on the current wave in place of an earlier one, unless that was a failure, which is final.
+    /// Returns whether it was stored.
+    pub(crate) fn record_verdict(&mut self, verdict: &WaveVerdict) -> bool {
         let is_same_wave = |last: &WaveVerdict| last.wave == verdict.wave;
         self.verdicts.pop_if(|last| is_same_wave(last) && last.verdict != GateVerdict::Failed);
         if self.verdicts.last().is_some_and(is_same_wave) {
@@ -662,7 +686,7 @@ impl Rollout {
     }
 
     /// Whether all nodes are assigned the candidate at once.
-    pub(crate) fn is_released(&self) -> bool {
+    pub(crate) fn is_released_to_all(&self) -> bool {
         matches!(self.stage, Stage::Released { .. })
     }
 
@@ -674,7 +698,7 @@ impl Rollout {
     /// Assigns the candidate to all nodes at once.
     pub(crate) fn release_to_all(&mut self, promoted_by: Option<String>) {
         // The majority can make a superseded candidate stable, which must not happen to one that had waves to pass.
-        if !self.is_released() {
+        if !self.is_released_to_all() {
             self.superseded.clear();
         }
         // A candidate that only waits for other subclusters has nothing left to prove.

@@ -1,17 +1,21 @@
 //! What a rollout is waiting for, on which nodes, and until when.
+//!
+//! Any server can derive the phase from the replicated state, whose *track* has a subcluster's stable release, its
+//! newest one, and the *candidate* that is being rolled out. Only the leader has the reports and timers to add nodes
+//! and deadlines. A release has two halves: a revision of the subcluster (`own`) and one of `global`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ecconfigd_api::{
     NodeSample, Release, RolloutPhase, RolloutStatus, RolloutWait, Timestamp, WaitReason,
-    WaveState, WaveStatus,
+    WaveState, WaveStatus, WaveVerdict,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::Settings;
 
 use super::change::{self, ChangeLog, CommittedChange};
-use super::gates::{has_failed, wave_members};
+use super::gates::{has_failed, wave_mail_servers};
 use super::majority;
 use super::plan::is_frozen;
 use super::planner::PlannerInput;
@@ -61,7 +65,8 @@ pub fn replicated_status(
     })
 }
 
-/// Of a stop in a subcluster that has been deleted since, only the revisions of `global` can be shown and undone.
+/// If the status has a stop from a subcluster that has since been deleted, removes that subcluster's revisions from the
+/// stop. Only those of `global` can still be shown and undone.
 fn without_deleted_origin(
     mut status: RolloutStatus,
     states: &RolloutStates,
@@ -71,11 +76,13 @@ fn without_deleted_origin(
     // A new subcluster with the same name uses the revision numbers for other changes.
     let mut history = states.get(&stop.subcluster).into_iter().flat_map(RolloutState::history);
     if !exists(&stop.subcluster) || !history.any(|record| record.release == stop.release) {
+        // The stopped revisions are those from `base` to `release`, so this leaves none.
         stop.release.own = stop.base.own;
     }
     status
 }
 
+/// The full status of a subcluster, with the nodes and deadlines that only the leader knows.
 pub(super) fn leader_status(
     input: &PlannerInput<'_>,
     timers: &BTreeMap<String, WaveTimers>,
@@ -84,13 +91,14 @@ pub(super) fn leader_status(
     combined(input.states, subcluster, |name| {
         let newest = input.newest(name).map(|heads| heads.release());
         let mut status = status_of(input.states, newest, input.settings, name);
-        add_nodes(&mut status, input, timers.get(name));
+        add_leader_details(&mut status, input, timers.get(name));
         add_window(&mut status, input.states.get(name), input.settings, input.zones, input.now);
         without_deleted_origin(status, input.states, |origin| input.heads.contains_key(origin))
     })
 }
 
-/// Adds what depends on the time and the zone to the status of one subcluster, which has this `state`.
+/// Adds the maintenance window to the status of a subcluster with this `state`. A rollout that waits for a window that
+/// never opens is shown as blocked.
 pub fn add_window(
     status: &mut RolloutStatus,
     state: Option<&RolloutState>,
@@ -110,7 +118,7 @@ pub fn add_window(
         }
     }
 
-    // The estimate assumes that no wave has to wait for a window.
+    // The expected end assumes that no wave has to wait for a window, so it is dropped if one may have to.
     let has_later_waves = status.plan.iter().any(|wave| wave.state == WaveState::Pending);
     status.expected_end.take_if(|end| {
         has_later_waves && (!window.is_open || window.closes.is_some_and(|closes| closes < *end))
@@ -119,7 +127,7 @@ pub fn add_window(
 }
 
 /// The subclusters in which the newest `global` revision is not stable, `global` first.
-pub(super) fn participants(states: &RolloutStates) -> Vec<String> {
+pub(super) fn subclusters_changing_global(states: &RolloutStates) -> Vec<String> {
     let states = states
         .iter()
         .filter(|(_, state)| state.track.as_ref().is_some_and(|track| track.changes_global()));
@@ -128,7 +136,10 @@ pub(super) fn participants(states: &RolloutStates) -> Vec<String> {
     names
 }
 
-/// The status of a subcluster. That of `global` combines all subclusters, and has the state of the worst one.
+/// The status to show for `subcluster`, given a function for the `status` of each one by itself.
+///
+/// A revision of `global` rolls out everywhere. So its status also lists the subclusters that are involved, and takes
+/// its phase and what it waits for from the worst of them.
 pub(super) fn combined(
     states: &RolloutStates,
     subcluster: &str,
@@ -138,7 +149,7 @@ pub(super) fn combined(
     if subcluster != GLOBAL {
         return own;
     }
-    let participants = participants(states);
+    let changing_global = subclusters_changing_global(states);
     // A subcluster without waves keeps a stopped revision that its nodes have confirmed.
     let proven =
         states.get(GLOBAL).and_then(RolloutState::proven_global).filter(|_| own.stop.is_some());
@@ -149,7 +160,7 @@ pub(super) fn combined(
             .is_some_and(|(stable, proven)| stable.global.revision > proven.revision)
     };
     let others = states.iter().filter(|(name, state)| {
-        *name != GLOBAL && (participants.contains(name) || keeps_stopped(state))
+        *name != GLOBAL && (changing_global.contains(name) || keeps_stopped(state))
     });
     let subclusters: Vec<RolloutStatus> = others.map(|(name, _)| status(name)).collect();
 
@@ -180,11 +191,11 @@ pub(super) fn combined(
 /// below those, whatever their phase, because it would hide the cause.
 fn severity(status: &RolloutStatus) -> impl Ord + use<> {
     use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
-    let is_idle =
+    let only_awaits_others =
         status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Subclusters);
     let best_to_worst = [Frozen, Paused, Running, Blocked, Stopped];
     let rank = best_to_worst.iter().position(|phase| *phase == status.state);
-    (rank.is_some() && !is_idle, rank, status.expected_end)
+    (rank.is_some() && !only_awaits_others, rank, status.expected_end)
 }
 
 /// The status of one subcluster's own nodes, according to the replicated state.
@@ -225,8 +236,8 @@ fn add_phase(
 ) {
     let track_of = |name: &str| states.get(name)?.track.as_ref();
     let Some(track) = track_of(name) else { return };
-    let is_seen = Some(track.newest.release()) == newest;
-    let has_queued = track.has_waiting_release() || !is_seen;
+    let has_planner_seen_newest = Some(track.newest.release()) == newest;
+    let has_queued = track.has_waiting_release() || !has_planner_seen_newest;
     let is_frozen = is_frozen(settings, name, track.changes_global());
     // The planner has seen the release, so it would have started the rollout if a window were open.
     let awaits_window = track.has_waiting_release()
@@ -235,6 +246,7 @@ fn add_phase(
 
     status.stable = Some(track.stable.release());
     if track.follows_newest {
+        // Nodes simply get each commit, so there is no rollout to show.
         status.state = RolloutPhase::None;
         status.stable = Some(track.newest.release());
     } else if let Some(rollout) = &track.rollout {
@@ -244,7 +256,8 @@ fn add_phase(
         }
         if rollout.is_finished() {
             let subclusters = awaited_subclusters(states, settings);
-            // A subcluster waits for itself if it has to test a newer `global` revision than its candidate's.
+            // A subcluster waits for itself if it has to test a newer `global` revision than its candidate's. That
+            // rollout would have started unless a window or a freeze held it back.
             let awaits_itself = subclusters.iter().any(|awaited| awaited == name);
             if !awaits_itself {
                 status.waiting =
@@ -276,8 +289,9 @@ fn add_phase(
     }
 }
 
+/// Shows a rollout as running, with its candidate, its current wave and the verdicts of its gates.
 fn add_rollout(status: &mut RolloutStatus, rollout: &Rollout) {
-    // On the leader, `add_nodes` replaces this with the actual reason.
+    // On the leader, `add_leader_details` replaces this with the actual reason.
     set_waiting(status, RolloutPhase::Running, WaitReason::Leader);
     status.restarts = rollout.restarts;
     status.release = Some(rollout.candidate.release());
@@ -291,6 +305,7 @@ fn add_rollout(status: &mut RolloutStatus, rollout: &Rollout) {
     }
 }
 
+/// Shows the rollout as stopped. The `newest` release appears as queued, unless it is the stopped one.
 fn add_stop(status: &mut RolloutStatus, track: &Track, stop: &Stop, newest: Option<Release>) {
     let details = &stop.details;
     // Of a release that has stopped elsewhere, only the revision of `global` means something here.
@@ -320,8 +335,13 @@ fn wait_for(reason: WaitReason) -> RolloutWait {
     RolloutWait { reason, ..RolloutWait::default() }
 }
 
-/// Adds what only the leader knows.
-fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Option<&WaveTimers>) {
+/// Adds what only the leader knows: the nodes that need a restart, the nodes of each wave, the latest verdict of the
+/// gates, and what a running rollout waits for.
+fn add_leader_details(
+    status: &mut RolloutStatus,
+    input: &PlannerInput<'_>,
+    timers: Option<&WaveTimers>,
+) {
     let name = status.subcluster.clone();
     for (_, node) in input.nodes.of(&name).filter(|(_, node)| node.needs_restart) {
         status.needs_restart.add(&node.node);
@@ -335,20 +355,15 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
     {
         status.waiting = Some(majority::waiting_for(input, &name, state, rollout, since));
     }
-    if !timers.belong_to(rollout) || rollout.is_released() {
+    if !timers.belong_to(rollout) || rollout.is_released_to_all() {
         return;
     }
 
     let mut nodes = progress::of_nodes(input, &name, state, rollout, Vec::new());
     timers.apply_deadlines(&mut nodes, rollout, input.now);
-    status.plan = waves(rollout, &nodes);
+    status.plan = wave_statuses(rollout, &nodes);
     if let Some(verdict) = timers.gates.verdict(rollout).filter(|verdict| verdict.nodes.count > 0) {
-        // A wave that bakes again replaces its verdict.
-        let is_open = matches!(rollout.stage, Stage::Updating | Stage::Baking { .. });
-        status.gates.pop_if(|last| is_open && last.wave == verdict.wave && !has_failed(last));
-        if status.gates.last().is_none_or(|last| last.wave < verdict.wave) {
-            status.gates.push(verdict.clone());
-        }
+        add_latest_verdict(status, verdict, &rollout.stage);
     }
 
     if status.state != RolloutPhase::Running
@@ -368,6 +383,16 @@ fn add_nodes(status: &mut RolloutStatus, input: &PlannerInput<'_>, timers: Optio
     }
 }
 
+/// Adds the gates' latest verdict on the current wave, unless the status already has a final one for that wave.
+fn add_latest_verdict(status: &mut RolloutStatus, verdict: &WaveVerdict, stage: &Stage) {
+    // If a wave bakes a second time, the verdict from its first bake is out of date, unless it was a failure.
+    let can_change = matches!(stage, Stage::Updating | Stage::Baking { .. });
+    status.gates.pop_if(|last| can_change && last.wave == verdict.wave && !has_failed(last));
+    if status.gates.last().is_none_or(|last| last.wave < verdict.wave) {
+        status.gates.push(verdict.clone());
+    }
+}
+
 /// Adds what the current wave waits for, and when the rollout is expected to end.
 fn add_wave_wait(
     status: &mut RolloutStatus,
@@ -378,7 +403,7 @@ fn add_wave_wait(
 ) {
     let name = &status.subcluster;
     let bake = Duration::from_secs(rollout.plan.bake.into());
-    let mut remaining = match rollout.stage {
+    let mut remaining_bake = match rollout.stage {
         Stage::Updating => bake,
         Stage::Baking { baked } => bake.saturating_sub(timers.baked(baked, input.now)),
         _ => Duration::ZERO,
@@ -389,7 +414,7 @@ fn add_wave_wait(
     let awaited = nodes.iter().filter(|node| node.is_awaited());
     let (missing, deadline) = timers.missing(rollout);
     if let Some(unheard) = UnheardNodes::delaying_start(input, name, rollout) {
-        wait = unheard.wait();
+        wait = unheard.to_wait();
     } else if missing > 0 {
         wait.reason = WaitReason::MissingNodes;
         wait.nodes.count = missing;
@@ -397,12 +422,12 @@ fn add_wave_wait(
     } else if matches!(rollout.stage, Stage::Baking { .. }) {
         wait.reason = WaitReason::Bake;
         // Only inconclusive gates keep a wave baking beyond its time.
-        if remaining.is_zero() && timers.gates.verdict(rollout).is_some() {
+        if remaining_bake.is_zero() && timers.gates.verdict(rollout).is_some() {
             wait.reason = WaitReason::Traffic;
-            remaining = timers.gate_wait(rollout, input.now);
-            wave_members(rollout, nodes).for_each(|node| wait.nodes.add(&node.node.node));
+            remaining_bake = timers.remaining_gate_wait(rollout, input.now);
+            wave_mail_servers(rollout, nodes).for_each(|node| wait.nodes.add(&node.node.node));
         }
-        wait.until = Some(input.now.plus(remaining).seconds());
+        wait.until = Some(input.now.plus(remaining_bake).seconds());
     } else if awaited.clone().next().is_some() {
         wait.reason =
             if rollout.stage == Stage::Updating { WaitReason::Updates } else { WaitReason::Health };
@@ -421,17 +446,19 @@ fn add_wave_wait(
     }
 
     // A wave without nodes does not bake.
-    let later = status
+    let waves_to_bake = status
         .plan
         .iter()
         .filter(|wave| wave.state == WaveState::Pending && wave.pending.count > 0);
-    let end = input.now.plus(remaining + bake * u32::try_from(later.count()).unwrap_or(0));
-    let is_starved = rollout.restarts >= MAX_RESTARTS;
+    let end =
+        input.now.plus(remaining_bake + bake * u32::try_from(waves_to_bake.count()).unwrap_or(0));
+    let keeps_restarting = rollout.restarts >= MAX_RESTARTS;
     status.expected_end =
-        (status.state == RolloutPhase::Running && !is_starved).then(|| end.seconds());
+        (status.state == RolloutPhase::Running && !keeps_restarting).then(|| end.seconds());
     status.waiting = Some(wait);
 }
 
+/// Explains why no mail server can confirm the candidate. `mail_servers` are those that would be eligible.
 fn blocked_reason(
     mail_servers: &NodeSample,
     nodes: &[NodeProgress<'_>],
@@ -448,28 +475,22 @@ fn blocked_reason(
     }
 }
 
-/// Sorts the nodes into the waves that have reached them or are expected to.
-fn waves(rollout: &Rollout, nodes: &[NodeProgress<'_>]) -> Vec<WaveStatus> {
+/// The status of each planned wave, with the nodes that it has reached or is expected to reach. Nodes update in the
+/// order of their buckets (the hashes of their names), so a wave covers them up to its last bucket.
+fn wave_statuses(rollout: &Rollout, nodes: &[NodeProgress<'_>]) -> Vec<WaveStatus> {
     let mut waves = Vec::new();
-    let mut limits = Vec::new();
+    let mut last_buckets = Vec::new();
     for (index, wave) in rollout.plan.waves.iter().enumerate() {
-        let state = match rollout.stage {
-            _ if index >= rollout.waves.len() => WaveState::Pending,
-            _ if index + 1 < rollout.waves.len() => WaveState::Passed,
-            Stage::Updating => WaveState::Updating,
-            Stage::Baking { .. } => WaveState::Baking,
-            Stage::Verifying { .. } => WaveState::Verifying,
-            Stage::Passed | Stage::Released { .. } => WaveState::Passed,
-        };
+        let state = wave_state(rollout, index);
         waves.push(WaveStatus { name: wave.name(), state, ..WaveStatus::default() });
-        limits.push(match rollout.waves.get(index) {
+        last_buckets.push(match rollout.waves.get(index) {
             Some(started) => started.limit,
             None => last_bucket(wave, nodes),
         });
     }
     for node in nodes {
         let name = &node.node.node;
-        let mut planned = rollout.plan.waves.iter().zip(&limits);
+        let mut planned = rollout.plan.waves.iter().zip(&last_buckets);
         let expected =
             || planned.position(|(wave, limit)| node.bucket <= *limit && wave.admits(name));
         let Some(wave) = node.wave.or_else(expected).and_then(|index| waves.get_mut(index)) else {
@@ -484,4 +505,21 @@ fn waves(rollout: &Rollout, nodes: &[NodeProgress<'_>]) -> Vec<WaveStatus> {
         }
     }
     waves
+}
+
+/// The state of the planned wave at `index`. The rollout's stage describes the wave that started last.
+fn wave_state(rollout: &Rollout, index: usize) -> WaveState {
+    let started = rollout.waves.len();
+    if index >= started {
+        return WaveState::Pending;
+    }
+    if index + 1 < started {
+        return WaveState::Passed;
+    }
+    match rollout.stage {
+        Stage::Updating => WaveState::Updating,
+        Stage::Baking { .. } => WaveState::Baking,
+        Stage::Verifying { .. } => WaveState::Verifying,
+        Stage::Passed | Stage::Released { .. } => WaveState::Passed,
+    }
 }

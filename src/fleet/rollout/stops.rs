@@ -3,6 +3,14 @@
 //! A stop holds back the changes between the stable release and the candidate. It is stored with each repository that
 //! has a part of one: with `global` it holds back new revisions of `global` everywhere, and with a subcluster all of
 //! that subcluster's. Only a person ends it, by undoing those changes or by naming it in a retry.
+//!
+//! Terms:
+//! - The *origin* of a stop is the subcluster whose rollout failed or was aborted. A *holder* is a repository that
+//!   stores a copy of the stop.
+//! - A *joint* change has one half in a subcluster and one in `global`. A subcluster's *own* changes have no half in
+//!   `global`.
+//! - A rollout is *shared* if it has a revision of `global` that the subclusters are still testing, which is called
+//!   *unproven*. A stop is shared if `global` is one of its holders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,29 +60,31 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
             details.nodes = nodes;
         }
         StopCause::Gates(verdict) => {
-            rollout.set_verdict(&verdict);
+            rollout.record_verdict(&verdict);
             details.gates = Some(Box::new(verdict));
         }
     }
 
     let is_shared = rollout.is_shared;
-    let waves = rollout.plan.waves.len();
+    let planned_waves = rollout.plan.waves.len();
     // The stop now holds the changes back. A pause that outlived it would also hold back the retry.
     track.paused_by = None;
     let is_affected =
         |other: &str, rollout: &Rollout| other == name || is_shared && rollout.is_shared;
     let ended = end_rollouts(draft, &details, is_affected);
-    details.change = store_stop(draft, &details, is_shared, waves, &changes, &ended);
+    details.change = store_stop(draft, &details, is_shared, planned_waves, &changes, &ended);
     draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
 }
 
-/// Gives a copy of a stop to each repository whose later revisions must wait. `ended` has the candidates of the rollouts
-/// that the stop has ended. Returns the change by which users name the stop where it arose.
+/// Gives a copy of a stop to each repository whose later revisions must wait. `changes` are the stopped changes of the
+/// origin, and `ended` has the candidate of each rollout that the stop has ended.
+///
+/// Users name a stop by the ID of a change, which can differ between the copies. Returns that of the origin's copy.
 fn store_stop(
     draft: &mut Draft<'_>,
     details: &RolloutStop,
     was_rollout_shared: bool,
-    waves: usize,
+    planned_waves: usize,
     changes: &[CommittedChange],
     ended: &BTreeMap<String, ReleaseHeads>,
 ) -> Id {
@@ -86,6 +96,7 @@ fn store_stop(
         // Without a copy, a retry elsewhere would release these subclusters' own changes unseen.
         let others = ended.keys().filter(|other| newest_own_change(draft, ended, other).is_some());
         holders.extend(others.cloned());
+        // The other subclusters see only the changes to `global`, so the newest of those names the stop.
         if let Some(change) = changes.iter().rfind(|change| change.has_part_in(GLOBAL)) {
             common_id = change.id();
         }
@@ -96,7 +107,8 @@ fn store_stop(
         let own_change = newest_own_change(draft, ended, holder);
         let attempt = draft.states.get(holder).map_or(0, |state| state.attempt);
         let Some(track) = draft.track_mut(holder) else { continue };
-        // The ID says whether a retry is meant to release the subcluster's own changes too.
+        // A copy that also holds back own changes is named after the newest of them, so that a retry by the common ID
+        // cannot release them.
         let change = match own_change {
             Some(own) if is_shared => own,
             _ => common_id,
@@ -107,7 +119,7 @@ fn store_stop(
         track.stops.push(Stop {
             details: RolloutStop { change, ..details.clone() },
             attempt,
-            waves,
+            waves: planned_waves,
             own: ended.get(holder).unwrap_or(&track.stable).own.commit,
             is_shared,
             has_own_changes: own_change.is_some(),
@@ -129,7 +141,9 @@ fn newest_own_change(
     changes.iter().rfind(|change| !change.has_part_in(GLOBAL)).map(CommittedChange::id)
 }
 
-/// The repositories whose later revisions must wait because these changes have stopped in `origin`.
+/// The repositories whose later revisions must wait because these changes have stopped in `origin`. That is only
+/// `origin`, unless an unproven revision of `global` is involved. Then it is `global`, and the subclusters that have a
+/// part of the changes.
 fn holders(
     draft: &Draft<'_>,
     origin: &str,
@@ -155,7 +169,7 @@ pub(super) fn spread_global_stop(draft: &mut Draft<'_>) {
     }
 }
 
-/// Returns the candidates of the rollouts that have ended, by subcluster.
+/// Ends each rollout that `is_affected` by a stop, and records that. Returns their candidates, by subcluster.
 fn end_rollouts(
     draft: &mut Draft<'_>,
     stop: &RolloutStop,
@@ -169,7 +183,8 @@ fn end_rollouts(
         };
         // The newest release has the stopped changes, so it must no longer be assigned.
         track.follows_newest = false;
-        // Without waves, a return to the previous release can fail too. Its files must not pass for an undo after that.
+        // A commit that restores the `previous` release skips the waves. If those very files have just been stopped,
+        // they must lose that privilege.
         track.previous.take_if(|previous| previous.has_same_files(&rollout.candidate));
         // A wave that has started in this step never reaches a node.
         draft.events.retain(|(subcluster, event)| {
@@ -193,7 +208,7 @@ fn record_stop(
         state.revert_nodes();
     } else {
         state.is_revert_deferred = true;
-        state.next_generation();
+        state.start_generation();
     }
     let outcome = match stop.aborted_by {
         Some(_) => RolloutOutcome::Aborted,
@@ -212,7 +227,8 @@ pub(super) fn end_if_undone(draft: &mut Draft<'_>, holder: &str) {
     let log = draft.input.log;
     let Some(track) = draft.track_mut(holder) else { return };
     let mut stops = std::mem::take(&mut track.stops);
-    // The nodes of `global` itself may have files that the subclusters have not proven.
+    // A stop also ends if nothing is left to hold back. In `global`, a revision can be stable for its own nodes while
+    // the subclusters have yet to prove it.
     let is_pending = track.has_waiting_release() || holder == GLOBAL && track.has_unproven_global();
     stops.retain(|stop| is_pending && !is_undone(log, holder, track, stop));
     track.stops = stops;
@@ -244,41 +260,53 @@ fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> b
     let later = change::between(log, holder, base, newest);
     let is_committed_again = has_same_plaintexts(log, holder, stopped, newest);
     let reverted = if is_committed_again { Vec::new() } else { change::reverted(&later) };
-    let mut changes = change::between(log, holder, base, stopped);
+
+    let mut remaining = change::between(log, holder, base, stopped);
     // While a subcluster is deleted, a revert cannot undo the half that a change has there.
-    let keeps_own_half = |change: &CommittedChange| {
+    let has_unreverted_half_here = |change: &CommittedChange| {
         change
             .parts
             .iter()
             .any(|part| part.subcluster == holder && !reverted.contains(&part.commit))
     };
-    changes.retain(|change| !change.is_among(&reverted) || keeps_own_half(change));
-    // A new key changes no plaintext, so a stopped rotation would otherwise count as undone from the start.
+    remaining.retain(|change| !change.is_among(&reverted) || has_unreverted_half_here(change));
+    // Rotating the key of the secrets changes no plaintext, so by its files a stopped rotation would look undone from
+    // the start. Only a revert undoes it.
     if has_same_plaintexts(log, holder, base, stopped) {
-        return changes.iter().all(|change| change.is_settings_only(log));
+        return remaining.iter().all(|change| change.is_settings_only(log));
     }
 
-    // The remaining changes may have been undone by hand. If a commit cannot be read, the stop stays.
+    let own = Commits { stable: base.own, stopped: stopped.own, newest: newest.own };
+    let global = Commits { stable: base.global, stopped: stopped.global, newest: newest.global };
+    is_undone_by_hand(log, holder, stop, &remaining, own, global)
+}
+
+/// Whether ordinary commits have given the files of these stopped `changes` their stable content again, as far as the
+/// copy of the stop in `holder` requires. If a commit cannot be read, the answer is no, so that the stop stays.
+fn is_undone_by_hand(
+    log: &dyn ChangeLog,
+    holder: &str,
+    stop: &Stop,
+    changes: &[CommittedChange],
+    own: Commits,
+    global: Commits,
+) -> bool {
     let is_origin = holder == stop.details.subcluster;
-    let is_global_restored = || {
-        let commits =
-            Commits { stable: base.global, stopped: stopped.global, newest: newest.global };
-        has_stable_files(log, &changes, GLOBAL, commits).unwrap_or(false)
-    };
-    let is_own_restored = |changes: &[CommittedChange]| {
-        let commits = Commits { stable: base.own, stopped: stopped.own, newest: newest.own };
-        has_stable_files(log, changes, holder, commits).unwrap_or(false)
-    };
+    let is_global_restored = || has_stable_files(log, changes, GLOBAL, global).unwrap_or(false);
+    let is_own_restored =
+        |changes: &[CommittedChange]| has_stable_files(log, changes, holder, own).unwrap_or(false);
     if holder == GLOBAL {
         is_global_restored()
     } else if !stop.is_shared {
-        is_global_restored() && is_own_restored(&changes)
+        // This is the only copy, so it covers both repositories.
+        is_global_restored() && is_own_restored(changes)
     } else if is_origin || !is_global_restored() {
         // The copy in `global` holds back the halves there.
-        is_own_restored(&changes)
+        is_own_restored(changes)
     } else {
-        // The other changes of this subcluster were only rolling out together with the ones that have stopped.
-        let mut joint = changes.clone();
+        // The failure was elsewhere, and `global` is restored. This subcluster's own changes were only rolling out at
+        // the same time, so they need not be undone.
+        let mut joint = changes.to_vec();
         joint.retain(|change| change.has_part_in(GLOBAL));
         is_own_restored(&joint)
     }
@@ -296,6 +324,7 @@ fn has_same_plaintexts(log: &dyn ChangeLog, holder: &str, from: ReleaseId, to: R
 }
 
 /// Three revisions of one repository.
+#[derive(Clone, Copy)]
 struct Commits {
     stable: Id,
     stopped: Id,
@@ -341,8 +370,8 @@ pub fn stop_ids(states: &RolloutStates, name: &str) -> impl Iterator<Item = Stop
     })
 }
 
-/// The repositories in which a retry ends a stop: the named one and, if `global` has a part of the changes, all that
-/// have nothing but such changes. Empty if the stop has ended already.
+/// The repositories in which a retry of the `named` stop ends it. Besides the named one, these are the holders of a
+/// shared stop that have no stopped changes of their own. Empty if the stop has ended already.
 pub fn retried_subclusters(states: &RolloutStates, named: &StopId) -> Vec<String> {
     let Some(stop) = named_stop(states, named) else { return Vec::new() };
     let copy_in = |name: &str| stops_in(states, name).find(|other| other.is_copy_of(stop));
@@ -374,10 +403,11 @@ pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
         if is_holder && let Some(track) = &mut state.track {
             track.stops.retain(|stop| !stop.is_copy_of(&retried));
         }
-        // A rollout in progress is not what was retried, so its failures still count.
+        // A new attempt cancels the nodes' earlier failures, which a change to `global` may have caused in any
+        // subcluster. But a rollout in progress is not what was retried, so its failures still count.
         if is_holder || is_shared && !state.is_rolling_out() {
             state.attempt += 1;
-            state.next_generation();
+            state.start_generation();
         }
     }
     // Otherwise the next step would take the end of the stop for an undo, and revert the nodes.

@@ -7,11 +7,20 @@
 //! A wave starts only in a maintenance window, but continues when that closes.
 //!
 //! Gates can stop the rollout at any stage of a wave, and extend the bake time while they are inconclusive.
+//!
+//! Terms:
+//! - The *candidate* is the release that is being rolled out. A wave has *reached* a node once that is assigned it.
+//! - A node is *counted* if its result matters. Held, offline and manually updated nodes are not, for example.
+//! - A *bucket* is the hash of a node's name. It identifies the node, and nodes update in the order of their buckets.
+//! - A *generation* numbers the assignments. A node's report names the last one that it has acted on.
+//! - *Gates* compare the mail traffic of the updated nodes with that of the others.
+//! - *Members* are the servers. Each node reports to one of them, and the leader collects the reports. Reports are not
+//!   replicated, so the leader stores a *census* of the counted nodes, from which its successor learns who is missing.
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
-use ecconfigd_api::{NodeSample, RolloutWait, Timestamp, WaitReason};
+use ecconfigd_api::{NodeSample, RolloutWait, Timestamp, WaitReason, WaveVerdict};
 
 use super::gates::{self, GateAction, GateWatch};
 use super::nodes::NodeObservation;
@@ -62,7 +71,8 @@ pub(super) struct WaveTimers {
 }
 
 impl WaveTimers {
-    /// When a node that has been through [`Self::apply_deadlines`] times out; `None` if it cannot.
+    /// When a node times out, or `None` if the rollout expects nothing from it. [`Self::apply_deadlines`] must have
+    /// filled in its `awaited_since`.
     pub(super) fn deadline(&self, node: &NodeProgress<'_>, rollout: &Rollout) -> Option<Timestamp> {
         // Silence before this leader's time does not count, because the node may have had nobody to report to.
         let silent_since = node.seen.max(self.since);
@@ -76,14 +86,14 @@ impl WaveTimers {
         Some(since.plus(node.timeout(rollout)))
     }
 
-    /// Marks the nodes that have missed their deadlines.
+    /// Fills in since when each node has been awaited, and marks those that have missed their deadlines as timed out.
     pub(super) fn apply_deadlines(
         &self,
         nodes: &mut [NodeProgress<'_>],
         rollout: &Rollout,
         now: Timestamp,
     ) {
-        let mut awaited_since = self.awaited_since();
+        let mut awaited_since = self.awaited_since_lookup();
         for node in nodes {
             node.awaited_since = awaited_since(node.bucket);
             if self.deadline(node, rollout).is_some_and(|deadline| now > deadline) {
@@ -104,13 +114,13 @@ impl WaveTimers {
     }
 
     /// How much longer inconclusive gates can extend the bake time.
-    pub(super) fn gate_wait(&self, rollout: &Rollout, now: Timestamp) -> Duration {
+    pub(super) fn remaining_gate_wait(&self, rollout: &Rollout, now: Timestamp) -> Duration {
         let (Some(gates), Stage::Baking { baked }) = (&rollout.plan.gates, &rollout.stage) else {
             return Duration::ZERO;
         };
         let limit = Duration::from_secs(u64::from(rollout.plan.bake) + u64::from(gates.wait));
         // Members that have restarted have no series until the nodes report again.
-        let until_reports = self.since.plus(gates.lag()).after(now);
+        let until_reports = self.since.plus(gates.max_report_delay()).after(now);
         limit.saturating_sub(self.baked(*baked, now)).max(until_reports)
     }
 
@@ -127,18 +137,20 @@ impl WaveTimers {
         rollout: &Rollout,
         nodes: &'a [NodeProgress<'b>],
     ) -> impl Iterator<Item = &'a NodeProgress<'b>> + Clone + use<'a, 'b> {
-        let all = nodes.iter().filter(|node| node.node.agent.has_mail_server);
-        let is_reader = move |node: &NodeProgress<'_>| {
-            self.unaffected.as_ref().is_none_or(|names| !names.contains(&node.node.node))
+        let mail_servers = nodes.iter().filter(|node| node.node.agent.has_mail_server);
+        let reads_changed_file = move |node: &NodeProgress<'_>| {
+            self.unaffected.as_ref().is_none_or(|unaffected| !unaffected.contains(&node.node.node))
         };
+        let is_first_wave = rollout.waves.len() == 1;
         // A forged report must not block the rollout by posing as the only reader.
-        let mut trusted = all.clone().filter(|node| input.trusts(node.node));
-        let needs_reader = rollout.waves.len() == 1 && trusted.any(is_reader);
-        all.filter(move |node| !needs_reader || is_reader(node))
+        let mut trusted = mail_servers.clone().filter(|node| input.trusts(node.node));
+        let needs_reader = is_first_wave && trusted.any(reads_changed_file);
+        mail_servers.filter(move |node| !needs_reader || reads_changed_file(node))
     }
 
-    /// Looks up buckets in `awaited` in one pass, so they must be in ascending order.
-    fn awaited_since(&self) -> impl FnMut(u64) -> Option<Timestamp> {
+    /// Returns a function that finds since when the node with a given bucket has been awaited. It passes through the
+    /// list only once, so it must be called with ascending buckets.
+    fn awaited_since_lookup(&self) -> impl FnMut(u64) -> Option<Timestamp> {
         let mut awaited = self.awaited.iter().peekable();
         move |bucket| {
             while awaited.next_if(|(other, _)| *other < bucket).is_some() {}
@@ -146,7 +158,10 @@ impl WaveTimers {
         }
     }
 
-    /// Determines each node's progress, and starts and stops its timer. See [`progress::of_nodes`] for `earlier`.
+    /// Returns the progress of each node of the subcluster `name`. Starts a timer for each node that now has to
+    /// respond, and drops the timers of the others. All timers start over with a new rollout.
+    ///
+    /// `earlier` only saves work. It is empty, or the previous result within this planning step.
     fn observe<'a>(
         &mut self,
         input: &PlannerInput<'a>,
@@ -165,7 +180,7 @@ impl WaveTimers {
 
         let mut nodes = progress::of_nodes(input, name, state, rollout, earlier);
         // A node that was awaited before keeps its time, or it would never reach its deadline.
-        let mut since = self.awaited_since();
+        let mut since = self.awaited_since_lookup();
         let awaited = nodes.iter().filter(|node| node.is_awaited()).map(|node| node.bucket);
         self.awaited =
             awaited.map(move |bucket| (bucket, since(bucket).unwrap_or(input.now))).collect();
@@ -178,53 +193,55 @@ impl WaveTimers {
     }
 }
 
-/// Reports are not replicated, so this is how the next leader knows whose silence is a failure.
+/// Summarizes the counted nodes, so that the next leader knows whose silence is a failure.
 fn take_census(input: &PlannerInput<'_>, plan: &Plan, nodes: &[NodeProgress<'_>]) -> Census {
-    let counted = |is_reached| {
-        nodes.iter().filter(move |node| node.is_counted() && node.wave.is_some() == is_reached)
-    };
-    let sample =
-        |is_reached| counted(is_reached).take(MAX_SAMPLED).map(|node| node.bucket).collect();
+    let counted = nodes.iter().filter(|node| node.is_counted());
+    let reached = counted.clone().filter(|node| node.is_reached());
+    let pending = counted.filter(|node| !node.is_reached());
     Census {
-        count: counted(true).count(),
-        reached: sample(true),
-        pending: sample(false),
-        is_evidence: is_evidence(input, plan, counted(true).map(|node| node.node)),
+        count: reached.clone().count(),
+        reached: reached.clone().take(MAX_SAMPLED).map(|node| node.bucket).collect(),
+        pending: pending.take(MAX_SAMPLED).map(|node| node.bucket).collect(),
+        is_evidence: can_prove_global(input, plan, reached.map(|node| node.node)),
     }
 }
 
-/// Notes who is in each wave. A list never shrinks, because a new leader has not heard of every node.
-fn record_members(
+/// Records, for the history, which nodes each wave has assigned the candidate. A list never shrinks, because a new
+/// leader has not heard of every node.
+fn record_wave_nodes(
     input: &PlannerInput<'_>,
     state: &RolloutState,
     rollout: &mut Rollout,
     nodes: &[NodeProgress<'_>],
 ) {
-    let mut members = vec![NodeSample::default(); rollout.waves.len()];
+    let mut nodes_by_wave = vec![NodeSample::default(); rollout.waves.len()];
     for NodeProgress { node, wave, .. } in nodes {
         let Some(index) = *wave else { continue };
         let hold = state.held.get(&node.node);
         let is_assigned = hold.is_none_or(|hold| hold.release.id() == rollout.candidate.id());
         // Forged reports must not cause writes to the log.
         if is_assigned && input.trusts(node) {
-            members[index].add(&node.node);
+            nodes_by_wave[index].add(&node.node);
         }
     }
-    for (wave, mut members) in rollout.waves.iter_mut().zip(members) {
-        for name in &wave.nodes.names {
-            // Only a complete list shows who is missing.
-            if members.count < NodeSample::MAX_NAMES && !members.names.contains(name) {
-                members.add(name);
+
+    for (wave, mut current) in rollout.waves.iter_mut().zip(nodes_by_wave) {
+        for recorded in &wave.nodes.names {
+            // A truncated list may have counted this node without naming it, and would then count it twice.
+            let names_every_node = current.count < NodeSample::MAX_NAMES;
+            if names_every_node && !current.names.contains(recorded) {
+                current.add(recorded);
             }
         }
-        if members.count > wave.nodes.count {
-            wave.nodes = members;
+        if current.count > wave.nodes.count {
+            wave.nodes = current;
         }
     }
 }
 
-/// Whether these nodes can prove a revision of `global`. A cluster manager cannot, unless the site has no mail server.
-pub(super) fn is_evidence<'a>(
+/// Whether success on these nodes shows that a revision of `global` is safe for other subclusters too. That takes a
+/// mail server. Other nodes, such as a cluster manager, are enough only if no subcluster has a mail server.
+pub(super) fn can_prove_global<'a>(
     input: &PlannerInput<'_>,
     plan: &Plan,
     nodes: impl Iterator<Item = &'a NodeObservation>,
@@ -237,12 +254,17 @@ pub(super) fn is_evidence<'a>(
         return true;
     }
     // Any registered node that has yet to report may be a mail server.
-    let is_known = |name: &String| UnheardNodes::of(input, name, plan).awaited() == 0;
-    !input.nodes.has_mail_server() && input.keys.keys().all(is_known)
+    let awaits_no_node = |name: &String| UnheardNodes::of(input, name, plan).awaited() == 0;
+    !input.nodes.has_mail_server() && input.keys.keys().all(awaits_no_node)
 }
 
-/// How many nodes of the previous leader's census this leader has not heard of. Counting is not enough, because a
-/// node that joins would make up for one that is silent.
+/// Estimates how many of the nodes that the previous leader counted are missing from `nodes`, which this leader knows.
+/// A node that has since been held or removed is excused instead of missing.
+///
+/// The census has the total of the reached nodes, but identifies only a sample of the reached and of the pending ones.
+/// That gives two estimates. Each can be too low, so the higher one is returned:
+/// - Looking up the sampled nodes overlooks those outside the sample.
+/// - Comparing the totals overlooks a silent node if another has joined in its place.
 fn count_missing(
     input: &PlannerInput<'_>,
     state: &RolloutState,
@@ -251,29 +273,24 @@ fn count_missing(
 ) -> usize {
     let held: HashSet<u64> = state.held.keys().map(|node| bucket_of(node)).collect();
     let presence = |bucket: u64| Presence::of(input, nodes, &held, bucket);
-    let mut missing_from_sample = 0;
-    let mut excused = 0;
-    for &bucket in &census.reached {
-        match presence(bucket) {
-            Presence::Counted => {}
-            Presence::Excused => excused += 1,
-            Presence::Missing => missing_from_sample += 1,
-        }
-    }
-    // Later waves would pass without the nodes that report to a silent member.
+    let count_in = |sample: &[u64], wanted: Presence| {
+        sample.iter().filter(|bucket| presence(**bucket) == wanted).count()
+    };
+
+    let mut missing_from_sample = count_in(&census.reached, Presence::Missing);
     if !input.has_heard_all_members {
-        missing_from_sample +=
-            census.pending.iter().filter(|bucket| presence(**bucket) == Presence::Missing).count();
+        // Nodes of later waves may report to the silent member. Those waves must not pass without them.
+        missing_from_sample += count_in(&census.pending, Presence::Missing);
     }
 
-    // The census names only a sample, so the total has to add up as well.
-    let reached = nodes.iter().filter(|node| node.wave.is_some());
-    let present = if input.has_heard_all_members {
-        reached.count()
-    } else {
-        reached.filter(|node| node.is_counted()).count()
-    };
-    missing_from_sample.max(census.count.saturating_sub(present + excused))
+    // While a member is silent, a node may seem not to count only because its latest report is with that member.
+    let is_accounted_for =
+        |node: &NodeProgress<'_>| input.has_heard_all_members || node.is_counted();
+    let present = nodes.iter().filter(|node| node.is_reached() && is_accounted_for(node)).count();
+    let excused = count_in(&census.reached, Presence::Excused);
+    let missing_from_total = census.count.saturating_sub(present + excused);
+
+    missing_from_sample.max(missing_from_total)
 }
 
 /// What a new leader knows of a node in its predecessor's census.
@@ -286,6 +303,7 @@ enum Presence {
 }
 
 impl Presence {
+    /// Looks up the node with this bucket in `nodes`, which are sorted by bucket. `held` has the buckets of held nodes.
     fn of(
         input: &PlannerInput<'_>,
         nodes: &[NodeProgress<'_>],
@@ -293,22 +311,27 @@ impl Presence {
         bucket: u64,
     ) -> Self {
         let index = nodes.binary_search_by_key(&bucket, |node| node.bucket).ok();
-        let is_explained = match index.map(|index| &nodes[index]) {
-            Some(node) if node.is_counted() => return Self::Counted,
-            _ if held.contains(&bucket) => true,
-            // A silent member may have a later report than the one by which the node seems to be offline.
+        let node = index.map(|index| &nodes[index]);
+        if node.is_some_and(NodeProgress::is_counted) {
+            return Self::Counted;
+        }
+        if held.contains(&bucket) {
+            return Self::Excused;
+        }
+        let is_excused = match node {
+            // Its report says that it does not count. But if that is old, a silent member may have a later one.
             Some(node) => {
                 input.has_heard_all_members || input.now.after(node.node.seen) <= OFFLINE_AFTER
             }
             None => input.nodes.was_removed(bucket),
         };
-        if is_explained { Self::Excused } else { Self::Missing }
+        if is_excused { Self::Excused } else { Self::Missing }
     }
 }
 
-/// The failures of a subcluster's nodes, if there are more than its plan allows, or else a failed gate. Pauses and
-/// freezes make no difference.
-pub(super) fn failures(
+/// Returns why the rollout of the subcluster `name` must stop: more nodes have failed than its plan allows, or a gate
+/// has failed. Pauses and freezes make no difference. Leaves the nodes' progress in the draft for [`advance`] to reuse.
+pub(super) fn find_stop_cause(
     draft: &mut Draft<'_>,
     name: &str,
     timers: &mut WaveTimers,
@@ -321,6 +344,7 @@ pub(super) fn failures(
     // Nodes without a report fail too, or a release that takes down a whole site would pass.
     let (missing, deadline) = timers.missing(rollout);
     let overdue = if draft.input.now > deadline { missing } else { 0 };
+    // Nodes that were already overdue in an earlier step remain failures as long as a member is silent.
     let lost = if draft.input.has_heard_all_members { 0 } else { rollout.lost };
     let count = failed.len() + lost + overdue;
 
@@ -330,13 +354,15 @@ pub(super) fn failures(
         let named = failed.iter().take(MAX_NAMED).map(|node| node.failure(rollout));
         Some(StopCause::Failed { count, nodes: named.collect() })
     } else {
-        failed_gates(draft.input, name, state, rollout, &nodes, timers)
+        stop_cause_from_gates(draft.input, name, state, rollout, &nodes, timers)
     };
     draft.observed.insert(name.to_owned(), nodes);
     cause
 }
 
-fn failed_gates(
+/// Returns a cause to stop the rollout if a gate has failed on the current wave. Gates that are not enforced only
+/// report, and never stop it.
+fn stop_cause_from_gates(
     input: &PlannerInput<'_>,
     name: &str,
     state: &RolloutState,
@@ -344,18 +370,23 @@ fn failed_gates(
     nodes: &[NodeProgress<'_>],
     timers: &mut WaveTimers,
 ) -> Option<StopCause> {
+    // Until the leader has collected the members' reports, it would compare the traffic of only some nodes.
     if rollout.plan.gates.is_none() || !input.has_asked_all_members {
         return None;
     }
-    let can_pass = matches!(rollout.stage, Stage::Verifying { .. })
+
+    // The verdict is cached for a few seconds. If this planning step may end the wave or replace its candidate, a
+    // failure within those seconds would never be noticed, so the traffic is analyzed again.
+    let is_wave_about_to_pass = matches!(rollout.stage, Stage::Verifying { .. })
         && !state.is_paused()
         && !nodes.iter().any(NodeProgress::is_awaited);
-    let has_commit = state.track.as_ref().map(|track| track.newest) != input.newest(name);
-    // This step may be the last one that can act on the wave's traffic.
-    if can_pass || has_commit {
-        timers.gates.expire();
+    let last_planned = state.track.as_ref().map(|track| track.newest);
+    let has_new_commit_arrived = input.newest(name) != last_planned;
+    if is_wave_about_to_pass || has_new_commit_arrived {
+        timers.gates.invalidate_cache();
     }
-    let verdict = timers.gates.update(rollout, nodes, input.now)?;
+
+    let verdict = timers.gates.analyze_if_due(rollout, nodes, input.now)?;
     (verdict.is_enforced && gates::has_failed(verdict)).then(|| StopCause::Gates(verdict.clone()))
 }
 
@@ -369,13 +400,14 @@ pub(super) struct UnheardNodes {
 }
 
 impl UnheardNodes {
-    /// Reports are not replicated, so they can be lost or outdated after a failover or a restart. Keys are.
+    /// Counts the node keys of the subcluster `name` for which this leader has no recent report, leaving out held
+    /// nodes. Unlike reports, keys are replicated, so they show how many nodes to expect after a failover or a restart.
     pub(super) fn of(input: &PlannerInput<'_>, name: &str, plan: &Plan) -> Self {
         let deadline = input.leading_since.plus(plan.polling_timeout());
         let is_overdue = input.now > deadline;
         // By then every live node has polled and its report has arrived, so the others are simply offline.
-        let is_informed = is_overdue && input.has_heard_all_members;
-        let Some(keys) = input.keys.get(name).filter(|_| !is_informed) else {
+        let has_all_reports = is_overdue && input.has_heard_all_members;
+        let Some(keys) = input.keys.get(name).filter(|_| !has_all_reports) else {
             return Self { count: 0, deadline, is_overdue };
         };
         let state = input.states.get(name);
@@ -391,21 +423,22 @@ impl UnheardNodes {
         if self.is_overdue { 0 } else { self.count }
     }
 
-    /// Those that keep the first wave from starting. A percentage of the few known nodes could cover all others.
+    /// The unheard nodes, if the first wave has to wait for them because a member is silent. A wave is a range of
+    /// buckets, so one that is sized from the few known nodes could include far more nodes than its percentage.
     pub(super) fn delaying_start(
         input: &PlannerInput<'_>,
         name: &str,
         rollout: &Rollout,
     ) -> Option<Self> {
-        let is_first = rollout.waves.is_empty() && !rollout.plan.waves.is_empty();
-        if !is_first || input.has_heard_all_members {
+        let is_before_first_wave = rollout.waves.is_empty() && !rollout.plan.waves.is_empty();
+        if !is_before_first_wave || input.has_heard_all_members {
             return None;
         }
         let unheard = Self::of(input, name, &rollout.plan);
         (unheard.awaited() > 0).then_some(unheard)
     }
 
-    pub(super) fn wait(self) -> RolloutWait {
+    pub(super) fn to_wait(self) -> RolloutWait {
         RolloutWait {
             reason: WaitReason::MissingNodes,
             nodes: NodeSample { count: self.count, names: Vec::new() },
@@ -415,7 +448,8 @@ impl UnheardNodes {
     }
 }
 
-/// Whether the rollout still needs a mail server to confirm its candidate, and is not waiting for one.
+/// Whether the subcluster has or may have mail servers, but none of `mail_servers` has confirmed the candidate or is in
+/// the process of doing so. A subcluster that is known to have no mail server lacks none.
 pub(super) fn lacks_mail_server<'a>(
     input: &PlannerInput<'_>,
     name: &str,
@@ -424,12 +458,12 @@ pub(super) fn lacks_mail_server<'a>(
 ) -> bool {
     let mut mail_servers = mail_servers.peekable();
     // Nodes without keys cannot stand in for the registered ones.
-    let knows_no_key =
+    let has_heard_no_registered_node =
         input.keys.contains_key(name) && !input.nodes.of(name).any(|(_, node)| node.has_key);
-    let may_have_one = mail_servers.peek().is_some()
-        || knows_no_key
+    let may_have_mail_server = mail_servers.peek().is_some()
+        || has_heard_no_registered_node
         || UnheardNodes::of(input, name, plan).count > 0;
-    may_have_one
+    may_have_mail_server
         && !mail_servers.any(|node| node.progress == Progress::Healthy || node.is_awaited())
 }
 
@@ -454,7 +488,8 @@ pub(super) fn last_bucket(wave: &Wave, nodes: &[NodeProgress<'_>]) -> u64 {
     counted.nth(count.saturating_sub(1)).map_or(0, |node| node.bucket)
 }
 
-/// Advances a subcluster's rollout as far as the reports allow. Returns the cause if its gates stop it.
+/// Advances the rollout of the subcluster `name` step by step, until it has to wait. Returns the cause if its gates
+/// stop it.
 pub(super) fn advance(
     draft: &mut Draft<'_>,
     name: &str,
@@ -462,16 +497,18 @@ pub(super) fn advance(
 ) -> Option<StopCause> {
     let input = draft.input;
     let state = draft.states.get_mut(name)?;
-    // What `failures` has observed is valid only if no commit or command has changed the state since.
-    let mut observed =
+    // What `find_stop_cause` has observed is valid only if no commit or command has changed the state since.
+    let mut current_progress =
         draft.observed.remove(name).filter(|_| input.states.get(name) == Some(state));
-    let mut earlier = Vec::new();
+    let mut outdated_progress = Vec::new();
     let mut emit = |event| draft.events.push((name.to_owned(), event));
 
     while let Some(before) = state.rollout_in_waves() {
-        let nodes = match observed.take() {
+        let nodes = match current_progress.take() {
             Some(nodes) => nodes,
-            None => timers.observe(input, name, state, before, std::mem::take(&mut earlier)),
+            None => {
+                timers.observe(input, name, state, before, std::mem::take(&mut outdated_progress))
+            }
         };
         // A copy, so that the gates can still veto the step.
         let mut rollout = before.clone();
@@ -479,20 +516,15 @@ pub(super) fn advance(
         let mut next = take_step(input, name, state, &mut rollout, &nodes, timers);
 
         let mut must_pause = false;
-        if let Some(plan) = &before.plan.gates {
-            let can_wait = !timers.gate_wait(before, input.now).is_zero();
-            // A failure is final at once. Any other verdict can change until the bake time ends.
-            if let Some(verdict) = timers.gates.update(before, &nodes, input.now)
-                && (next == Next::Verify || gates::has_failed(verdict))
-            {
-                match gates::action(plan, verdict, can_wait) {
-                    GateAction::Stop => return Some(StopCause::Gates(verdict.clone())),
-                    GateAction::Wait => next = Next::Wait,
-                    action @ (GateAction::Continue | GateAction::Pause) => {
-                        must_pause = action == GateAction::Pause;
-                        if rollout.set_verdict(verdict) {
-                            emit(RolloutEvent::Gates(release, verdict.clone()));
-                        }
+        if let Some((action, verdict)) = consult_gates(before, &nodes, &next, timers, input.now) {
+            match action {
+                GateAction::Stop => return Some(StopCause::Gates(verdict.clone())),
+                GateAction::Wait => next = Next::Wait,
+                GateAction::Continue | GateAction::Pause => {
+                    must_pause = action == GateAction::Pause;
+                    let is_stored = rollout.record_verdict(verdict);
+                    if is_stored {
+                        emit(RolloutEvent::Gates(release, verdict.clone()));
                     }
                 }
             }
@@ -510,9 +542,10 @@ pub(super) fn advance(
 
         if next == Next::Verify {
             // No report from during the bake can name a generation that starts only now.
-            rollout.stage = Stage::Verifying { generation: state.next_generation() };
-        } else if rollout.is_released() {
-            state.next_generation();
+            rollout.stage = Stage::Verifying { generation: state.start_generation() };
+        } else if rollout.is_released_to_all() {
+            // The step has assigned the candidate to all nodes, so they need a new assignment.
+            state.start_generation();
         }
         let track = state.track.as_mut()?;
         track.rollout = Some(rollout);
@@ -521,16 +554,35 @@ pub(super) fn advance(
             emit(RolloutEvent::Paused(release));
         }
 
+        // Determining the nodes' progress is expensive, so the next iteration reuses as much as it can.
         match next {
             Next::Wait | Next::Blocked | Next::AwaitWindow => break,
-            Next::Continue | Next::EndWave => observed = Some(nodes),
-            Next::Observe | Next::Verify => earlier = nodes,
+            Next::Continue | Next::EndWave => current_progress = Some(nodes),
+            Next::Observe | Next::Verify => outdated_progress = nodes,
         }
     }
     None
 }
 
-/// Updates what `rollout` records about its nodes, and takes at most one step. The gates are left to the caller.
+/// The gates' verdict on the current wave and what it calls for, if it is time to act on it. A failure is acted on at
+/// once. Any other verdict can still change, and so counts only when the bake time ends.
+fn consult_gates<'a>(
+    rollout: &Rollout,
+    nodes: &[NodeProgress<'_>],
+    next: &Next,
+    timers: &'a mut WaveTimers,
+    now: Timestamp,
+) -> Option<(GateAction, &'a WaveVerdict)> {
+    let plan = rollout.plan.gates.as_ref()?;
+    let can_wait = !timers.remaining_gate_wait(rollout, now).is_zero();
+    let verdict = timers.gates.analyze_if_due(rollout, nodes, now)?;
+    let is_bake_over = *next == Next::Verify;
+    (is_bake_over || gates::has_failed(verdict))
+        .then(|| (gates::action(plan, verdict, can_wait), verdict))
+}
+
+/// Updates what `rollout` records about its nodes, and takes at most one step, such as reaching more nodes or starting
+/// the next wave. Returns what the caller has to do next. The gates are left to the caller.
 fn take_step(
     input: &PlannerInput<'_>,
     name: &str,
@@ -539,7 +591,8 @@ fn take_step(
     nodes: &[NodeProgress<'_>],
     timers: &mut WaveTimers,
 ) -> Next {
-    // This evaluates both releases, so it is done once, and only if the first wave has a choice of nodes.
+    // Finding the nodes that read no changed file evaluates both releases. So it is done once, and only if the first
+    // wave has a choice of nodes.
     if timers.unaffected.is_none()
         && rollout.waves.len() == 1
         && nodes.len() > 1
@@ -554,9 +607,10 @@ fn take_step(
     if timers.knows_all_nodes || input.now > deadline {
         rollout.census = take_census(input, &rollout.plan, nodes);
         timers.knows_all_nodes = true;
+        // The new census lacks the missing nodes, but they must remain failures as long as a member is silent.
         rollout.lost = if input.has_heard_all_members { 0 } else { rollout.lost + missing };
     }
-    record_members(input, state, rollout, nodes);
+    record_wave_nodes(input, state, rollout, nodes);
 
     // Stricter settings may have arrived after this step counted the failures. The next step then stops the rollout.
     let failed = nodes.iter().filter(|node| node.has_failed()).count();
@@ -564,12 +618,12 @@ fn take_step(
         || failed > rollout.plan.max_failed as usize
         || missing > 0
         || UnheardNodes::delaying_start(input, name, rollout).is_some();
-    let is_baked = bake(rollout, timers, is_halted, input.now);
+    let is_baked = update_bake_timer(rollout, timers, is_halted, input.now);
     if is_halted {
         return Next::Wait;
     }
 
-    let next = decide(input, name, rollout, nodes, timers, is_baked);
+    let next = step_current_wave(input, name, rollout, nodes, timers, is_baked);
     if next != Next::EndWave {
         return next;
     }
@@ -582,13 +636,20 @@ fn take_step(
     Next::Continue
 }
 
-/// Runs or halts the bake timer. Returns whether the bake time is over.
-fn bake(rollout: &mut Rollout, timers: &mut WaveTimers, is_halted: bool, now: Timestamp) -> bool {
+/// Keeps the bake timer running, or suspends it while the rollout `is_halted`. Saves the elapsed time in `rollout` now
+/// and then, for the next leader. Returns whether the bake time is over.
+fn update_bake_timer(
+    rollout: &mut Rollout,
+    timers: &mut WaveTimers,
+    is_halted: bool,
+    now: Timestamp,
+) -> bool {
     let Stage::Baking { baked: stored } = &mut rollout.stage else {
         timers.bake_start = None;
         return false;
     };
     let baked = timers.baked(*stored, now);
+    // Backdating the start by the time baked so far leaves out the time spent halted.
     timers.bake_start = (!is_halted).then(|| now.minus(baked));
     // Storing the time takes a log entry, so it is done rarely. A halted timer resumes from the stored time.
     if is_halted || baked >= Duration::from_secs((*stored).into()) + BAKE_CHECKPOINT {
@@ -597,6 +658,7 @@ fn bake(rollout: &mut Rollout, timers: &mut WaveTimers, is_halted: bool, now: Ti
     baked >= Duration::from_secs(rollout.plan.bake.into())
 }
 
+/// What has to follow a step of a rollout.
 #[derive(PartialEq, Eq)]
 enum Next {
     /// The rollout has changed, but waits for the same nodes.
@@ -615,8 +677,9 @@ enum Next {
     Blocked,
 }
 
-/// Takes at most one step in the current wave.
-fn decide(
+/// Takes the first of these steps that the current wave still needs: reach all of its nodes, include a mail server,
+/// wait for the nodes to update, bake, and wait for fresh reports.
+fn step_current_wave(
     input: &PlannerInput<'_>,
     name: &str,
     rollout: &mut Rollout,
@@ -628,11 +691,13 @@ fn decide(
         return Next::Wait;
     }
     let Some(index) = rollout.waves.len().checked_sub(1) else {
+        // No wave has started, so the caller starts the first.
         return Next::EndWave;
     };
     let awaited = nodes.iter().filter(|node| node.is_awaited()).count();
     let wave = &rollout.waves[index];
-    if wave.reached != Some(wave.limit) {
+    let has_reached_all = wave.reached == Some(wave.limit);
+    if !has_reached_all {
         return reach_more_nodes(rollout, index, nodes, awaited);
     }
 
@@ -657,7 +722,7 @@ fn decide(
 
     // A node that joins or recovers gives the wave something to bake.
     wave.has_nodes |= nodes.iter().any(|node| {
-        node.wave.is_some() && node.is_counted() && (node.wave == Some(index) || node.is_awaited())
+        node.is_reached() && node.is_counted() && (node.wave == Some(index) || node.is_awaited())
     });
     match rollout.stage {
         Stage::Baking { .. } if is_baked => Next::Verify,
@@ -672,14 +737,15 @@ fn decide(
     }
 }
 
-/// Assigns the candidate to as many more nodes of the wave at `index` as `at_once` allows besides the `awaited` ones.
+/// Assigns the candidate to more nodes of the wave at `index`, by raising the last bucket that it has reached. At most
+/// `at_once` nodes may update at a time, and `awaited` nodes already do.
 fn reach_more_nodes(
     rollout: &mut Rollout,
     index: usize,
     nodes: &[NodeProgress<'_>],
     awaited: usize,
 ) -> Next {
-    let free = (rollout.plan.at_once as usize).saturating_sub(awaited);
+    let free_slots = (rollout.plan.at_once as usize).saturating_sub(awaited);
     let wave = &mut rollout.waves[index];
     let pending = nodes.iter().filter(|node| {
         node.progress == Progress::Pending
@@ -687,14 +753,15 @@ fn reach_more_nodes(
             && rollout.plan.waves[index].admits(&node.node.node)
     });
     // One more than fits, to find out whether any would be left.
-    let buckets: Vec<u64> = pending.take(free + 1).map(|node| node.bucket).collect();
+    let buckets: Vec<u64> = pending.take(free_slots + 1).map(|node| node.bucket).collect();
 
+    // Each batch is a log entry, so the wave waits until several slots are free.
     let smallest_batch = rollout.plan.at_once.div_ceil(MAX_BATCHES) as usize;
-    if buckets.len() <= free {
+    if buckets.len() <= free_slots {
         // The last batch covers the whole wave, including nodes that appear later.
         wave.reached = Some(wave.limit);
-    } else if free >= smallest_batch {
-        wave.reached = Some(buckets[free - 1]);
+    } else if free_slots >= smallest_batch {
+        wave.reached = Some(buckets[free_slots - 1]);
     } else {
         return Next::Wait;
     }
@@ -702,6 +769,7 @@ fn reach_more_nodes(
     Next::Observe
 }
 
+/// Starts the next wave of the plan, which reaches no node yet. After the last wave, marks the rollout as passed.
 fn start_next_wave(rollout: &mut Rollout, nodes: &[NodeProgress<'_>], now: Timestamp) {
     if rollout.plan.waves.is_empty() {
         // A release without waves gets here if it was paused from the start.

@@ -20,7 +20,8 @@ const HORIZON: SignedDuration = SignedDuration::from_hours(15 * 24);
 /// The zones of the settings that can be read, by name. The windows of any other zone stay closed.
 pub type TimeZones = BTreeMap<String, TimeZone>;
 
-/// The subcluster's own stanza. If that has no windows, a change to `global` follows the stanza of `global`.
+/// The `rollout` stanza whose windows apply to a release, or `None` if no windows do. That is the subcluster's own. If
+/// that has no windows, a release that changes `global` follows the stanza of `global`.
 fn stanza<'a>(
     settings: &'a Settings,
     subcluster: &str,
@@ -101,8 +102,10 @@ fn minute_of_week(zone: &TimeZone, time: jiff::Timestamp) -> u32 {
     (day * 24 + hour) * 60 + minute
 }
 
-/// When the windows open if they are closed, or close if they are open. That is at an edge of a window, or when the
-/// wall clock jumps.
+/// When the windows open if they are closed, or close if they are open. `None` if that is not within [`HORIZON`].
+///
+/// It can happen only at an edge (the start or end of a window) or when the wall clock jumps, so this tries those times
+/// in order. Not every edge is a change, because windows can adjoin or overlap.
 fn next_change(
     windows: &[MaintenanceWindow],
     zone: &TimeZone,
@@ -112,9 +115,10 @@ fn next_change(
     let mut time = now;
     while time.duration_since(now) < HORIZON {
         let minute = minute_of_week(zone, time);
-        let minutes = windows.iter().flat_map(|window| window.edges_after(minute)).min()?;
-        let seconds = i64::from(minutes) * 60 - i64::from(zone.to_datetime(time).second());
+        let minutes_to_edge = windows.iter().flat_map(|window| window.edges_after(minute)).min()?;
+        let seconds = i64::from(minutes_to_edge) * 60 - i64::from(zone.to_datetime(time).second());
         let edge = time.checked_add(SignedDuration::from_secs(seconds)).ok()?;
+        // If daylight saving moves the clock before that edge, the search continues from the jump instead.
         time = zone.following(time).next().map_or(edge, |jump| jump.timestamp().min(edge));
         if includes(windows, minute_of_week(zone, time)) != was_open {
             return Some(time);
