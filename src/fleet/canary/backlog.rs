@@ -34,6 +34,7 @@ pub(super) fn unaccounted(intervals: &[TrafficInterval]) -> Vec<Option<Sample>> 
         let counts = interval.counts;
         let queued = match interval.queue {
             Some(_) => growth?,
+            // Without the size of the queue, the deferrals stand in for its growth.
             None => counts.deferred? as f64,
         };
         let finished = counts.delivered? as f64 + counts.failed.unwrap_or(0) as f64;
@@ -41,7 +42,8 @@ pub(super) fn unaccounted(intervals: &[TrafficInterval]) -> Vec<Option<Sample>> 
     })
 }
 
-/// Clears the backlog of a node that gets much more mail than before, and passes on at least as much as before.
+/// Clears the backlog of a node that gets much more mail than before, and passes on at least as much as before. Its
+/// queue grows because of the load, and not because of the release. The track's events are the messages left waiting.
 pub(super) fn excuse_surge(track: &mut MetricTrack) {
     let before = rate(&track.baseline);
     let now = rate(&track.current);
@@ -53,11 +55,12 @@ pub(super) fn excuse_surge(track: &mut MetricTrack) {
     }
 }
 
-/// The part of each interval's `balance` that later intervals have not made up for. `balance` gets the interval and
-/// the growth of the queue within it.
+/// For each interval, the received messages, with those that are still outstanding as the sample's events. `None` where
+/// a counter is missing.
 ///
-/// A message often arrives in one interval and leaves in the next. Counting only the positive balances would turn that
-/// into a share which depends on how often the counters are read.
+/// `balance` gets an interval and the growth of the queue within it. It returns how many more messages came in than
+/// went out. A negative balance cancels earlier positive ones: the balances 5, 3, -4 leave 4, 0, 0 outstanding.
+/// Otherwise a message that arrives in one interval and leaves in the next would count as stuck.
 fn outstanding(
     intervals: &[TrafficInterval],
     balance: impl Fn(&TrafficInterval, Option<f64>) -> Option<f64>,
@@ -75,7 +78,8 @@ fn outstanding(
         samples[index] = Some(Sample { events, messages });
     }
 
-    // Spread over all intervals, because the latest ones alone would look like a recovery.
+    // Some mail is simply on its way. It is deducted from all intervals in proportion, because taking it from the
+    // latest ones alone would look like a recovery.
     let events: f64 = samples.iter().flatten().map(|sample| sample.events).sum();
     let in_transit = intervals.last().map_or(0.0, in_transit);
     for sample in samples.iter_mut().flatten() {

@@ -2,6 +2,10 @@
 //!
 //! [`analyze`] is a function of the nodes' latest reports alone, so a new leader needs no history.
 //! `docs/canary-analysis.md` describes the method, and `tests/canary` measures its error rates.
+//!
+//! A *gate* tests one metric. Its *tracks* are that metric over time, one for each node. A node's *baseline* is its
+//! traffic before the release. The *horizon* is the bake time within fixed limits, and scales how long a problem must
+//! last. A problem is *shared* if the other nodes have it too, so that it is an outage and not the release's fault.
 
 mod backlog;
 mod shares;
@@ -75,8 +79,8 @@ pub fn analyze(
 ) -> Vec<GateResult> {
     let horizon = f64::from(bake.clamp(MIN_HORIZON, MAX_HORIZON));
     // Counters that have stopped working must not pass a wave on its first seconds.
-    let is_blind = updated.iter().all(|node| node.report.error.is_some());
-    let window = Window::new(if is_blind { &[] } else { updated }, others, horizon);
+    let have_all_counters_failed = updated.iter().all(|node| node.report.error.is_some());
+    let window = Window::new(if have_all_counters_failed { &[] } else { updated }, others, horizon);
 
     let rejected = ShareGate::new(&window, GateMetric::Rejected, thresholds.rejected);
     let deferred = ShareGate::new(&window, GateMetric::Deferred, thresholds.deferred);
@@ -138,6 +142,8 @@ struct SilenceGate {
 }
 
 impl SilenceGate {
+    /// Looks for an updated node on which `metric` has stopped. `is_outage` tells whether the other nodes have had an
+    /// outage since a given time, which would explain that.
     fn new(
         window: &Window,
         metric: GateMetric,
@@ -155,7 +161,8 @@ impl SilenceGate {
     }
 }
 
-/// Adds the verdict of a gate's test to its figures. A test that finds nothing in too little mail has proven nothing.
+/// Gives a gate's `result`, which starts out inconclusive, the verdict of its test. It stays inconclusive if the test
+/// has passed on too little mail. A failure also gets the SMTP reply that most updated nodes quote.
 fn conclude(
     mut result: GateResult,
     verdict: GateVerdict,

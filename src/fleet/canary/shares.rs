@@ -3,6 +3,15 @@
 //! Each node is compared with its own baseline, so that a shift of traffic between unequal nodes changes nothing.
 //! Slices in which the other nodes are worse too are left out. Every stretch of the rest that reaches to the present is
 //! tested, because a release can also begin to fail late.
+//!
+//! Terms:
+//! - A *share* is events per message, such as the fraction of messages that were rejected.
+//! - A node's *baseline* is its traffic before the release, and its *level* is the share that this predicts.
+//! - The *rise* is the share minus the level. The *margin* is the smallest rise that matters.
+//! - The time since the release is divided into equal *slices*. A slice is *calm* if no outage has affected it, and a
+//!   *stretch* is a sequence of calm slices.
+//! - The *horizon* is the bake time in seconds, within fixed limits.
+//! - A *z* value is a difference in standard deviations: 1 is `NOTICEABLE`, 2 `SUGGESTIVE` and 3 `SIGNIFICANT`.
 
 use std::ops::{Add, Range};
 
@@ -88,6 +97,8 @@ struct Group {
 }
 
 impl Group {
+    /// Divides each node's traffic into slices, with the events that its baseline predicts. `baselines` has one entry
+    /// for each track. A node without a baseline is expected to have the group's average share.
     fn new(window: &Window, tracks: &[MetricTrack], baselines: Vec<Sample>) -> Self {
         let average = baselines.iter().copied().sum::<Sample>().share();
         let mut nodes = Vec::new();
@@ -97,13 +108,16 @@ impl Group {
         for (track, baseline) in tracks.iter().zip(baselines) {
             let level = if baseline.messages > 0.0 { baseline.share() } else { average };
             let tally = |sample: Sample| Tally { sample, expected: sample.messages * level };
-            let node: Vec<Tally> = window.slice(&track.current).into_iter().map(tally).collect();
+            let node: Vec<Tally> =
+                window.spread_over_slices(&track.current).into_iter().map(tally).collect();
             slices.iter_mut().zip(&node).for_each(|(sum, slice)| *sum = *sum + *slice);
             nodes.push(node);
             let weight = total(&track.current).messages;
             weights += weight;
             variance += weight * weight / baseline.messages.max(UNKNOWN_BASELINE);
         }
+        // The group's level is the mean of the nodes' levels, weighted by their current traffic. Each has a variance
+        // proportional to 1 / its baseline's messages, so the mean is as precise as one sample of this size.
         let baseline_messages = if variance > 0.0 { weights * weights / variance } else { 0.0 };
         Self { nodes, slices, baseline_messages }
     }
@@ -119,9 +133,11 @@ impl Group {
     }
 }
 
-/// Counts clusters instead of messages, and reduces spikes of one or two periods to the share around them.
+/// Keeps messages that share their fate, such as a spam run or a retry of the whole queue, from counting as independent
+/// evidence.
 ///
-/// A retry of the whole queue or a spam run is one event, however many messages it has.
+/// All counts are divided by the typical size of such a cluster. Then each spike of one or two periods is lowered to
+/// the share around it.
 fn discount_clusters(track: &mut MetricTrack) {
     let mut samples: Vec<Sample> =
         track.baseline.iter().chain(&track.current).map(|period| period.sample).collect();
@@ -131,14 +147,15 @@ fn discount_clusters(track: &mut MetricTrack) {
     let baseline_length = track.baseline.len();
     for (index, period) in track.baseline.iter_mut().chain(&mut track.current).enumerate() {
         period.sample = samples[index];
-        if period.sample.events < MIN_SPIKE_EVENTS
-            || (index >= baseline_length && period.seconds() > SPIKE_SECONDS)
-        {
+        let is_after_baseline = index >= baseline_length;
+        let is_too_long_for_spike = is_after_baseline && period.seconds() > SPIKE_SECONDS;
+        if period.sample.events < MIN_SPIKE_EVENTS || is_too_long_for_spike {
             continue;
         }
         if let Some(around) = surroundings(&samples, index)
             && period.sample.is_far_above(around)
         {
+            // The unaffected messages stay, with only as many events as the surrounding share implies.
             let rest = period.sample.messages - period.sample.events;
             period.sample = Sample::with_share(around.share(), rest / (1.0 - around.share()));
         }
@@ -186,13 +203,13 @@ fn remove_outlier(tracks: &mut Vec<MetricTrack>) {
 fn usual(baseline: &[Period]) -> Sample {
     // The latest part is the one with the lowest upper bound, so that a few good seconds do not win by chance.
     let mut latest = Sample::default();
-    let mut best = f64::INFINITY;
+    let mut lowest_bound = f64::INFINITY;
     let mut start = baseline.len();
     for (index, period) in baseline.iter().enumerate().rev() {
         latest = latest + period.sample;
         let bound = latest.upper_bound(SIGNIFICANT);
-        if bound <= best {
-            best = bound;
+        if bound <= lowest_bound {
+            lowest_bound = bound;
             start = index;
         }
     }
@@ -202,8 +219,10 @@ fn usual(baseline: &[Period]) -> Sample {
     if whole.is_far_above(latest) { latest } else { whole }
 }
 
-/// What an updated node is compared with. `fleet` is all traffic of the others.
-fn reference(baseline: &[Period], fleet: Sample) -> Sample {
+/// The sample that an updated node's traffic is compared with. That is its usual share before the reload, or the higher
+/// one of a problem that had already begun. `fleet` is all traffic of the other nodes, which can make a short baseline
+/// more precise, but never lowers its share.
+fn baseline_of_updated_node(baseline: &[Period], fleet: Sample) -> Sample {
     let usual = usual(baseline);
     // The release cannot have caused what had begun before the reload. Two intervals, because one can be a spike.
     if let [.., earlier, last] = baseline
@@ -212,11 +231,12 @@ fn reference(baseline: &[Period], fleet: Sample) -> Sample {
     {
         return earlier.sample + last.sample;
     }
-    // A baseline of seconds says little by itself. If it agrees with the others, they serve as a prior that is worth
-    // at most one event, which leaves room for nodes whose shares differ severalfold.
+    // The others say nothing about a node whose share is normally higher than theirs.
     if usual.z_above(fleet, 0.0) >= NOTICEABLE {
         return usual;
     }
+    // Messages with the others' share are added to the baseline, but no more than contain one event. That leaves
+    // room for nodes whose shares differ severalfold.
     let weight = (fleet.messages / fleet.events.max(1.0)).min(MAX_PRIOR_WEIGHT * usual.messages);
     let both = usual + Sample::with_share(fleet.share(), weight);
     Sample::with_share(both.share().max(usual.share()), both.messages)
@@ -228,10 +248,12 @@ pub(super) struct ShareTest {
     others: Group,
     slice_seconds: f64,
     /// The minimum effect, as a fraction.
-    effect: f64,
+    min_effect: f64,
 }
 
 impl ShareTest {
+    /// Prepares the test for a rise by at least `percentage_points`. It first limits the influence of bursts and of
+    /// single nodes, and then determines each node's baseline.
     pub fn new(window: &Window, mut tracks: Tracks, percentage_points: u32) -> Self {
         tracks.updated.iter_mut().chain(&mut tracks.others).for_each(discount_clusters);
         tracks.cap_weight();
@@ -240,23 +262,29 @@ impl ShareTest {
             tracks.others.iter().map(|track| usual(&track.baseline)).collect();
         let current = tracks.others.iter().map(|track| total(&track.current));
         let fleet = others.iter().copied().chain(current).sum();
-        let updated = tracks.updated.iter().map(|track| reference(&track.baseline, fleet));
+        let updated =
+            tracks.updated.iter().map(|track| baseline_of_updated_node(&track.baseline, fleet));
         Self {
             updated: Group::new(window, &tracks.updated, updated.collect()),
             others: Group::new(window, &tracks.others, others),
             slice_seconds: window.slice_seconds(),
-            effect: f64::from(percentage_points.max(1)) / 100.0,
+            min_effect: f64::from(percentage_points.max(1)) / 100.0,
         }
     }
 
-    /// `Passed` means only that nothing is wrong so far. The caller checks the number of messages.
+    /// The worst verdict on any stretch, corrected for outages. `Passed` means only that nothing is wrong so far. The
+    /// caller checks the number of messages.
     pub fn verdict(&self, horizon: f64) -> GateVerdict {
         let calm = self.calm_slices();
-        let verdicts = (0..calm.len()).map(|first| self.test(&calm[first..], first > 0, horizon));
+        let verdicts = (0..calm.len()).map(|first| {
+            let is_late = first > 0;
+            self.verdict_on_stretch(&calm[first..], is_late, horizon)
+        });
         let verdict = verdicts.max().unwrap_or(GateVerdict::Passed);
 
         let count = self.updated.slices.len();
         let latest = count.saturating_sub(MIN_SLICES)..count;
+        // An outage that has hit both groups alike, and still does, must not hold up the rollout.
         if verdict != GateVerdict::Failed
             && self.is_equal_outage(0..count)
             && self.is_equal_outage(latest)
@@ -265,10 +293,14 @@ impl ShareTest {
         }
 
         // If an outage is over, a few more readings show whether it has hidden something.
-        let is_over = count < MIN_SLICES || !self.is_disturbed(count - 1);
+        let is_outage_over = count < MIN_SLICES || !self.is_disturbed(count - 1);
         let messages = sum(&self.updated.slices, calm.iter().copied()).sample.messages;
-        let is_unseen = calm.len() < count && (calm.len() < MIN_SLICES || messages < FEW_MESSAGES);
-        if is_over && is_unseen && self.is_suspect(sum(&self.updated.slices, 0..count)) {
+        let has_too_little_calm_mail =
+            calm.len() < count && (calm.len() < MIN_SLICES || messages < FEW_MESSAGES);
+        if is_outage_over
+            && has_too_little_calm_mail
+            && self.is_suspect(sum(&self.updated.slices, 0..count))
+        {
             return verdict.max(GateVerdict::Inconclusive);
         }
         verdict
@@ -290,14 +322,14 @@ impl ShareTest {
     fn is_equal_outage(&self, slices: Range<usize>) -> bool {
         let updated = sum(&self.updated.slices, slices.clone());
         let others = sum(&self.others.slices, slices);
-        others.sample.share() >= (updated.sample.share() - self.effect).max(0.5)
+        others.sample.share() >= (updated.sample.share() - self.min_effect).max(0.5)
             && others.rise() >= updated.rise() / MAX_EXPOSURE
     }
 
     /// The minimum effect, or what doubles the odds if that is more. High shares also fluctuate more.
     fn margin(&self, tally: Tally) -> f64 {
         let level = tally.level();
-        self.effect.max(level * (1.0 - level) / (1.0 + level))
+        self.min_effect.max(level * (1.0 - level) / (1.0 + level))
     }
 
     /// Whether the others show an outage in this slice or next to it. Nodes do not notice one in the same second.
@@ -308,20 +340,21 @@ impl ShareTest {
         self.is_shared(slice.saturating_sub(reach)..count.min(slice + reach + 1), rise)
     }
 
-    /// The slices that no outage has affected.
+    /// The slices in which the other nodes show no outage. The time after a severe outage can be left out too, because
+    /// a mail server waits before it tries a dead destination again.
     fn calm_slices(&self) -> Vec<usize> {
         let mut calm = Vec::new();
-        let mut resumes = 0.0;
+        let mut end_of_backoff = 0.0;
         for slice in 0..self.updated.slices.len() {
             if self.is_disturbed(slice) {
                 // Nodes that were fine until a severe outage get time to recover from it.
                 let before = sum(&self.updated.slices, calm.iter().copied());
                 let was_fine =
-                    before.sample.z_below(before.level() + 2.0 * self.effect) >= SUGGESTIVE;
+                    before.sample.z_below(before.level() + 2.0 * self.min_effect) >= SUGGESTIVE;
                 if was_fine && self.others.slices[slice].rise() >= SEVERE {
-                    resumes = slice as f64 + BACKOFF_SECONDS / self.slice_seconds;
+                    end_of_backoff = slice as f64 + BACKOFF_SECONDS / self.slice_seconds;
                 }
-            } else if slice as f64 >= resumes {
+            } else if slice as f64 >= end_of_backoff {
                 calm.push(slice);
             }
         }
@@ -335,8 +368,11 @@ impl ShareTest {
                 >= SUGGESTIVE
     }
 
-    /// The verdict on a stretch of calm slices that reaches to the last one. It `is_late` unless it begins with the first.
-    fn test(&self, stretch: &[usize], is_late: bool, horizon: f64) -> GateVerdict {
+    /// Passes a stretch if it has no rise, or one that is over or that the other nodes share. Fails it if the rise is
+    /// proven, and can be neither an outage nor a burst. Anything else is inconclusive.
+    ///
+    /// The stretch ends with the last calm slice. It `is_late` unless it begins with the first.
+    fn verdict_on_stretch(&self, stretch: &[usize], is_late: bool, horizon: f64) -> GateVerdict {
         let updated = sum(&self.updated.slices, stretch.iter().copied());
         if !self.is_suspect(updated) || self.has_recovered(stretch) {
             return GateVerdict::Passed;
@@ -353,11 +389,15 @@ impl ShareTest {
             return GateVerdict::Inconclusive;
         }
         // The others need enough traffic to have shown an outage, even one that hits them half as hard.
-        let is_alone = others.sample.z_below(others.level() + updated.rise() / 2.0) >= SUGGESTIVE;
+        let are_others_unaffected =
+            others.sample.z_below(others.level() + updated.rise() / 2.0) >= SUGGESTIVE;
         let seconds = stretch.len() as f64 * self.slice_seconds;
         let may_be_burst = seconds < BURST_SECONDS * (1.0 - updated.rise())
-            && (is_late || self.is_one_node(stretch));
-        if is_alone && !may_be_burst && self.is_proven(stretch, others.rise().max(0.0), horizon) {
+            && (is_late || self.is_limited_to_one_node(stretch));
+        if are_others_unaffected
+            && !may_be_burst
+            && self.is_rise_proven(stretch, others.rise().max(0.0), horizon)
+        {
             GateVerdict::Failed
         } else {
             GateVerdict::Inconclusive
@@ -376,6 +416,8 @@ impl ShareTest {
                 return false;
             }
             let first = first.iter().map(|slice| slices[*slice].sample);
+            // An uneven first part counts as fewer independent messages. The last part is discounted by the same
+            // factor.
             let reduced = effective(first.clone());
             let weight = reduced.messages / first.sum::<Sample>().messages;
             reduced.z_above(last.sample.scaled(weight), 0.0) >= SIGNIFICANT
@@ -383,7 +425,7 @@ impl ShareTest {
     }
 
     /// Whether the rise is too long and too even for a burst, significant, and most likely greater than the margin.
-    fn is_proven(&self, stretch: &[usize], rise_of_others: f64, horizon: f64) -> bool {
+    fn is_rise_proven(&self, stretch: &[usize], rise_of_others: f64, horizon: f64) -> bool {
         let slices = stretch.iter().map(|slice| self.updated.slices[*slice]);
         let slices: Vec<Tally> = slices.filter(|tally| tally.sample.messages > 0.0).collect();
         if slices.len() < MIN_SLICES {
@@ -394,7 +436,7 @@ impl ShareTest {
         // This mean is over time, so that a short burst of volume does not dominate it.
         let seconds = stretch.len() as f64 * self.slice_seconds;
         let rise = slices.iter().map(|tally| tally.rise()).sum::<f64>() / slices.len() as f64;
-        if seconds < horizon / SUSTAINED_DIVISOR || rise * seconds < self.effect * horizon {
+        if seconds < horizon / SUSTAINED_DIVISOR || rise * seconds < self.min_effect * horizon {
             return false;
         }
 
@@ -404,6 +446,7 @@ impl ShareTest {
         let baseline = self.updated.baseline(tally);
         let third =
             |index: usize| sum(&slices, index * slices.len() / 3..(index + 1) * slices.len() / 3);
+        // Each third of the stretch must show at least half of the rise.
         let is_even = (0..3).all(|index| third(index).rise() >= tally.rise() / 2.0);
         is_even
             && sample.z_above(baseline, margin) >= SUGGESTIVE
@@ -411,7 +454,7 @@ impl ShareTest {
     }
 
     /// Whether the updated nodes are normal except for one.
-    fn is_one_node(&self, stretch: &[usize]) -> bool {
+    fn is_limited_to_one_node(&self, stretch: &[usize]) -> bool {
         let mut nodes: Vec<Tally> =
             self.updated.nodes.iter().map(|node| sum(node, stretch.iter().copied())).collect();
         nodes.sort_by(|left, right| right.excess().total_cmp(&left.excess()));

@@ -1,6 +1,10 @@
 //! The gates on silence: an updated node that no longer receives or delivers anything.
 //!
 //! Each node is tested by itself, because the sum over a wave would hide it.
+//!
+//! A sample's *events* are the messages received or delivered, and the *baseline* is the time before the release. The
+//! *surprise* of a silence is the negative logarithm of its probability at the node's usual volume. That is roughly the
+//! number of messages that were due, so the same thresholds apply to counts of messages.
 
 use ecconfigd_api::GateVerdict;
 
@@ -48,6 +52,9 @@ impl Silence {
     }
 }
 
+/// Classifies the time since an updated node's last message. Its silence is implausible only if it is long, very
+/// unlikely at the node's usual volume, and the other nodes still have mail. `horizon` is the bake time within fixed
+/// limits, and `is_outage` tells whether the others have had an outage since a given time.
 fn of_node(
     node: &MetricTrack,
     others: &[MetricTrack],
@@ -79,10 +86,8 @@ fn of_node(
     let is_long = length >= (horizon * MIN_PART_OF_HORIZON).max(PAUSE_FACTOR * longest_pause);
     // The node's volume may have fallen like that of the others, and by half again.
     let activity = (others.seen / others.expected.max(1.0)).min(1.0) / 2.0;
-    if is_long
-        && others.seen.min(others.expected) >= SUSPICIOUS
-        && usual.surprise(length * activity) >= IMPLAUSIBLE
-    {
+    let are_others_active = others.seen.min(others.expected) >= SUSPICIOUS;
+    if is_long && are_others_active && usual.surprise(length * activity) >= IMPLAUSIBLE {
         Silence::Implausible
     } else {
         Silence::Suspicious
@@ -111,6 +116,7 @@ struct OtherNodes {
 }
 
 impl OtherNodes {
+    /// Compares each node's messages after the time `since` with what its rate before that time predicts.
     fn since(others: &[MetricTrack], since: f64) -> Self {
         let mut all = Self::default();
         for other in others {
@@ -152,6 +158,8 @@ struct Volume {
 }
 
 impl Volume {
+    /// Measures the rate of messages, and how bursty they are. The dispersion is the variance of the periods' counts
+    /// relative to that of independent arrivals, so it is about 1 without bursts.
     fn of(baseline: &[Period]) -> Self {
         let seconds = seconds(baseline).max(1.0);
         let rate = total(baseline).events / seconds;

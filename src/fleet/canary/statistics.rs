@@ -52,7 +52,8 @@ impl Sample {
         (self.events + z * z / 2.0 + z * spread) / (self.messages + z * z)
     }
 
-    /// Twice the log-likelihood ratio of the observed share to `share`.
+    /// How badly a true share of `share` would fit this sample: zero if it is the observed one, and otherwise about the
+    /// square of their distance in standard deviations. It is twice the logarithm of the likelihood ratio.
     fn deviance(self, share: f64) -> f64 {
         let term = |count: f64, share: f64| {
             if count > 0.0 {
@@ -84,6 +85,7 @@ impl Sample {
         }
         // The most likely share of `other` if the two differ by exactly the margin.
         let share = if margin > 0.0 {
+            // The derivative of a sample's log-likelihood. The bisection finds where those of both add up to zero.
             let slope = |sample: Self, share: f64| {
                 (sample.events - sample.messages * share) / (share * (1.0 - share))
             };
@@ -119,7 +121,8 @@ impl Sum for Sample {
     }
 }
 
-/// The sum of the parts, reduced to the number of independent messages that would be as informative.
+/// The sum of the parts, scaled down if their shares vary more than chance explains. With four times the expected
+/// variance, for example, 1000 messages say only as much as 250 independent ones. The share stays the same.
 ///
 /// The divisor is the quasi-binomial dispersion: Pearson's statistic per degree of freedom, and at least 1.
 pub(super) fn effective(parts: impl Iterator<Item = Sample> + Clone) -> Sample {
@@ -135,9 +138,12 @@ pub(super) fn effective(parts: impl Iterator<Item = Sample> + Clone) -> Sample {
     if expected > 0.0 && squares > expected { total.scaled(expected / squares) } else { total }
 }
 
-/// How many messages share their fate, at least 1: the mean of Pearson's statistic over neighboring samples.
+/// Estimates how many messages share their fate, such as those of one mailing; at least 1. Clusters of n messages
+/// multiply the variance of a share by n. So this is the mean squared difference between neighboring shares, relative
+/// to what independent messages would give (Pearson's statistic).
 ///
-/// Unlike the scatter around the mean, this hardly grows when the share changes. Each term is limited for that reason.
+/// A lasting change of the share must not look like clustering. It affects only one pair of neighbors, and each pair's
+/// term is limited.
 pub(super) fn cluster_size(samples: &[Sample]) -> f64 {
     let mut sum = 0.0;
     let mut count = 0.0;

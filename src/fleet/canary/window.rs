@@ -1,4 +1,8 @@
 //! Puts the series of all nodes on one time axis, and divides the period that both groups have covered into slices.
+//!
+//! The groups are the updated nodes and the others, and that period is the *window*. Times are seconds relative to the
+//! present, so they are negative. A node's *reload* is when it loaded the release, and its *baseline* is the traffic
+//! before that.
 
 use std::ops::Range;
 
@@ -55,19 +59,20 @@ impl Tracks {
         let nodes = self.updated.iter().chain(&self.others);
         let mut volumes: Vec<f64> = nodes.map(MetricTrack::volume).collect();
         volumes.sort_by(f64::total_cmp);
-        let [.., limit, _] = volumes[..] else { return };
+        let [.., second_busiest, _] = volumes[..] else { return };
         let groups = [&mut self.updated, &mut self.others];
         for track in groups.into_iter().filter(|group| group.len() > 1).flatten() {
             let volume = track.volume();
-            if volume > limit {
+            if volume > second_busiest {
                 for period in track.baseline.iter_mut().chain(&mut track.current) {
-                    period.sample = period.sample.scaled(limit / volume);
+                    period.sample = period.sample.scaled(second_busiest / volume);
                 }
             }
         }
     }
 }
 
+/// Sums up the periods of each node for display. The duration is that of the node that covers the most time.
 pub(super) fn figures<'a>(nodes: impl Iterator<Item = &'a [Period]>) -> GateFigures {
     let mut figures = GateFigures::default();
     let mut sum = Sample::default();
@@ -130,7 +135,9 @@ impl<'a> UpdatedNode<'a> {
 }
 
 impl<'a> Window<'a> {
-    /// The window begins with the first reload, but at most `horizon` seconds before the last one.
+    /// Selects the nodes and the period to compare. The window begins with the first reload, but at most `horizon`
+    /// seconds before the last one. It ends at the latest time that an updated node and half of the others have
+    /// reported.
     pub fn new(updated: &[NodeSeries<'a>], others: &[NodeSeries<'a>], horizon: f64) -> Self {
         let updated: Vec<_> = updated.iter().filter_map(UpdatedNode::new).take(MAX_NODES).collect();
         let reloads = updated.iter().map(|node| node.reload);
@@ -149,10 +156,10 @@ impl<'a> Window<'a> {
         // Slices that are shorter than the intervals would make one reading look like several.
         let readings = updated.iter().map(|node| node.readings(start, end));
         let latest_readings = updated.iter().filter_map(|node| node.series.intervals().next_back());
-        let slowest =
+        let longest_interval =
             latest_readings.map(|interval| interval.from - interval.to).max().unwrap_or(1);
-        let most = ((end - start) / f64::from(slowest)).round() as usize;
-        let slices = readings.max().unwrap_or(0).min(most).clamp(1, MAX_SLICES);
+        let fitting_intervals = ((end - start) / f64::from(longest_interval)).round() as usize;
+        let slices = readings.max().unwrap_or(0).min(fitting_intervals).clamp(1, MAX_SLICES);
         Self { start, end, slices, updated, others }
     }
 
@@ -166,7 +173,7 @@ impl<'a> Window<'a> {
     }
 
     /// Distributes the periods over the slices, as if the traffic within each period were even.
-    pub fn slice(&self, periods: &[Period]) -> Vec<Sample> {
+    pub fn spread_over_slices(&self, periods: &[Period]) -> Vec<Sample> {
         let mut slices = vec![Sample::default(); self.slices];
         let length = self.slice_seconds();
         for period in periods {
@@ -192,6 +199,8 @@ impl<'a> Window<'a> {
         Tracks { updated: updated.collect(), others: others.collect() }
     }
 
+    /// Splits one metric of a node into its baseline and its traffic within the window. `reload` is `None` for a node
+    /// that is not among the updated ones, whose baseline ends where the window starts.
     fn track(&self, node: &NodeSeries, reload: Option<f64>, metric: GateMetric) -> MetricTrack {
         let mut baseline = Vec::with_capacity(TrafficReport::MAX_INTERVALS);
         let mut current = Vec::with_capacity(TrafficReport::MAX_INTERVALS);
