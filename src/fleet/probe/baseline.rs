@@ -1,4 +1,7 @@
 //! What worked before a change, and is still meant to work after it.
+//!
+//! A *target* is one SMTP session: an endpoint and the checks to run there. The *rules* are the `probe` stanza of the
+//! settings. A *relay check* (`Reject`) verifies that a recipient is not accepted.
 
 use std::time::Duration;
 
@@ -40,6 +43,7 @@ impl ProbeBaseline {
             target.certificate =
                 round.certificates.get(&target.endpoint).filter(|_| is_valid).cloned();
         }
+        // An endpoint that did not even greet has nothing that a change could break.
         targets.retain(|target| target.checks.contains(&ProbeCheck::Greeting));
         let reply_timeout = (round.slowest_reply * SLOWDOWN).max(MIN_REPLY_TIMEOUT);
         Self { targets, reply_timeout, has_command: false, rules: rules.clone() }
@@ -71,7 +75,8 @@ impl ProbeBaseline {
 
     /// Drops the listeners and the extensions that the new configuration no longer has, and adds its new listeners.
     pub fn follow_listeners(&mut self, listeners: &[SmtpListener]) {
-        // Removing a listener is deliberate, but losing all of them is not.
+        // Endpoints that the rules name always stay. Otherwise, removing a listener is taken as deliberate, but losing
+        // all of them is not.
         if self.rules.endpoints.is_empty() && !listeners.is_empty() {
             self.targets.retain(|target| listener_at(listeners, target.endpoint).is_some());
         }
@@ -83,11 +88,12 @@ impl ProbeBaseline {
                 _ => true,
             });
         }
-        self.guard_new_listeners(listeners);
+        self.add_relay_checks_for_new_listeners(listeners);
     }
 
-    /// A port that was closed did not relay, so it must not begin to.
-    fn guard_new_listeners(&mut self, listeners: &[SmtpListener]) {
+    /// Adds a target for each listener that has none, with only the relay checks that the baseline has elsewhere.
+    /// Nothing else is known to have worked there, but a closed port did not relay, so it must not begin to.
+    fn add_relay_checks_for_new_listeners(&mut self, listeners: &[SmtpListener]) {
         for mut new in targets(&self.rules, listeners) {
             new.checks.retain(|check| {
                 matches!(check, ProbeCheck::Reject(_))

@@ -19,16 +19,17 @@ pub enum CheckOutcome {
 }
 
 impl ProbeCheck {
-    /// The outcome for a recipient, from the reply to RCPT, or else from the reply that has rejected MAIL.
+    /// The outcome of an `Accept` or `Reject` check. `code` and `reply` are the response to RCPT if the session
+    /// `has_reached_rcpt`, and otherwise the rejection of MAIL.
     pub fn outcome(&self, code: u16, reply: &str, has_reached_rcpt: bool) -> CheckOutcome {
         let is_accepted = (200..300).contains(&code);
         match self {
             Self::Reject(_) if is_accepted => CheckOutcome::Failed(reply.to_owned()),
-            // Another client may get past these, and then relay.
+            // The sender or the EHLO name was rejected, not the recipient. Another client may still be able to relay.
             Self::Reject(_) if !has_reached_rcpt || is_about_helo(reply) => {
                 CheckOutcome::NotTested(reply.to_owned())
             }
-            // A temporary error is not an open relay.
+            // Any rejection of the recipient will do, even a temporary one.
             Self::Reject(_) => CheckOutcome::Passed,
             _ if is_accepted => CheckOutcome::Passed,
             _ => CheckOutcome::Failed(reply.to_owned()),

@@ -40,12 +40,14 @@ impl ProbeStrikes {
             let index = self.failing.iter().position(|FailingCheck { last, .. }| {
                 last.endpoint == result.endpoint && last.check == result.check
             });
-            let earlier = match index {
+            // The entry is put back only if the check has failed again, so any other outcome resets its count.
+            let earlier_strikes = match index {
                 Some(index) => self.failing.remove(index).strikes,
                 None => 0,
             };
             if result.has_failed() {
-                self.failing.push(FailingCheck { last: result.clone(), strikes: earlier + 1 });
+                self.failing
+                    .push(FailingCheck { last: result.clone(), strikes: earlier_strikes + 1 });
             }
         }
         if self.failing.iter().any(|check| check.strikes >= STRIKES) {

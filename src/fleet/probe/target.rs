@@ -48,8 +48,8 @@ pub enum ProbeCheck {
     Reject(String),
 }
 
-/// The sessions for the endpoints of the rules, or else for the listeners. A wildcard address stands for the loopback
-/// address.
+/// One session for each endpoint that the rules name, or for the mail server's listeners if they name none. A wildcard
+/// address stands for the loopback address.
 pub fn targets(rules: &ProbeRules, listeners: &[SmtpListener]) -> Vec<ProbeTarget> {
     let mut endpoints = rules.endpoints.clone();
     if endpoints.is_empty() {
@@ -59,15 +59,18 @@ pub fn targets(rules: &ProbeRules, listeners: &[SmtpListener]) -> Vec<ProbeTarge
     let mut targets: Vec<ProbeTarget> = Vec::new();
     // The stanza and the node can each list the maximum.
     for endpoint in endpoints.into_iter().map(reachable).take(2 * MAX_PROBE_ENDPOINTS) {
-        if !targets.iter().any(|target| target.endpoint == endpoint) {
-            let listener = listener_at(listeners, endpoint);
-            let mut target = ProbeTarget::new(endpoint, rules, listener);
-            if rules.endpoints.is_empty() && listener.is_some_and(|own| is_internal(own, listeners))
-            {
-                target.checks.retain(|check| !matches!(check, ProbeCheck::Reject(_)));
-            }
-            targets.push(target);
+        if targets.iter().any(|target| target.endpoint == endpoint) {
+            continue;
         }
+        let listener = listener_at(listeners, endpoint);
+        let mut target = ProbeTarget::new(endpoint, rules, listener);
+        // An internal listener, as for a content filter, is tested for relaying only if the rules name it.
+        let may_relay = rules.endpoints.is_empty()
+            && listener.is_some_and(|listener| is_internal(listener, listeners));
+        if may_relay {
+            target.checks.retain(|check| !matches!(check, ProbeCheck::Reject(_)));
+        }
+        targets.push(target);
     }
     targets
 }
@@ -78,7 +81,8 @@ fn is_internal(listener: &SmtpListener, listeners: &[SmtpListener]) -> bool {
     is_loopback(listener) && !listeners.iter().all(is_loopback)
 }
 
-/// A node can have hundreds of addresses with the same few ports.
+/// The listeners' endpoints, beginning with one for each port. A node can have hundreds of addresses with the same few
+/// ports, and truncating the list should not lose a port.
 fn one_of_each_port_first(listeners: &[SmtpListener]) -> Vec<SocketAddr> {
     let mut first: Vec<SocketAddr> = Vec::new();
     let mut rest = Vec::new();
@@ -93,6 +97,8 @@ fn one_of_each_port_first(listeners: &[SmtpListener]) -> Vec<SocketAddr> {
 }
 
 impl ProbeTarget {
+    /// The session that the rules call for at `endpoint`. `listener` is the mail server's listener there, if it is
+    /// known.
     fn new(endpoint: SocketAddr, rules: &ProbeRules, listener: Option<&SmtpListener>) -> Self {
         let is_tls = listener.map_or(endpoint.port() == SUBMISSIONS_PORT, |known| known.is_tls);
         let source = rules.source.filter(|source| source.is_ipv4() == endpoint.is_ipv4());
@@ -100,8 +106,10 @@ impl ProbeTarget {
         if rules.starttls && !is_tls {
             checks.push(ProbeCheck::StartTls);
         }
-        // From another address, the recipients would be subject to other rules.
-        if source == rules.source {
+        // An IPv4 source cannot connect to an IPv6 endpoint, or the reverse. The recipients are then left out, because
+        // the mail server may treat them differently from another address.
+        let has_requested_source = source == rules.source;
+        if has_requested_source {
             let accept = rules.accept.iter().take(MAX_PROBE_RECIPIENTS).cloned();
             let reject = rules.reject.iter().take(MAX_PROBE_RECIPIENTS).cloned();
             // Rejections come last, because mail servers slow down after them.
@@ -129,6 +137,7 @@ pub(super) fn listener_at(
     exact.or_else(|| listeners.iter().find(is_wildcard))
 }
 
+/// The address to connect to for an endpoint: `0.0.0.0:25` becomes `127.0.0.1:25`.
 pub(super) fn reachable(mut endpoint: SocketAddr) -> SocketAddr {
     endpoint.set_ip(match endpoint.ip().to_canonical() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
@@ -152,6 +161,7 @@ pub fn parse_listeners(text: &str) -> Result<Vec<SmtpListener>, InvalidListener>
     lines.map(|(line, number)| parse_listener(line).ok_or(InvalidListener(number))).collect()
 }
 
+/// Parses a line such as `127.0.0.1:587 starttls auth`.
 fn parse_listener(line: &str) -> Option<SmtpListener> {
     let mut words = line.split_whitespace();
     let endpoint = probe_endpoint(words.next()?)?;
