@@ -87,6 +87,7 @@ impl CounterReading {
         if is_empty { Err(CounterError::Empty) } else { Ok(reading) }
     }
 
+    /// Parses the JSON object of Momentum's `/stats/summary`.
     fn of_json(text: &str) -> Result<Self, CounterError> {
         let fields: Map<String, Value> =
             serde_json::from_str(text).map_err(|_| CounterError::InvalidJson)?;
@@ -95,19 +96,20 @@ impl CounterReading {
             if name == STATS_DEFERRED {
                 set_once(&mut reading.totals.deferred, name, value.as_u64())?;
             } else {
-                reading.set_named(&STATS_FIELDS, name, value.as_u64())?;
+                reading.read_momentum_counter(&STATS_FIELDS, name, value.as_u64())?;
             }
         }
         Ok(reading)
     }
 
+    /// Parses plain lines such as `received 120`, and the `Label: value` lines of Momentum's console.
     fn of_lines(text: &str) -> Result<Self, CounterError> {
         let mut reading = Self::default();
         for line in text.lines().map(str::trim) {
             // Only Momentum's labels are capitalized, and they have several words.
             if line.starts_with(char::is_uppercase) {
                 let (label, value) = line.split_once(':').unwrap_or_default();
-                reading.set_labeled(
+                reading.read_console_line(
                     label.trim_end(),
                     value.trim_end_matches("seconds").trim().parse().ok(),
                 )?;
@@ -115,13 +117,14 @@ impl CounterReading {
                 let is_separator =
                     |letter: char| letter.is_whitespace() || matches!(letter, ':' | '=');
                 let (name, value) = line.split_once(is_separator).unwrap_or((line, ""));
-                reading.set_plain(name, value.trim_start_matches(is_separator))?;
+                reading.read_plain_line(name, value.trim_start_matches(is_separator))?;
             }
         }
         Ok(reading)
     }
 
-    fn set_plain(&mut self, name: &str, value: &str) -> Result<(), CounterError> {
+    /// Stores the value of a line such as `received 120`. Unknown names are ignored.
+    fn read_plain_line(&mut self, name: &str, value: &str) -> Result<(), CounterError> {
         let field = match name {
             "received" => &mut self.totals.received,
             "rejected" => &mut self.totals.rejected,
@@ -134,7 +137,7 @@ impl CounterReading {
                 return set_once(&mut self.epoch, name, epoch);
             }
             _ => {
-                self.set_reply(name, value);
+                self.read_reply_line(name, value);
                 return Ok(());
             }
         };
@@ -142,7 +145,7 @@ impl CounterReading {
     }
 
     /// Reads a line such as `deferred_reply 451 try again later`.
-    fn set_reply(&mut self, name: &str, text: &str) {
+    fn read_reply_line(&mut self, name: &str, text: &str) {
         let metric = match name {
             "rejected_reply" => GateMetric::Rejected,
             "deferred_reply" => GateMetric::Deferred,
@@ -156,22 +159,28 @@ impl CounterReading {
         }
     }
 
-    fn set_labeled(&mut self, label: &str, value: Option<u64>) -> Result<(), CounterError> {
+    /// Stores the value of a line of Momentum's `summary`. `value` is `None` if it is not a number.
+    fn read_console_line(&mut self, label: &str, value: Option<u64>) -> Result<(), CounterError> {
+        // This one label identifies the output as that of the console.
         if label == SUMMARY_LABELS.rejected {
             self.format = CounterFormat::Console;
         }
         if label == SUMMARY_DELAYED {
             return set_once(&mut self.delayed, label, value);
         }
-        self.set_named(&SUMMARY_LABELS, label, value)
+        self.read_momentum_counter(&SUMMARY_LABELS, label, value)
     }
 
-    fn set_named(
+    /// Stores `value` in the field that `name` stands for, according to the `names` of one of Momentum's formats.
+    /// Unknown names are ignored. `value` is `None` if it is not a number, which is an error for a counter.
+    fn read_momentum_counter(
         &mut self,
         names: &CounterNames,
         name: &str,
         value: Option<u64>,
     ) -> Result<(), CounterError> {
+        // Momentum reports the time since it started and since its counters were reset. They count from the later
+        // event.
         if names.ages.contains(&name)
             && let Some(age) = value
             && self.age.is_none_or(|youngest| age < youngest)
@@ -202,6 +211,7 @@ impl CounterReading {
         let before = earlier.totals;
         let mut has_started_over =
             self.epoch != earlier.epoch || (self.age.is_some() && self.age < earlier.age);
+        // A counter that has decreased also shows that the counters have started over.
         let mut growth = |now: Option<u64>, before: Option<u64>| {
             let growth = now?.checked_sub(before?);
             has_started_over |= growth.is_none();

@@ -1,6 +1,10 @@
 //! A node's history of its mail traffic, from readings of the mail server's cumulative counters.
 //!
 //! Times are milliseconds on any monotonic clock.
+//!
+//! Two consecutive readings yield an interval (a *span*) with the messages between them. The intervals from before a
+//! release was loaded are its *baseline*, with which a rollout compares the later ones. A release is *proven* once it
+//! has been the stable one.
 
 mod counters;
 #[cfg(test)]
@@ -26,7 +30,7 @@ const RETENTION: u64 = 60 * MINUTE;
 /// How many intervals before an unproven release are kept, however long its bake is.
 const BASELINE_INTERVALS: usize = 16;
 /// The period that these cover.
-const BASELINE: u64 = 30 * MINUTE;
+const BASELINE_PERIOD: u64 = 30 * MINUTE;
 /// The seconds between readings, unless a rollout requests more.
 const SAMPLE_INTERVAL: u32 = 10;
 
@@ -116,7 +120,8 @@ struct LoadedRelease {
 }
 
 impl TrafficHistory {
-    /// Adds a reading that began at `now`, or the reason why it failed.
+    /// Adds a reading that began at `now`, or the reason why it failed. It yields an interval since the previous
+    /// reading, unless a reset of the counters, a reload, a failed reading or a long gap lies between them.
     pub fn record(&mut self, now: u64, reading: Result<CounterReading, String>) {
         // A slow reading that began before a reload or another reading cannot be placed on either side of it.
         if self.attempted.max(self.reloaded).max(self.loaded()).is_some_and(|time| time > now) {
@@ -131,10 +136,12 @@ impl TrafficHistory {
         if let Some((start, earlier)) = &self.last {
             let length = now.saturating_sub(*start);
             match reading.since(earlier) {
+                // The counters have started over.
                 None => {
                     self.reset = Some(now);
                     self.probe.pending = 0;
                 }
+                // These messages are discarded, and the probe's rejections among them need not be subtracted any more.
                 Some(_) if !self.is_open || length > MAX_GAP => self.probe.pending = 0,
                 // Reports have whole seconds. The next interval includes these messages.
                 Some(_) if length < SECOND => return,
@@ -165,7 +172,8 @@ impl TrafficHistory {
     pub fn begin_reload(&mut self) {
         self.is_open = false;
         self.replies.clear();
-        // A second reload within one update is a revert. See `follow_release`.
+        // A second reload within one update is a revert. The traffic since the first is that of the failed release, and
+        // must not become part of a baseline.
         if let Some(trial) = self.reloaded.take()
             && self.release.is_some()
         {
@@ -185,27 +193,29 @@ impl TrafficHistory {
     /// same defect in the next release.
     pub fn follow_release(&mut self, now: u64, id: ReleaseId, stable: Option<ReleaseId>) {
         let is_stable = |id| stable.is_none_or(|stable| stable == id);
-        let mut since = self.reloaded.take();
-        let mut is_proven = is_stable(id);
-        match self.release {
-            Some(same) if same.id == id => {
-                since = same.since.or(since);
-                is_proven |= same.is_proven;
-            }
-            Some(left) => {
-                // A release that changes no file needs no reload.
-                self.is_open &= since.is_some();
-                let loaded = *since.get_or_insert(now);
-                if let Some(from) = left.since
-                    && !left.is_proven
-                    && !is_stable(left.id)
+        let reloaded = self.reloaded.take();
+        self.release = Some(match self.release {
+            None => LoadedRelease { id, since: reloaded, is_proven: is_stable(id) },
+            Some(same) if same.id == id => LoadedRelease {
+                id,
+                since: same.since.or(reloaded),
+                is_proven: same.is_proven || is_stable(id),
+            },
+            Some(previous) => {
+                // A release that changes no file needs no reload, but no interval may span two releases.
+                if reloaded.is_none() {
+                    self.is_open = false;
+                }
+                let loaded = reloaded.unwrap_or(now);
+                if let Some(from) = previous.since
+                    && !previous.is_proven
+                    && !is_stable(previous.id)
                 {
                     self.spans.retain(|span| !(from..loaded).contains(&span.start));
                 }
+                LoadedRelease { id, since: Some(loaded), is_proven: is_stable(id) }
             }
-            None => {}
-        }
-        self.release = Some(LoadedRelease { id, since, is_proven });
+        });
     }
 
     /// Drops what is too old for a baseline. A rollout in progress may still need it.
@@ -235,7 +245,8 @@ impl TrafficHistory {
         self.spans.is_empty() && self.error.is_none()
     }
 
-    /// The report with all intervals.
+    /// The report with all intervals. Its times are whole seconds before `now`, and an interval that this rounding
+    /// leaves empty is omitted.
     pub fn series(&self, now: u64) -> TrafficReport {
         let ago = |time: u64| {
             let seconds = now.saturating_sub(time).saturating_add(SECOND / 2) / SECOND;
@@ -268,21 +279,22 @@ impl TrafficHistory {
         self.release.map_or(self.reloaded, |release| release.since)
     }
 
-    /// Makes room for the interval that was just added.
+    /// Merges or drops one span if there are too many. The baseline of an unproven release is left alone as long as it
+    /// is within its own quota, or a long bake time would displace it.
     fn shrink(&mut self, now: u64) {
         if self.spans.len() <= TrafficReport::MAX_INTERVALS {
             return;
         }
         let is_proven = self.release.is_some_and(|release| release.is_proven);
-        // The intervals before an unproven release have a quota of their own, or a long bake would displace them.
+        // A proven release needs no baseline. No span ends by time 0, so that makes it empty.
         let baseline_end = if is_proven { 0 } else { self.loaded().unwrap_or(0) };
-        let baseline = self.spans.partition_point(|span| span.end <= baseline_end);
-        if baseline <= BASELINE_INTERVALS {
-            self.merge_within(baseline..self.spans.len(), now);
-        } else if self.spans[0].end.saturating_add(BASELINE) < baseline_end {
+        let baseline_spans = self.spans.partition_point(|span| span.end <= baseline_end);
+        if baseline_spans <= BASELINE_INTERVALS {
+            self.merge_within(baseline_spans..self.spans.len(), now);
+        } else if self.spans[0].end.saturating_add(BASELINE_PERIOD) < baseline_end {
             self.spans.remove(0);
         } else {
-            self.merge_within(0..baseline, baseline_end);
+            self.merge_within(0..baseline_spans, baseline_end);
         }
     }
 
@@ -299,11 +311,11 @@ impl TrafficHistory {
             (u128::from(end.saturating_sub(start)) << FRACTION_BITS) / u128::from(age)
         };
         // A span across the reload would mix the baseline with the traffic of the release.
-        let is_joined = |&index: &usize| {
+        let can_merge_with_next = |&index: &usize| {
             let end = self.spans[index].end;
             end == self.spans[index + 1].start && Some(end) != self.loaded()
         };
-        match (range.start..range.end - 1).filter(is_joined).min_by_key(cost) {
+        match (range.start..range.end - 1).filter(can_merge_with_next).min_by_key(cost) {
             Some(index) => {
                 let first = self.spans.remove(index);
                 let merged = &mut self.spans[index];
