@@ -29,40 +29,47 @@ pub enum ChangeFacts<'a> {
 /// What a change waits for, or why it has ended. `None` if it is stable in all rollouts.
 pub fn change_wait(facts: ChangeFacts<'_>) -> Option<ChangeWait> {
     match facts {
-        ChangeFacts::Uncommitted(proposal) => Some(before_commit(proposal)),
+        ChangeFacts::Uncommitted(proposal) => Some(wait_before_commit(proposal)),
         ChangeFacts::Committed { revisions, rollouts, settings } => {
             let waits =
-                rollouts.iter().filter_map(|status| in_rollout(revisions, status, settings));
-            // The status of `global` sums up the others, so it says less than one with the same state.
+                rollouts.iter().filter_map(|status| wait_in_rollout(revisions, status, settings));
+            // The most serious state sorts first. Among equals, a subcluster says more than `global`, which sums them
+            // up.
             waits.min_by_key(|wait| (wait.state, wait.rollout.as_deref() == Some(GLOBAL)))
         }
     }
 }
 
-fn before_commit(proposal: &ProposalStatus) -> ChangeWait {
+/// What keeps a proposal or a scheduled change from being committed, or why it never will be.
+fn wait_before_commit(proposal: &ProposalStatus) -> ChangeWait {
     let schedule = proposal.schedule.as_ref();
     let mut time = schedule.map(|schedule| schedule.at);
-    let given = proposal.approved_by.len();
+    let approvals = proposal.approved_by.len();
     let (state, reason) = if let Some(end) = proposal.cancellation() {
         time = Some(end.time);
         let state = if schedule.is_some() { ChangeState::Cancelled } else { ChangeState::Rejected };
         (state, end.reason.clone())
     } else if let Some(problem) = &proposal.problem {
         (ChangeState::Blocked, problem.clone())
-    } else if schedule.is_some() && given >= proposal.required {
+    } else if schedule.is_some() && approvals >= proposal.required {
         (ChangeState::Scheduled, "waits for its time".to_owned())
     } else {
         let lapsed = match proposal.lapsed.len() {
             0 => String::new(),
             count => format!(", {count} lapsed"),
         };
-        (ChangeState::Unapproved, format!("has {given} of {} approvals{lapsed}", proposal.required))
+        (
+            ChangeState::Unapproved,
+            format!("has {approvals} of {} approvals{lapsed}", proposal.required),
+        )
     };
     let reason = mask(&reason).lines().next().unwrap_or_default().to_owned();
     ChangeWait { state, reason, time, rollout: None }
 }
 
-fn in_rollout(
+/// What the change with these `revisions` waits for in the subcluster that has this `status`. `None` if it is stable
+/// there, or does not affect that subcluster.
+fn wait_in_rollout(
     revisions: &[RevisionSpan],
     status: &RolloutStatus,
     settings: &Settings,
@@ -85,8 +92,10 @@ fn in_rollout(
         });
     }
     let awaited = status.waiting.as_ref().map(|waiting| waiting.reason);
-    // The status describes the candidate, which goes on while a freeze or a closed window holds back newer changes.
-    let is_behind = !status.release.is_some_and(|release| has_change(release, name, revisions));
+    // The status describes the release that is being rolled out. A newer change is queued behind it, and can be held
+    // back by a freeze or a closed window even while the status says running.
+    let is_newer_than_rollout =
+        !status.release.is_some_and(|release| has_change(release, name, revisions));
     let changes_global = status.queued.is_some_and(|queued| queued.global != stable.global);
     let is_closed = status.window.as_ref().is_some_and(|window| !window.is_open);
     let details = status.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
@@ -96,21 +105,21 @@ fn in_rollout(
         return Some(wait(ChangeState::Paused, reason));
     }
     if status.state == RolloutPhase::Frozen
-        || (is_behind && is_frozen(settings, name, changes_global))
+        || (is_newer_than_rollout && is_frozen(settings, name, changes_global))
     {
         return Some(wait(ChangeState::Frozen, format!("waits for the freeze of {name} to end")));
     }
     if status.state == RolloutPhase::Blocked {
         return Some(wait(ChangeState::Blocked, format!("blocked in {name}{details}")));
     }
-    if awaited == Some(WaitReason::Window) || (is_behind && is_closed) {
+    if awaited == Some(WaitReason::Window) || (is_newer_than_rollout && is_closed) {
         let opens = status.window.as_ref().and_then(|window| window.opens);
         let time = opens.and_then(|time| time.try_into().ok());
         let reason = format!("waits for the maintenance window of {name} to open");
         return Some(ChangeWait { time, ..wait(ChangeState::Window, reason) });
     }
     let wave = match (status.wave, status.waves) {
-        (Some(wave), Some(waves)) if !is_behind => format!(" (wave {wave} of {waves})"),
+        (Some(wave), Some(waves)) if !is_newer_than_rollout => format!(" (wave {wave} of {waves})"),
         _ => String::new(),
     };
     Some(wait(ChangeState::Running, format!("is rolling out in {name}{wave}")))

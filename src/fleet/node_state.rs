@@ -75,7 +75,6 @@ pub fn node_state(
 ) -> NodeVerdict {
     let agent = &report.agent;
     let target = assignment.target.map(|release| release.id());
-    let newest = assignment.newest.map(|release| release.id());
     // `eccfg rollout retry` cancels the rejections of earlier attempts.
     let rejected = agent.failed.filter(|failed| failed.attempt >= assignment.attempt);
     let blocked = agent.handled.filter(|handled| handled.obstacle == Some(Obstacle::Blocked));
@@ -84,18 +83,15 @@ pub fn node_state(
         .or(rejected.map(|_| "rejected a newer revision"))
         .or(blocked.map(|_| "cannot apply the update"));
     let mail_server = MailServerState::of(agent);
-    let state = match mail_server {
-        _ if assignment.stop_reason.is_some() => NodeState::Failed,
-        _ if age > OFFLINE_AFTER => NodeState::Offline,
-        _ if failure.is_some() => NodeState::Failed,
-        MailServerState::Unhealthy => NodeState::Unhealthy,
-        _ if is_behind(report, assignment) => NodeState::Behind,
-        MailServerState::Pending => NodeState::Pending,
-        _ if report.edited.is_some() || report.differs.is_some() => NodeState::Drift,
-        _ if report.restart.is_some() => NodeState::Restart,
-        _ if assignment.is_held => NodeState::Held,
-        _ if target != newest => NodeState::Pending,
-        MailServerState::Running => NodeState::Ok,
+    // The first state that applies is shown. A node that has stopped a rollout stays failed even if it goes offline.
+    let state = if assignment.stop_reason.is_some() {
+        NodeState::Failed
+    } else if age > OFFLINE_AFTER {
+        NodeState::Offline
+    } else if failure.is_some() {
+        NodeState::Failed
+    } else {
+        state_without_failure(report, assignment, mail_server)
     };
 
     let is_about_other_release = is_about_other_release(agent, report.failure.as_deref());
@@ -110,6 +106,34 @@ pub fn node_state(
     }
 }
 
+/// The state of a node that is online and has not failed. The first one that applies is shown.
+fn state_without_failure(
+    report: &NodeReport,
+    assignment: &NodeAssignment<'_>,
+    mail_server: MailServerState,
+) -> NodeState {
+    let target = assignment.target.map(|release| release.id());
+    let newest = assignment.newest.map(|release| release.id());
+    if mail_server == MailServerState::Unhealthy {
+        NodeState::Unhealthy
+    } else if is_behind(report, assignment) {
+        NodeState::Behind
+    } else if mail_server == MailServerState::Pending {
+        NodeState::Pending
+    } else if report.edited.is_some() || report.differs.is_some() {
+        NodeState::Drift
+    } else if report.restart.is_some() {
+        NodeState::Restart
+    } else if assignment.is_held {
+        NodeState::Held
+    } else if target != newest {
+        // The rollout of the newest release has not reached the node.
+        NodeState::Pending
+    } else {
+        NodeState::Ok
+    }
+}
+
 /// Whether a reported error says only that the node could not take a release other than the checked-out one.
 pub(crate) fn is_about_other_release(agent: &AgentReport, failure: Option<&NodeFailure>) -> bool {
     let has_rejected = agent.failed.is_some_and(|failed| failed.release != agent.current);
@@ -120,7 +144,8 @@ pub(crate) fn is_about_other_release(agent: &AgentReport, failure: Option<&NodeF
         && failure.is_none_or(|failure| failure.stage != FailureStage::Hook)
 }
 
-/// Whether the node has to change either half of its checked-out release.
+/// Whether the node has to check out another revision of its subcluster or of `global`. It may keep one that is newer
+/// than its assignment, unless the rollout has stopped.
 fn is_behind(report: &NodeReport, assignment: &NodeAssignment<'_>) -> bool {
     let (Some(target), Some(newest)) = (assignment.target, assignment.newest) else { return true };
     let obstacle = report.agent.handled.and_then(|handled| handled.obstacle);
@@ -148,15 +173,21 @@ pub struct MachineClaim<'a> {
     pub seen: Timestamp,
 }
 
-/// The verdict on a name, and the indexes of the machines that use it. The first of them stands for the node.
+/// Combines the `claims` of all machines that have reported under one node name, such as clones of a virtual machine.
+/// Several live machines are a conflict.
+///
+/// Returns the verdict, and the indexes of the claims that still count, beginning with the one that stands for the
+/// node. `None` if there are no claims.
 pub fn resolve_name(claims: &[MachineClaim<'_>]) -> Option<(NodeVerdict, Vec<usize>)> {
-    // A key is one node. What has not reported since the key appeared elsewhere was reinstalled, moved or replaced.
-    let moved =
+    // A machine that has not reported since the key appeared on another one was reinstalled, moved or replaced. If no
+    // machine has the key, this is `None`, and all of them count.
+    let key_moved_at =
         claims.iter().filter(|claim| claim.has_key).map(|claim| claim.since.min(claim.seen)).max();
     let mut machines =
-        Vec::from_iter((0..claims.len()).filter(|&index| Some(claims[index].seen) >= moved));
+        Vec::from_iter((0..claims.len()).filter(|&index| Some(claims[index].seen) >= key_moved_at));
     let is_offline = |index: usize| claims[index].verdict.state == NodeState::Offline;
-    // A password cannot speak for a key, and a healthy clone must not hide a failure.
+    // Machines with the key come first, because a password cannot speak for them. Then come the live ones, worst state
+    // first, so that a healthy clone cannot hide a failure.
     machines.sort_by_key(|&index| {
         let claim = &claims[index];
         (!claim.has_key, is_offline(index), claim.verdict.state, Reverse(claim.seen))
