@@ -9,7 +9,7 @@
 //!   *ranks* as it reads them, and the setting with the highest rank takes effect.
 //! - A *gap* records included text that is unknown, such as a missing file.
 //!
-//! A `u32` that is named after one of these, or after a file, stanza or include, is an index into their list.
+//! Except for a rank, a `u32` named after one of these, or after a file, stanza or include, indexes their list.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};

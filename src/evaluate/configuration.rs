@@ -311,7 +311,7 @@ impl Configuration {
     }
 
     /// The files and directories that nodes skip because they find another one first, ordered by path. For example,
-    /// `mta1/a.conf` hides `default/a.conf` on `mta1`.
+    /// `mta1/ecelerity.conf` hides `default/ecelerity.conf` on `mta1`.
     pub fn hidden_files(&self) -> Vec<HiddenFile<'_>> {
         let tree = &self.tree;
         let mut hidden = BTreeMap::new();

@@ -394,7 +394,7 @@ impl AgentRun {
                 memory.reload_pending = false;
                 self.has_reload_failed = false;
             }
-            // The attempt has changed the files, so the mail server may not be running those that are in place now.
+            // The attempt may have changed the files, so the mail server may not be running those now in place.
             // It has to reload, even if an earlier reload in this run has failed.
             ActionResult::Failed if action == AgentAction::TryWithoutEdits => {
                 memory.reload_pending = true;
