@@ -20,8 +20,11 @@ pub fn examples(commands: &[&str]) -> String {
 
 /// Formats exit codes and their meanings as a section for clap's `after_help`.
 pub fn exit_status(codes: &[(u8, &str)]) -> String {
-    let lines = codes.iter().map(|(code, meaning)| format!("\n  {code:>2}  {meaning}"));
-    lines.fold(EXIT_STATUS.to_owned(), |text, line| text + &line)
+    let mut text = EXIT_STATUS.to_owned();
+    for (code, meaning) in codes {
+        text += &format!("\n  {code:>2}  {meaning}");
+    }
+    text
 }
 
 /// Extracts the lines under a heading from a command's `after_help`, without their indentation.
@@ -40,13 +43,20 @@ pub fn usage_error(program: &str, error: &clap::Error) -> Message {
         _ => text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: "),
     };
     let summary = summary.split_whitespace().collect::<Vec<_>>().join(" ");
-    let usage = text.lines().find_map(|line| line.strip_prefix("Usage: ")).unwrap_or_default();
-    let subcommands =
-        usage.split(' ').skip(1).take_while(|word| word.starts_with(char::is_lowercase));
-    let command = subcommands.fold(program.to_owned(), |command, word| command + " " + word);
+
+    let command = command_in_usage(program, &text);
     let help = format!("for usage, run `{command} --help`");
     let tips = text.lines().filter_map(|line| line.strip_prefix("  tip: "));
     Message::new(summary).hints(tips.chain([help.as_str()]).take(2))
+}
+
+/// The command that clap's error is about: `eccfg secret show` for `Usage: eccfg secret show [OPTIONS] <FILE>`.
+fn command_in_usage(program: &str, error_text: &str) -> String {
+    let usage =
+        error_text.lines().find_map(|line| line.strip_prefix("Usage: ")).unwrap_or_default();
+    let subcommands =
+        usage.split(' ').skip(1).take_while(|word| word.starts_with(char::is_lowercase));
+    subcommands.fold(program.to_owned(), |command, word| command + " " + word)
 }
 
 #[cfg(test)]

@@ -42,6 +42,7 @@ pub fn with_format_option(command: Command, exceptions: &[&str]) -> Command {
     add_option(command, "", exceptions)
 }
 
+/// `parents` has the names of the enclosing commands, each followed by a space.
 fn add_option(command: Command, parents: &str, exceptions: &[&str]) -> Command {
     let path = format!("{parents}{}", command.get_name());
     let command =
@@ -68,6 +69,7 @@ impl JsonOutput {
         if is_requested { Self::redirect().ok() } else { None }
     }
 
+    /// Keeps a copy of standard output for the document, and sends all other output to standard error.
     fn redirect() -> io::Result<Self> {
         let output = File::from(stdout().as_fd().try_clone_to_owned()?);
         nix::unistd::dup2_stdout(stderr())?;

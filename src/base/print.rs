@@ -51,12 +51,11 @@ pub fn styled_line(line: impl Display) {
 
 /// Reports a failed write to standard output, unless the reader has closed the pipe.
 pub(crate) fn check_written(result: std::io::Result<()>) {
-    match result {
-        Err(cause) if cause.kind() != ErrorKind::BrokenPipe => {
-            IS_INCOMPLETE.store(true, Ordering::Relaxed);
-            error(format_args!("cannot write to standard output: {cause}"));
-        }
-        _ => {}
+    if let Err(cause) = result
+        && cause.kind() != ErrorKind::BrokenPipe
+    {
+        IS_INCOMPLETE.store(true, Ordering::Relaxed);
+        error(format_args!("cannot write to standard output: {cause}"));
     }
 }
 
@@ -96,13 +95,15 @@ pub fn for_terminal(text: &[u8]) -> String {
     let mut shown = String::with_capacity(text.len());
     for chunk in text.utf8_chunks() {
         let mut chars = chunk.valid().chars().peekable();
-        while let Some(c) = chars.next() {
-            match c {
-                '\t' | '\n' => shown.push(c),
-                '\r' if chars.peek() == Some(&'\n') => shown.push(c),
-                ..' ' => shown += &format!("\\x{:02x}", u32::from(c)),
-                _ if printable_char(c) != c => shown += &format!("\\u{:04x}", u32::from(c)),
-                _ => shown.push(c),
+        while let Some(character) = chars.next() {
+            match character {
+                '\t' | '\n' => shown.push(character),
+                '\r' if chars.peek() == Some(&'\n') => shown.push(character),
+                ..' ' => shown += &format!("\\x{:02x}", u32::from(character)),
+                _ if printable_char(character) != character => {
+                    shown += &format!("\\u{:04x}", u32::from(character))
+                }
+                _ => shown.push(character),
             }
         }
         shown.extend(chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}")));
@@ -111,13 +112,17 @@ pub fn for_terminal(text: &[u8]) -> String {
 }
 
 /// Replaces control characters and bidirectional formatting characters, so that any terminal can show the result.
-pub fn printable_char(c: char) -> char {
-    if c.is_control() || is_bidi_control(c) { char::REPLACEMENT_CHARACTER } else { c }
+pub fn printable_char(character: char) -> char {
+    if character.is_control() || is_bidi_control(character) {
+        char::REPLACEMENT_CHARACTER
+    } else {
+        character
+    }
 }
 
 /// Whether a character changes the order in which others are displayed (Unicode Standard Annex 9).
-fn is_bidi_control(c: char) -> bool {
-    matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+fn is_bidi_control(character: char) -> bool {
+    matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Makes a path or other text safe to print by replacing invalid UTF-8 and applying [`printable_char`].
