@@ -30,23 +30,21 @@ impl AuthorMap {
         }
         // Concatenated files contain additional byte order marks.
         let text = text.replace('\u{feff}', "");
-        let author = |line: &str| {
-            let (account, rest) = line.split_once('=')?;
-            let (name, address) = rest.strip_suffix('>')?.split_once('<')?;
-            Some((account.trim().to_owned(), person(name, address)))
-        };
-        let lines = (1..).zip(text.lines().map(str::trim));
-        let authors = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(
-            |(number, line)| {
-                author(line).ok_or_else(|| {
-                    Error::Rejected(
-                        format!("authors file, line {number}: expected ACCOUNT = NAME <ADDRESS>")
-                            .into(),
-                    )
-                })
-            },
-        );
-        authors.collect::<Result<_, _>>().map(Self)
+
+        let mut authors = BTreeMap::new();
+        for (number, line) in (1..).zip(text.lines()) {
+            let line = line.trim();
+            if line.is_empty() || line.starts_with('#') {
+                continue;
+            }
+            let Some((account, author)) = parse_line(line) else {
+                let message =
+                    format!("authors file, line {number}: expected ACCOUNT = NAME <ADDRESS>");
+                return Err(Error::Rejected(message.into()));
+            };
+            authors.insert(account.to_owned(), author);
+        }
+        Ok(Self(authors))
     }
 
     /// A revision's author and time, formatted for a commit header.
@@ -61,6 +59,13 @@ impl AuthorMap {
         let time = seconds(&property(revision, "svn:date")).unwrap_or(0).max(0);
         format!("{who} {time} +0000")
     }
+}
+
+/// Splits `ACCOUNT = NAME <ADDRESS>` into the account and the author as a commit header names it.
+fn parse_line(line: &str) -> Option<(&str, String)> {
+    let (account, rest) = line.split_once('=')?;
+    let (name, address) = rest.strip_suffix('>')?.split_once('<')?;
+    Some((account.trim(), person(name, address)))
 }
 
 /// The placeholder that `svn log` shows for a revision without an author.

@@ -50,22 +50,29 @@ impl TakeoverRecord {
     pub fn obstacles(layout: &Layout) -> Vec<Message> {
         let Ok(state) = layout.state().canonicalize() else { return Vec::new() };
         let mounts = files::mount_points_below(&state).unwrap_or_default();
-        let existing = SHARED
-            .iter()
-            .map(|name| aside(&state, name))
-            .filter(|aside| aside.symlink_metadata().is_ok());
-        let existing = existing.map(|aside| {
-            Message::new(format!("{} already exists", aside.display())).hint("move it elsewhere")
-        });
-        let mounted =
-            SHARED.iter().map(|name| state.join(name)).filter(|path| mounts.contains(path));
-        let mounted = mounted.map(|path| {
-            Message::new(format!("{} is a mount point", path.display())).hint(
-                "mount that file system elsewhere, and replace the directory with a symbolic link \
-                 to it",
-            )
-        });
-        existing.chain(mounted).collect()
+        let mut obstacles = Vec::new();
+
+        // The swap renames the original's directories, so their new names must be free.
+        for name in SHARED {
+            let new_path = aside(&state, name);
+            if new_path.symlink_metadata().is_ok() {
+                let message = Message::new(format!("{} already exists", new_path.display()));
+                obstacles.push(message.hint("move it elsewhere"));
+            }
+        }
+
+        // A mount point cannot be renamed.
+        for name in SHARED {
+            let path = state.join(name);
+            if mounts.contains(&path) {
+                let message = Message::new(format!("{} is a mount point", path.display()));
+                obstacles.push(message.hint(
+                    "mount that file system elsewhere, and replace the directory with a symbolic \
+                     link to it",
+                ));
+            }
+        }
+        obstacles
     }
 
     /// Writes the record and moves the staged files into place. Both servers must be stopped.
