@@ -134,18 +134,19 @@ pub fn site(data: &[u8]) {
             new.insert(path, text.as_bytes());
         }
     }
-    let files = [MemoryFiles(old), MemoryFiles(new)];
-    let [before, after] =
-        files.each_ref().map(|it| Site::read(it).expect("the files are in memory"));
+    let old_files = MemoryFiles(old);
+    let new_files = MemoryFiles(new);
+    let before = Site::read(&old_files).expect("the files are in memory");
+    let after = Site::read(&new_files).expect("the files are in memory");
     let policy = ValidationSettings::default();
     for report in [validate_all(&after, &policy), validate_change(&before, &after, &policy)] {
-        human(&report, &|path| files[1].0.get(path).map(|content| content.to_vec()));
+        human(&report, &|path| new_files.0.get(path).map(|content| content.to_vec()));
     }
     assert_eq!(validate_change(&after, &after, &policy).diagnostics, []);
     if let Ok(query) = OptionQuery::parse(&words) {
         let _ = query.answer(after.configuration(), after.configuration().nodes().all());
     }
-    effective_diff(&before, &after, &files[1].paths(), None);
+    effective_diff(&before, &after, &new_files.paths(), None);
     assert!(effective_diff(&after, &after, &[], None).changes.is_empty());
 }
 
