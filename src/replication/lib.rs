@@ -71,7 +71,7 @@ pub use membership::{ClusterMembers, Introduction};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
 pub use proposal::entry::Submission;
 pub use proposal::error::Error;
-pub use recover::{RecoveryError, recover};
+pub use recover::{Recovered, RecoveryError, recover};
 pub use start::{
     LogConfig, is_clustered, is_new_installation, known_members, move_repositories_aside,
     restore_membership,

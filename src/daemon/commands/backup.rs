@@ -38,49 +38,30 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
                 .hint("give a file name"),
         ));
     }
-    let state = layout.state();
-    let no_state = |e| {
-        let state = state.display();
-        Failure::config(
-            Message::new(format!("cannot back up {state}: {e}"))
-                .hint("if the server's files are elsewhere, add `--root DIR`"),
-        )
-    };
     let cannot_back_up = |error: Error| match error {
         Error::Write(cause) if file != Path::new(STREAM) => Failure::cannot_write(file, &cause),
         error => Failure::from(error),
     };
+
+    // The caller opens the target, which the owner of the server's files may not be allowed to write.
     let mut target = BackupTarget::open(file)?;
     let replaces = file != Path::new(STREAM) && file.exists();
     let report = {
-        let _owner = files::act_as_owner_of(&state).map_err(no_state)?;
+        let _owner = act_as_state_owner(layout)?;
         let cut = local_server::cut(args)?;
-        match check_key_file(&layout.secret_keys()) {
-            Ok(()) => {}
-            Err(problem) if replaces => {
-                return Err(Failure::data(
-                    Message::new(format!(
-                        "cannot replace {}, which may have the only copy of a key for secrets",
-                        file.display()
-                    ))
-                    .detail(problem)
-                    .hint("to back up everything else, choose a different file name"),
-                ));
-            }
-            Err(problem) => {
-                print::warning(Message::new("keep your earlier backups").because(problem))
-            }
-        }
+        check_secret_keys(layout, file, replaces)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
         let report = backup::create(layout, &cut, &mut buffered).map_err(cannot_back_up)?;
         buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
         report
     };
+
+    // The previous backup may have the only copy of what the server has lost.
     if replaces && !report.losses.is_empty() {
         let is_superseded = {
-            let previous = open(file)?;
+            let previous = open_archive(file)?;
             // Root must not parse a file that another user may have crafted.
-            let _owner = files::act_as_owner_of(&state).map_err(no_state)?;
+            let _owner = act_as_state_owner(layout)?;
             report.supersedes(previous)
         };
         if !is_superseded {
@@ -88,6 +69,7 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
         }
     }
     target.finish()?;
+
     report.skipped.iter().for_each(print::warning);
     for loss in &report.losses {
         print::warning(format_args!("keep your earlier backups: {loss}"));
@@ -101,6 +83,35 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
         file: file.to_string_lossy().into_owned(),
         skipped: report.skipped.iter().map(Message::text).chain(report.losses).collect(),
     })
+}
+
+fn act_as_state_owner(layout: &Layout) -> Result<Option<files::ActingAsOwner>, Failure> {
+    let state = layout.state();
+    files::act_as_owner_of(&state).map_err(|error| {
+        Failure::config(
+            Message::new(format!("cannot back up {}: {error}", state.display()))
+                .hint("if the server's files are elsewhere, add `--root DIR`"),
+        )
+    })
+}
+
+/// Reports damaged keys for secrets: as an error if the backup `replaces` an earlier one, and otherwise as a warning.
+fn check_secret_keys(layout: &Layout, file: &Path, replaces: bool) -> Result<(), Failure> {
+    match check_key_file(&layout.secret_keys()) {
+        Ok(()) => {}
+        Err(problem) if replaces => {
+            return Err(Failure::data(
+                Message::new(format!(
+                    "cannot replace {}, which may have the only copy of a key for secrets",
+                    file.display()
+                ))
+                .detail(problem)
+                .hint("to back up everything else, choose a different file name"),
+            ));
+        }
+        Err(problem) => print::warning(Message::new("keep your earlier backups").because(problem)),
+    }
+    Ok(())
 }
 
 fn keep_previous(file: &Path) -> Result<(), Failure> {
@@ -118,20 +129,15 @@ fn keep_previous(file: &Path) -> Result<(), Failure> {
 pub(crate) fn restore(
     layout: &Layout,
     file: &Path,
-    member: bool,
-    force_new_cluster: bool,
+    mode: RestoreMode,
 ) -> Result<RestoreResult, Failure> {
     system_limits::set_umask();
-    let mode = match (member, force_new_cluster) {
-        (true, _) => RestoreMode::Member,
-        (_, true) => RestoreMode::NewCluster,
-        _ => RestoreMode::Standalone,
-    };
-    let archive = open(file)?;
+
+    let archive = open_archive(file)?;
     // Open the archive as root, but restore it as the directory's owner so that the files belong to that user.
     user::create_state(layout)?;
     let state = layout.state();
-    let no_access = |e| Failure::config(format!("cannot use {}: {e}", state.display()));
+    let no_access = |error| Failure::config(format!("cannot use {}: {error}", state.display()));
     let _owner = files::act_as_owner_of(&state).map_err(no_access)?;
     let _lock = lock::acquire(layout)?;
     let host = cluster_name(layout);
@@ -146,13 +152,18 @@ pub(crate) fn restore(
         );
         return Ok(RestoreResult { changed: true, subclusters: None });
     }
-    summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
+    print_summaries(&summaries);
+    print_advice_after_restore(layout, mode);
+    Ok(RestoreResult { changed: true, subclusters: Some(intact_subclusters(&summaries)) })
+}
+
+fn print_advice_after_restore(layout: &Layout, mode: RestoreMode) {
     print::line(
         "Nodes will revert the changes that were committed after this backup.\n\
          Passwords, tokens and node keys that were revoked after it are valid again.",
     );
     print::line("Restored the backup. Next, run `systemctl enable --now ecconfigd`.");
-    backup::damaged_audit_files(&state).iter().for_each(print::warning);
+    backup::damaged_audit_files(&layout.state()).iter().for_each(print::warning);
     warn_of_pending_changes(layout);
     if mode == RestoreMode::NewCluster {
         print::line(
@@ -163,7 +174,6 @@ pub(crate) fn restore(
     if geteuid().is_root() && layout.root() == Path::new("/") {
         print::warning("the restored files belong to root, because the user ecuser does not exist");
     }
-    Ok(RestoreResult { changed: true, subclusters: Some(intact_subclusters(&summaries)) })
 }
 
 /// A change that was stopped or cancelled after the backup is pending again.
@@ -205,9 +215,6 @@ fn warn_of_pending_changes(layout: &Layout) {
 }
 
 /// Checks a backup or a directory, and prints the newest revision of each subcluster in it.
-///
-/// # Errors
-/// If anything is corrupt or unreadable.
 pub(crate) fn verify(
     args: &Args,
     target: Option<&Path>,
@@ -216,32 +223,12 @@ pub(crate) fn verify(
     system_limits::set_umask();
     let state = args.layout().state();
     let target = target.unwrap_or(&state);
-    let checked = if target.is_dir() {
-        let no_access = |e| Failure::config(format!("cannot read {}: {e}", target.display()));
-        let _owner = files::act_as_owner_of(target).map_err(no_access)?;
-        let mut report = backup::check_directory(target)?;
-        if target == state {
-            let cut = local_server::cut(args)?;
-            let losses = backup::find_losses(&args.layout(), &cut)?;
-            report.problems.extend(losses.into_iter().map(Message::new));
-        }
-        // An unpacked backup has the files one level down.
-        let damaged = backup::damaged_audit_files(&target.join("ecconfigd"));
-        report.problems.extend(damaged.into_iter().map(Message::new));
-        for file in ["secret-keys", "ecconfigd/secret-keys"] {
-            let problem = check_key_file(&target.join(file)).err();
-            report.problems.extend(problem.map(|problem| problem.to_message()));
-        }
-        report
+    let CheckReport { format, intact, problems } = if target.is_dir() {
+        verify_directory(args, target)?
     } else {
-        let archive = open(target)?;
-        // Root must not parse a file that another user may have crafted.
-        let no_access = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
-        let owner = state.is_dir().then(|| files::act_as_owner_of(&state)).transpose();
-        let _owner = owner.map_err(no_access)?;
-        backup::check_archive(archive)?
+        verify_archive(&state, target)?
     };
-    let CheckReport { format, intact, problems } = checked;
+
     *result = Some(VerifyResult {
         created: format.as_ref().map(|format| format.made),
         subclusters: intact_subclusters(&intact),
@@ -254,8 +241,43 @@ pub(crate) fn verify(
             format.program
         ));
     }
-    intact.iter().for_each(|(name, summary)| print::line(line(name, summary)));
+    print_summaries(&intact);
     Failure::from_all(problems.iter().map(Failure::data))
+}
+
+/// Checks a state directory or an unpacked backup. This server's own directory is also checked for lost data.
+fn verify_directory(args: &Args, target: &Path) -> Result<CheckReport, Failure> {
+    let no_access = |error| Failure::config(format!("cannot read {}: {error}", target.display()));
+    let _owner = files::act_as_owner_of(target).map_err(no_access)?;
+    let mut report = backup::check_directory(target)?;
+    if target == args.layout().state() {
+        let cut = local_server::cut(args)?;
+        let losses = backup::find_losses(&args.layout(), &cut)?;
+        report.problems.extend(losses.into_iter().map(Message::new));
+    }
+    // An unpacked backup has the files one level down.
+    let damaged = backup::damaged_audit_files(&target.join("ecconfigd"));
+    report.problems.extend(damaged.into_iter().map(Message::new));
+    for file in ["secret-keys", "ecconfigd/secret-keys"] {
+        let problem = check_key_file(&target.join(file)).err();
+        report.problems.extend(problem.map(|problem| problem.to_message()));
+    }
+    Ok(report)
+}
+
+fn verify_archive(state: &Path, target: &Path) -> Result<CheckReport, Failure> {
+    let archive = open_archive(target)?;
+    // Root must not parse a file that another user may have crafted.
+    let no_access = |error| Failure::config(format!("cannot read {}: {error}", state.display()));
+    let _owner =
+        if state.is_dir() { files::act_as_owner_of(state).map_err(no_access)? } else { None };
+    Ok(backup::check_archive(archive)?)
+}
+
+fn print_summaries(summaries: &BTreeMap<String, SubclusterSummary>) {
+    for (name, summary) in summaries {
+        print::line(summary_line(name, summary));
+    }
 }
 
 fn intact_subclusters(
@@ -270,8 +292,7 @@ fn intact_subclusters(
     intact
 }
 
-/// Formats the summary line for an intact subcluster.
-fn line(name: &str, summary: &SubclusterSummary) -> String {
+fn summary_line(name: &str, summary: &SubclusterSummary) -> String {
     let SubclusterSummary { revision, commit, references, objects } = summary;
     let head = match (revision, commit) {
         (Some(revision), Some(commit)) => format!("revision {revision}, commit {commit:.7}"),
@@ -294,9 +315,6 @@ enum BackupTarget {
 
 impl BackupTarget {
     /// Creates a private temporary file beside `path`.
-    ///
-    /// # Errors
-    /// If the file cannot be created, or `path` exists and is not a regular file.
     fn open(path: &Path) -> Result<Self, Failure> {
         if path == Path::new(STREAM) {
             return if stdout().is_terminal() {
@@ -315,17 +333,15 @@ impl BackupTarget {
                     .hint("give another file name, or - for standard output"),
             ));
         }
-        let new = AtomicFile::create(path, 0o600).map_err(|e| Failure::cannot_write(path, &e))?;
+        let new =
+            AtomicFile::create(path, 0o600).map_err(|error| Failure::cannot_write(path, &error))?;
         Ok(Self::File { new, path: path.to_owned() })
     }
 
     /// Durably renames the file to its final name.
-    ///
-    /// # Errors
-    /// If the file cannot be written or renamed.
     fn finish(self) -> Result<(), Failure> {
         let Self::File { new, path } = self else { return Ok(()) };
-        new.commit().map_err(|e| Failure::cannot_write(&path, &e))
+        new.commit().map_err(|error| Failure::cannot_write(&path, &error))
     }
 }
 
@@ -345,7 +361,7 @@ impl Write for BackupTarget {
     }
 }
 
-fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
+fn open_archive(path: &Path) -> Result<Box<dyn Read>, Failure> {
     if path == Path::new(STREAM) {
         return Ok(Box::new(stdin()));
     }

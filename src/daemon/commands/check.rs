@@ -13,9 +13,6 @@ use crate::daemon::failure::Failure;
 use crate::daemon::start::system_limits;
 
 /// Validates all live files of a subcluster as if they were new. The exit code is 1 if there are errors.
-///
-/// # Errors
-/// If the subcluster does not exist or cannot be read.
 pub(crate) fn check(
     layout: &Layout,
     name: &str,

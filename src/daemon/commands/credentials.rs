@@ -41,7 +41,9 @@ use crate::daemon::start::lock::ServerLock;
 use crate::daemon::start::system_limits;
 
 /// Carries out each request with its own lock, because the server must be able to start while a password is typed.
-pub(super) struct HostService<'a>(pub(super) &'a Args);
+pub(super) struct HostService<'a> {
+    pub(super) args: &'a Args,
+}
 
 /// Where a request reads and changes the credentials.
 enum CredentialStore {
@@ -95,6 +97,7 @@ impl CredentialStore {
     }
 }
 
+/// Applies a command to the accounts file, on a server that has never started and so has no log.
 fn write_accounts(layout: &Layout, before: &State, command: &Command) -> Result<(), Failure> {
     const HINT: &str = "first run `systemctl start ecconfigd`";
     let Command::ChangeAccount(change) = command else {
@@ -121,37 +124,42 @@ fn write_accounts(layout: &Layout, before: &State, command: &Command) -> Result<
 }
 
 impl HostService<'_> {
+    /// Runs `work` on the current credentials, without changing them.
     fn query<T>(
         &self,
         work: impl FnOnce(&CredentialPlanner<'_>) -> Result<T, Error>,
     ) -> Result<T, Failure> {
-        let _owner = act_as_owner(self.0)?;
-        let store = CredentialStore::open(self.0)?;
+        let _owner = act_as_owner(self.args)?;
+        let store = CredentialStore::open(self.args)?;
         self.with_planner(&store, &store.state()?, work)
     }
 
+    /// Plans a change, submits its command if it has one, and builds the response from the resulting state.
     fn execute<T>(
         &self,
         plan: impl FnOnce(&CredentialPlanner<'_>) -> Result<CredentialPlan<T>, Error>,
     ) -> Result<T, Failure> {
-        let _owner = act_as_owner(self.0)?;
-        let store = CredentialStore::open(self.0)?;
+        let _owner = act_as_owner(self.args)?;
+        let store = CredentialStore::open(self.args)?;
         let before = store.state()?;
         let mut plan = self.with_planner(&store, &before, plan)?;
-        let missed =
-            plan.command.take().map(|command| store.submit(&before, command)).transpose()?;
+        let missed = match plan.command.take() {
+            Some(command) => store.submit(&before, command)?,
+            None => Vec::new(),
+        };
         // The change is committed, so the response must not be lost if the quorum is.
         let after = store.state().unwrap_or(before);
-        Ok(plan.finish(Committed { state: &after, missed: missed.unwrap_or_default() }))
+        Ok(plan.finish(Committed { state: &after, missed }))
     }
 
+    /// Calls `work` with a planner that acts as root on this host.
     fn with_planner<T>(
         &self,
         store: &CredentialStore,
         state: &State,
         work: impl FnOnce(&CredentialPlanner<'_>) -> Result<T, Error>,
     ) -> Result<T, Failure> {
-        let repositories = self.0.layout().repositories();
+        let repositories = self.args.layout().repositories();
         let settings =
             settings_on_disk(&repositories).unwrap_or_else(|_| ActiveSettings::unreadable());
         Ok(work(&CredentialPlanner {
@@ -173,12 +181,13 @@ impl CredentialService for HostService<'_> {
         None
     }
 
+    /// What a client needs to reach this server and to verify its certificate.
     fn server(&self) -> Result<ServerIdentity, Failure> {
-        let pair = Pair::load(&self.0.layout().certificates())
+        let pair = Pair::load(&self.args.layout().certificates())
             .map_err(|error| Failure::unavailable(error.to_string()))?;
         let key = pair.chain().first().and_then(|certificate| KeyId::of(certificate).ok());
         Ok(ServerIdentity {
-            address: local_server::public_address(self.0),
+            address: local_server::public_address(self.args),
             fingerprint: pair.fingerprint().to_string(),
             key: key.map(|key| key.to_string()),
         })
@@ -186,7 +195,7 @@ impl CredentialService for HostService<'_> {
 
     /// Reads the copy in the accounts file, which needs neither a running server nor a quorum.
     fn accounts(&mut self) -> Result<Vec<AccountStatus>, Failure> {
-        let layout = self.0.layout();
+        let layout = self.args.layout();
         let path = layout.logins();
         let logins = accounts::read_last_logins(&path).unwrap_or_else(|error| {
             print::warning(format_args!(
@@ -281,11 +290,12 @@ pub(crate) fn passwd(
     may_create: bool,
     printer: &mut Printer,
 ) -> Result<(), Failure> {
-    let mut service = HostService(args);
+    let is_quiet = false;
+    let mut service = HostService { args };
     accounts::check_name(&options.name)?;
     let accounts = service.query(|planner| Ok(planner.state.accounts.clone()))?;
     if accounts.contains_key(&options.name) {
-        return AccountCommand::Password(options).run(&mut service, false, printer);
+        return AccountCommand::Password(options).run(&mut service, is_quiet, printer);
     }
     let PasswordOptions { role, force, name } = options;
     // A new installation has no account whose name could have been mistyped.
@@ -295,7 +305,7 @@ pub(crate) fn passwd(
         return Err(Failure::usage(missing.hint(hint)));
     }
     let options = NewAccountOptions { role, force, name, ..Default::default() };
-    AccountCommand::Add(options).run(&mut service, false, printer)
+    AccountCommand::Add(options).run(&mut service, is_quiet, printer)
 }
 
 /// The server must be able to change whatever file the command creates.
@@ -310,7 +320,9 @@ fn act_as_owner(args: &Args) -> Result<Option<ActingAsOwner>, Failure> {
 fn check_state(dir: &Path) -> Result<(), Failure> {
     match fs::metadata(dir) {
         Ok(_) => Ok(()),
-        Err(e) if e.kind() == ErrorKind::PermissionDenied => Err(Failure::cannot_write(dir, &e)),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            Err(Failure::cannot_write(dir, &error))
+        }
         Err(_) => Err(Failure::config(
             Message::new(format!("directory {} does not exist", dir.display()))
                 .hint("to create it, run `systemctl start ecconfigd`")
@@ -327,6 +339,6 @@ fn confirm_creation(name: &str) -> Result<bool, Failure> {
     print::stderr_line(format_args!("Account {name} does not exist. Create it? [y/N]"));
     let mut reply = String::new();
     let read = stdin().read_line(&mut reply);
-    read.map_err(|e| Failure::system(format!("cannot read from the terminal: {e}")))?;
+    read.map_err(|error| Failure::system(format!("cannot read from the terminal: {error}")))?;
     Ok(matches!(reply.trim().to_lowercase().as_str(), "y" | "yes"))
 }

@@ -1,7 +1,6 @@
 //! `ecconfigd import-svn`
 
 use std::fs;
-use std::path::Path;
 
 use ecconfigd_api::output::ImportResult;
 use ecconfigd_base::message::Message;
@@ -39,16 +38,17 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<ImportResul
     if !options.dry_run {
         user::create_state(&layout)?;
     }
-    let _owner = layout
-        .state()
-        .exists()
-        .then(|| files::act_as_owner_of(&layout.state()))
-        .transpose()
-        .map_err(Failure::system)?;
-    let target = if options.dry_run { None } else { Some(open_log(args)?) };
+    let _owner = if layout.state().exists() {
+        files::act_as_owner_of(&layout.state()).map_err(Failure::system)?
+    } else {
+        None
+    };
+    let log = if options.dry_run { None } else { Some(open_log(args)?) };
+
     let parent = if options.dry_run { std::env::temp_dir() } else { layout.spool() };
     let temporary =
         tempfile::tempdir_in(&parent).map_err(|error| Failure::cannot_write(&parent, &error))?;
+    // A dry run beside the original starts from nothing, because the repositories there are Subversion's.
     let repositories =
         if belongs_to_original { temporary.path().to_owned() } else { layout.repositories() };
     let settings = ImportSettings {
@@ -62,9 +62,12 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<ImportResul
         verifies: options.verify,
     };
     let conversion = convert(source, &settings, "--live-dir DIR")?;
+
     let mut changed = false;
-    if let Some((target, history)) = target.as_ref().zip(history_of(name, &conversion)) {
-        target.client.import(history).map_err(|reason| {
+    if let Some(log) = &log
+        && let Some(history) = history_of(name, &conversion)
+    {
+        log.client.import(history).map_err(|reason| {
             let mut failure = Failure::from(reason);
             failure.message = Message::new("the import failed")
                 .because(failure.message)
@@ -84,11 +87,10 @@ fn open_log(args: &Args) -> Result<LocalLog, Failure> {
 
 /// Reads the authors file, if one was given.
 pub(crate) fn authors(options: &ConversionOptions) -> Result<AuthorMap, Failure> {
-    let read = |path: &Path| {
-        fs::read(path)
-            .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
-    };
-    Ok(AuthorMap::parse(&options.authors.as_deref().map(read).transpose()?.unwrap_or_default())?)
+    let Some(path) = &options.authors else { return Ok(AuthorMap::default()) };
+    let content = fs::read(path)
+        .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
+    Ok(AuthorMap::parse(&content)?)
 }
 
 /// Converts a dump, with a progress bar on a terminal. `live_option` is the option to suggest in hints.
@@ -133,6 +135,7 @@ pub(crate) fn history_of(name: &str, conversion: &Conversion) -> Option<Imported
     })
 }
 
+/// `done` ends the sentence, and is "imported" or "would be imported".
 pub(crate) fn print_result(name: &str, conversion: &Conversion, done: &str) {
     let Conversion { last_imported, newest, report, updates, .. } = conversion;
     print::line(if updates.is_empty() {

@@ -46,7 +46,9 @@ impl LocalLog {
         }
         // Opening the log can repair it, and only this process can report that.
         static LOGGING: Once = Once::new();
-        LOGGING.call_once(|| _ = logging::start(WARNINGS));
+        LOGGING.call_once(|| {
+            let _ = logging::start(WARNINGS);
+        });
         let opened = OpenedState::with_lock(args, lock)?;
         Ok(Self { client: HostClient::InProcess(opened.log.clone()), opened: Some(opened) })
     }
@@ -78,10 +80,8 @@ pub(crate) fn lock_if_stopped(args: &Args) -> Result<Option<ServerLock>, Failure
     Ok(None)
 }
 
-/// The state for a backup. This neither starts the server nor keeps it from starting.
-///
-/// # Errors
-/// If the server is running but does not respond, or its files are unreadable.
+/// The state for a backup, from the running server or else from its files. Waits while a command or a starting server
+/// holds the lock. This neither starts the server nor keeps it from starting.
 pub(crate) fn cut(args: &Args) -> Result<Cut, Failure> {
     let layout = args.layout();
     let started = Instant::now();
@@ -123,9 +123,15 @@ pub(crate) fn public_address(args: &Args) -> String {
 
 /// Tries `--listen`, the lock file, systemd's socket and the default port, in that order.
 fn listening_address(args: &Args) -> SocketAddr {
-    let found = args.listen.or_else(|| lock::server_address(&args.layout()));
-    let found = found.or_else(|| args.root.is_none().then(socket_unit::address).flatten());
-    found.unwrap_or((Ipv4Addr::UNSPECIFIED, PORT).into())
+    if let Some(address) = args.listen.or_else(|| lock::server_address(&args.layout())) {
+        return address;
+    }
+    if args.root.is_none()
+        && let Some(address) = socket_unit::address()
+    {
+        return address;
+    }
+    (Ipv4Addr::UNSPECIFIED, PORT).into()
 }
 
 /// Whether the server is running, after triggering socket activation if possible.
@@ -144,10 +150,13 @@ fn is_running_or_activated(args: &Args) -> bool {
 
 /// Replaces a wildcard address with a loopback address.
 fn reachable(address: SocketAddr) -> SocketAddr {
-    let has_ipv4 = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).is_ok();
-    match address.ip().is_unspecified() {
-        false => address,
-        true if has_ipv4() => (Ipv4Addr::LOCALHOST, address.port()).into(),
-        true => (Ipv6Addr::LOCALHOST, address.port()).into(),
+    if !address.ip().is_unspecified() {
+        return address;
+    }
+    let has_ipv4 = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).is_ok();
+    if has_ipv4 {
+        (Ipv4Addr::LOCALHOST, address.port()).into()
+    } else {
+        (Ipv6Addr::LOCALHOST, address.port()).into()
     }
 }

@@ -19,16 +19,14 @@ use crate::daemon::failure::Failure;
 use crate::daemon::start::{lock, system_limits};
 
 /// Lists the members. The exit code is 1 unless all of them are reachable and healthy.
-///
-/// # Errors
-/// If the server is unreachable.
 pub(crate) fn members(
     args: &Args,
     format: OutputFormat,
     printer: &mut Printer,
 ) -> Result<ExitCode, Failure> {
     let layout = args.layout();
-    if !layout.introduction().exists() {
+    let is_standalone = !layout.introduction().exists();
+    if is_standalone {
         match format {
             OutputFormat::Text => print::line("This server is standalone."),
             OutputFormat::Json => printer.print_json(&MemberList::default()),
@@ -36,10 +34,12 @@ pub(crate) fn members(
         return Ok(ExitCode::SUCCESS);
     }
     let members = client(args).members()?;
-    let own = members.iter().filter_map(MemberStatus::impairment);
+    let mut impairments = members.iter().filter_map(MemberStatus::impairment);
     let is_removed =
         |reason: &Impairment| matches!(reason, Impairment::Removed | Impairment::UnknownKey);
-    if let (Some(reason), OutputFormat::Text) = (own.into_iter().find(is_removed), format) {
+    if format == OutputFormat::Text
+        && let Some(reason) = impairments.find(is_removed)
+    {
         // The other members no longer talk to this server, so its list is stale.
         print::line(reason);
         print::line("For the current member list, run `ecconfigd members` on another server.");
@@ -55,9 +55,6 @@ pub(crate) fn members(
 }
 
 /// Admits a server, so that it can join while approvals or signatures are required.
-///
-/// # Errors
-/// If the name or key is malformed, or the server is unreachable or rejects the admission.
 pub(crate) fn admit(args: &Args, name: &str, key: &str) -> Result<ChangeFlag, Failure> {
     if !is_node_name(name) {
         return Err(Failure::usage(format!("invalid host name {name:?}")));
@@ -78,9 +75,6 @@ pub(crate) fn remove(args: &Args, name: &str) -> Result<ChangeFlag, Failure> {
 }
 
 /// Gives the server additional addresses at which to reach members.
-///
-/// # Errors
-/// If the server is unreachable, or a member does not respond at its address.
 pub(crate) fn add_addresses(
     args: &Args,
     members: &[(String, String)],
@@ -100,9 +94,6 @@ pub(crate) fn add_addresses(
 }
 
 /// Turns this member into a standalone server.
-///
-/// # Errors
-/// If the server is running, or its files cannot be changed.
 pub(crate) fn recover(layout: &Layout) -> Result<RecoverResult, Failure> {
     system_limits::set_umask();
     let _lock = lock::acquire(layout)?;
@@ -114,6 +105,12 @@ pub(crate) fn recover(layout: &Layout) -> Result<RecoverResult, Failure> {
         return Ok(RecoverResult { changed: false, not_applied: None });
     };
     audit::note(layout, "made this server standalone (recover --force-new-cluster)");
+    print_recovery(&recovered);
+    Ok(RecoverResult { changed: true, not_applied: Some(recovered.not_applied) })
+}
+
+/// Reports what the recovery has kept and lost, and what to do next.
+fn print_recovery(recovered: &replication::Recovered) {
     print::line("This server is now standalone, with its current repositories.");
     if let Some(old_log) = &recovered.old_log {
         print::line(format_args!("The replication log was saved in {}.", old_log.display()));
@@ -144,7 +141,6 @@ pub(crate) fn recover(layout: &Layout) -> Result<RecoverResult, Failure> {
     print::line(
         "Next, run `systemctl start ecconfigd`. To add other servers again, run `eccfg join HOST` on each.",
     );
-    Ok(RecoverResult { changed: true, not_applied: Some(recovered.not_applied) })
 }
 
 fn recovery_failure(layout: &Layout, error: &RecoveryError) -> Failure {

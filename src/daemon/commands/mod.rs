@@ -15,6 +15,7 @@ mod test_notification;
 
 use std::process::ExitCode;
 
+use ecconfigd_backup::RestoreMode;
 use ecconfigd_base::state_format;
 use ecconfigd_eccfg::{AccountCommand, Printer, TokenCreateOptions, TokensCommand};
 
@@ -24,38 +25,29 @@ use super::failure::Failure;
 use super::start::state_directory;
 
 /// Runs a command, and returns its exit code.
-///
-/// # Errors
-/// If the command fails, or the server's files are unreadable, not mounted or in another format.
 pub(super) fn run(
     args: &Args,
     command: &HostCommand,
     printer: &mut Printer,
 ) -> Result<ExitCode, Failure> {
+    // A monitoring plugin has its own output and exit codes, also for the failures of the checks below.
     match command {
         HostCommand::Ping { nagios: true, .. } => return Ok(nagios::run(args, nagios::ping)),
         HostCommand::Members { nagios: true, .. } => return Ok(nagios::run(args, nagios::members)),
         _ => {}
     }
     let layout = &args.layout();
-    if command.reads_state() {
-        Failure::check_readable(layout)?;
-    }
-    // `ping` needs only the running server.
-    if !matches!(command, HostCommand::Ping { .. }) {
-        state_directory::check_available(layout)?;
-    }
-    // These two do not use the state directory.
-    if !matches!(command, HostCommand::Ping { .. } | HostCommand::Verify { target: Some(_), .. }) {
-        state_format::check(layout)?;
-    }
+    check_state_directory(args, command)?;
+
+    // Unlike eccfg, ecconfigd has no global `--quiet`.
+    let is_quiet = false;
     match command {
         HostCommand::Passwd { create, options } => {
             credentials::passwd(args, options.clone(), *create, printer)?
         }
         HostCommand::Users { command } => {
             let command = command.clone().unwrap_or(AccountCommand::List);
-            command.run(&mut HostService(args), false, printer)?
+            command.run(&mut HostService { args }, is_quiet, printer)?
         }
         HostCommand::Members { command: Some(MembersCommand::Admit { name, key }), .. } => {
             printer.set_result(members::admit(args, name, key)?)
@@ -76,7 +68,14 @@ pub(super) fn run(
             printer.record(|result| backup::verify(args, target.as_deref(), result))?
         }
         HostCommand::Restore { member, force_new_cluster, file } => {
-            printer.set_result(backup::restore(layout, file, *member, *force_new_cluster)?)
+            let mode = if *member {
+                RestoreMode::Member
+            } else if *force_new_cluster {
+                RestoreMode::NewCluster
+            } else {
+                RestoreMode::Standalone
+            };
+            printer.set_result(backup::restore(layout, file, mode)?)
         }
         HostCommand::ImportSvn(options) => printer.set_result(import_svn::import(args, options)?),
         HostCommand::ExportSvn { after, secrets, name } => {
@@ -84,7 +83,7 @@ pub(super) fn run(
         }
         HostCommand::Takeover(options) => printer.set_result(takeover::run(args, options)?),
         HostCommand::Token { command: Some(command), .. } => {
-            command.clone().run(&mut HostService(args), false, printer)?
+            command.clone().run(&mut HostService { args }, is_quiet, printer)?
         }
         HostCommand::Token { command: None, node, subcluster, expires } => {
             let options = TokenCreateOptions {
@@ -93,7 +92,7 @@ pub(super) fn run(
                 expires: *expires,
                 ..TokenCreateOptions::default()
             };
-            TokensCommand::Create(options).run(&mut HostService(args), false, printer)?
+            TokensCommand::Create(options).run(&mut HostService { args }, is_quiet, printer)?
         }
         HostCommand::Notify(NotifyCommand::Test { name }) => test_notification::send(layout, name)?,
         HostCommand::Audit { options, subcluster } => {
@@ -102,4 +101,21 @@ pub(super) fn run(
         HostCommand::Ping { quiet, .. } => ping::ping(args, *quiet, printer)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Fails if the command needs the server's files, and they are unreadable, not mounted or in another format.
+fn check_state_directory(args: &Args, command: &HostCommand) -> Result<(), Failure> {
+    let layout = &args.layout();
+    if command.reads_state() {
+        Failure::check_readable(layout)?;
+    }
+    // `ping` needs only the running server.
+    if !matches!(command, HostCommand::Ping { .. }) {
+        state_directory::check_available(layout)?;
+    }
+    // These two do not use the state directory.
+    if !matches!(command, HostCommand::Ping { .. } | HostCommand::Verify { target: Some(_), .. }) {
+        state_format::check(layout)?;
+    }
+    Ok(())
 }

@@ -22,7 +22,8 @@ pub(crate) enum ServiceState {
     Unknown = 3,
 }
 
-/// A state, and a status text with performance data after a `|`.
+/// A state, and a status text with performance data after a `|`. Each value there has the form
+/// `LABEL=VALUE;WARNING;CRITICAL;MIN;MAX`.
 type Checked = Result<(ServiceState, String), Failure>;
 
 /// Prints the result of a check. An unreachable server is critical.
@@ -42,11 +43,14 @@ pub(crate) fn run(args: &Args, check: fn(&Args) -> Checked) -> ExitCode {
 pub(crate) fn ping(args: &Args) -> Checked {
     let address = local_server::address(args);
     let start = Instant::now();
-    let (is_ready, body) = readiness(args, address)?;
-    let state = match (is_ready, &*body) {
-        (true, "ok") => ServiceState::Ok,
-        (true, _) => ServiceState::Warning,
-        (false, _) => ServiceState::Critical,
+    let readiness = readiness(args, address)?;
+    let body = readiness.status;
+    let state = if !readiness.ready {
+        ServiceState::Critical
+    } else if body == "ok" {
+        ServiceState::Ok
+    } else {
+        ServiceState::Warning
     };
     Ok((state, format!("{address}: {body} | time={:.3}s;;;0", start.elapsed().as_secs_f64())))
 }
@@ -61,11 +65,14 @@ pub(crate) fn members(args: &Args) -> Checked {
     let has_leader = members
         .iter()
         .any(|member| member.role == MemberRole::Leader && member.problem().is_none());
-    let state = match (has_leader, problems.len()) {
-        (true, 0) => ServiceState::Ok,
-        (true, _) => ServiceState::Warning,
-        (false, _) => ServiceState::Critical,
+    let state = if !has_leader {
+        ServiceState::Critical
+    } else if problems.is_empty() {
+        ServiceState::Ok
+    } else {
+        ServiceState::Warning
     };
+
     let all = members.len();
     let healthy = members.len() - problems.len();
     let problems = problems.concat();

@@ -19,9 +19,6 @@ use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
 /// Requests `/livez`, and `/readyz` unless `quiet` is set. Trusts only this host's own certificate.
-///
-/// # Errors
-/// If the server is unreachable or fails its liveness check.
 pub(crate) fn ping(args: &Args, quiet: bool, printer: &mut Printer) -> Result<(), Failure> {
     let address = local_server::address(args);
     let status = get(args, address, "/livez")?.status;
@@ -31,40 +28,33 @@ pub(crate) fn ping(args: &Args, quiet: bool, printer: &mut Printer) -> Result<()
         )));
     }
     if printer.wants_json() {
-        let (is_ready, status) = readiness(args, address)?;
-        printer.print_json(&ServerReadiness {
-            address: address.to_string(),
-            ready: is_ready,
-            status,
-        });
+        printer.print_json(&readiness(args, address)?);
     } else if !quiet {
-        let (is_ready, status_text) = readiness(args, address)?;
-        print::line(match (is_ready, &*status_text) {
-            (true, "ok") => format!("ecconfigd on {address} is ready."),
-            (true, status_text) => {
-                format!(
-                    "ecconfigd on {address} is ready, but degraded: {}",
-                    client::sanitize(status_text.as_bytes())
-                )
-            }
-            (_, status_text) => {
-                format!(
-                    "ecconfigd on {address} is running, but not ready: {}",
-                    client::sanitize(status_text.as_bytes())
-                )
-            }
-        });
+        print::line(describe(&readiness(args, address)?));
     }
     Ok(())
 }
 
-/// Whether `/readyz` returns 200, and its body.
-///
-/// # Errors
-/// If the server is unreachable.
-pub(crate) fn readiness(args: &Args, address: SocketAddr) -> Result<(bool, String), Failure> {
+fn describe(readiness: &ServerReadiness) -> String {
+    let address = &readiness.address;
+    let status = client::sanitize(readiness.status.as_bytes());
+    if !readiness.ready {
+        format!("ecconfigd on {address} is running, but not ready: {status}")
+    } else if readiness.status == "ok" {
+        format!("ecconfigd on {address} is ready.")
+    } else {
+        format!("ecconfigd on {address} is ready, but degraded: {status}")
+    }
+}
+
+/// Requests `/readyz`. A server that is ready but reports another status than `ok` is degraded.
+pub(crate) fn readiness(args: &Args, address: SocketAddr) -> Result<ServerReadiness, Failure> {
     let health = get(args, address, "/readyz")?;
-    Ok((health.status.is_success(), health.text))
+    Ok(ServerReadiness {
+        address: address.to_string(),
+        ready: health.status.is_success(),
+        status: health.text,
+    })
 }
 
 fn get(args: &Args, address: SocketAddr, path: &str) -> Result<Health, Failure> {

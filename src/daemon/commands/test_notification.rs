@@ -11,9 +11,6 @@ use crate::daemon::failure::Failure;
 use crate::daemon::start::cluster_name;
 
 /// Sends a test notification to one receiver.
-///
-/// # Errors
-/// If the receiver is not configured, or delivery fails.
 pub(crate) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
     let repositories = layout.repositories();
     let active = settings_on_disk(&repositories)
@@ -40,10 +37,8 @@ pub(crate) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
         &format!("Test notification from {} on {server}", audit::operator_name()),
     );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let sent =
-        runtime
-            .map_err(Failure::system)?
-            .block_on(ecconfigd_notify::send(receiver, event, |_| String::new()));
+    let runtime = runtime.map_err(Failure::system)?;
+    let sent = runtime.block_on(ecconfigd_notify::send(receiver, event, |_| String::new()));
     sent.map_err(|reason| {
         Failure::unavailable(format!("cannot deliver the test notification to {name:?}: {reason}"))
     })?;

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
+use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
 use ecconfigd_changes::{ConfigStore, prepare};
@@ -27,6 +28,7 @@ use crate::daemon::commands::import_svn;
 use crate::daemon::failure::Failure;
 use crate::daemon::start::first_start;
 
+/// Performs the six steps that [`TakeoverPlan::print`] describes.
 pub(super) fn take_over(
     args: &Args,
     plan: &TakeoverPlan<'_>,
@@ -36,29 +38,19 @@ pub(super) fn take_over(
     plan.print_cost();
     print::line(format_args!("1. Backing up into {}", plan.backup().display()));
     back_up(plan).map_err(|error| Failure::cannot_write(&plan.backup(), &error))?;
-    let prepared =
-        (!plan.site.repositories.is_empty()).then(|| prepare(args, plan, options)).transpose();
-    let prepared =
-        prepared.map_err(|failure| with_note(failure, "the original was not modified"))?;
+    let prepared = if plan.site.repositories.is_empty() {
+        None
+    } else {
+        let prepared = prepare(args, plan, options)
+            .map_err(|failure| with_note(failure, "the original was not modified"))?;
+        Some(prepared)
+    };
+
     print::line("4. Stopping the original");
     if let Err(failure) = switch_over(plan, prepared) {
-        let rollback =
-            TakeoverRecord::read(layout).map_err(Failure::from).and_then(|record| match record {
-                Some(record) => undo::undo(layout, record, &undo::LaterCommits::default()),
-                None => switch(layout, "start-original"),
-            });
-        return Err(match rollback {
-            Ok(()) => with_note(failure, "the original was restored"),
-            Err(other) => {
-                let note =
-                    format!("the original could NOT be restored: {}", other.message.one_line());
-                let mut failure = with_note(failure, &note);
-                failure.message =
-                    failure.message.hint("to restore it, run `ecconfigd takeover --undo`");
-                failure
-            }
-        });
+        return Err(roll_back(layout, failure));
     }
+
     plan.print_not_migrated();
     print::line(
         "Takeover complete. You can revert it with `ecconfigd takeover --undo` until you run `ecconfigd \
@@ -72,6 +64,26 @@ pub(super) fn take_over(
     Ok(())
 }
 
+/// Restores the original after `failure`, and adds to the message whether that worked.
+fn roll_back(layout: &Layout, failure: Failure) -> Failure {
+    let restored = match TakeoverRecord::read(layout) {
+        Ok(Some(record)) => undo::undo(layout, record, &undo::LaterCommits::default()),
+        Ok(None) => switch(layout, "start-original"),
+        Err(error) => Err(error.into()),
+    };
+    match restored {
+        Ok(()) => with_note(failure, "the original was restored"),
+        Err(other) => {
+            let note = format!("the original could NOT be restored: {}", other.message.one_line());
+            let mut failure = with_note(failure, &note);
+            failure.message =
+                failure.message.hint("to restore it, run `ecconfigd takeover --undo`");
+            failure
+        }
+    }
+}
+
+/// Builds the new server's data in a staging directory, while the original keeps serving.
 fn prepare<'a>(
     args: &Args,
     plan: &'a TakeoverPlan<'a>,
@@ -114,6 +126,7 @@ pub(super) fn dry_run(
     Failure::from_all(failures)
 }
 
+/// Like [`prepare`], in a temporary directory. Errors after which it can continue are added to `failures`.
 fn try_preparing(
     args: &Args,
     plan: &TakeoverPlan<'_>,
@@ -139,7 +152,10 @@ fn try_preparing(
     prepared.commit_writers()
 }
 
+/// Stops the original, and puts the new data and programs in its place. `prepared` is `None` on a host without
+/// repositories.
 fn switch_over(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
+    // The record comes first, because `--undo` needs it after an interruption.
     TakeoverRecord::begin(plan.layout)?;
     switch(plan.layout, "stop-original")?;
     if !OriginalSite::find(plan.layout, &plan.options)?.is_same_as(&plan.site) {
@@ -150,7 +166,9 @@ fn switch_over(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Resul
     }
     let staging = prepared.map(Prepared::complete).transpose()?;
     print::line("5. Switching the data");
-    staging.map_or(Ok(()), |staging| TakeoverRecord::install(plan.layout, &staging))?;
+    if let Some(staging) = staging {
+        TakeoverRecord::install(plan.layout, &staging)?;
+    }
     print::line("6. Switching the programs and starting the server");
     switch(plan.layout, "in")?;
     Ok(TakeoverRecord::complete(plan.layout)?)
@@ -169,13 +187,16 @@ fn back_up(plan: &TakeoverPlan<'_>) -> io::Result<()> {
     fs::rename(new, plan.backup())
 }
 
+/// Writes a tar archive of the original's files.
 fn write_backup(plan: &TakeoverPlan<'_>, to: &mut impl Write) -> io::Result<()> {
     let mut tar = Command::new("tar");
+    // Without `--files-from`, tar refuses to create an empty archive.
     tar.args(["--create", "--directory=/", "--files-from=/dev/null", "--file=-", "--"]);
     tar.args(plan.site.paths.iter().filter_map(|path| path.strip_prefix("/").ok()));
     let tar = tar.stdout(Stdio::piped()).spawn();
     let mut tar = tar.map_err(|error| io::Error::other(format!("cannot run tar: {error}")))?;
     let copied = tar.stdout.take().map(|mut archive| io::copy(&mut archive, to));
+    // Reap tar even if the copy has failed.
     let status = tar.wait()?;
     copied.transpose()?;
     // Status 1 means that a file changed while it was read, as a running server's logs do.
@@ -270,16 +291,18 @@ impl<'a> Prepared<'a> {
         Ok(self.staging)
     }
 
+    /// Commits the migrated write permissions to the settings in `global`, which is created if the original has none.
     fn commit_writers(&self) -> Result<(), Failure> {
-        if let writers @ [_, ..] = &self.plan.site.rights.writers[..] {
+        let writers = &self.plan.site.rights.writers;
+        if !writers.is_empty() {
             let _owner = self.staging.act_as_owner()?;
-            self.create_global().map_err(Failure::system)?;
+            self.create_global_if_missing().map_err(Failure::system)?;
             self.staging.commit_writers(writers)?;
         }
         Ok(())
     }
 
-    fn create_global(&self) -> Result<(), repository::Error> {
+    fn create_global_if_missing(&self) -> Result<(), repository::Error> {
         let name = SubclusterName::new(GLOBAL).expect("GLOBAL is a valid subcluster name");
         let author = ecconfigd_repository::server_author();
         if !self.store.is_taken(&name) {

@@ -32,42 +32,54 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<ChangeFlag, 
             "a takeover requires root, and a host on which the package is installed",
         ));
     }
-    let _one_at_a_time = (!options.dry_run).then(|| lock(&layout)).transpose()?;
-    match TakeoverRecord::read(&layout)? {
-        Some(record) if options.undo => {
-            let export = options.export.as_deref();
-            let options =
-                undo::LaterCommits { export, secrets: options.secrets, force: options.force };
-            undo::undo(&layout, record, &options).map(|()| ChangeFlag::new(true))
-        }
-        Some(record) if !record.is_complete || package_switch::is_waiting(&layout) => {
-            Err(Failure::usage(
-                Message::new("a previous takeover of this host was interrupted")
-                    .hint("run `ecconfigd takeover --undo`, then start again"),
-            ))
-        }
-        Some(record) if options.finish => finish(&layout, record).map(|()| ChangeFlag::new(true)),
-        Some(_) => {
-            print::line(
-                "This host has already been taken over. Next, run `ecconfigd takeover --finish` or \
-                 `ecconfigd takeover --undo`.",
-            );
-            Ok(ChangeFlag::new(false))
-        }
-        None if options.undo || options.finish => Err(Failure::usage(
-            "this host has not been taken over, or the takeover is already finished",
-        )),
-        None => {
-            let plan = plan::TakeoverPlan::new(&layout, options)?;
-            if options.dry_run {
-                plan.print();
-                forward::dry_run(args, &plan, &options.conversion)?;
-                return Ok(ChangeFlag::new(false));
-            }
-            Failure::from_all(plan.obstacles())?;
-            forward::take_over(args, &plan, &options.conversion).map(|()| ChangeFlag::new(true))
-        }
+    let _one_at_a_time = if options.dry_run { None } else { Some(lock(&layout)?) };
+
+    // The record exists from the switch until `--finish` or `--undo`.
+    let Some(record) = TakeoverRecord::read(&layout)? else {
+        return begin(args, &layout, options);
+    };
+    if options.undo {
+        let later_commits = undo::LaterCommits {
+            export: options.export.as_deref(),
+            secrets: options.secrets,
+            force: options.force,
+        };
+        undo::undo(&layout, record, &later_commits)?;
+        return Ok(ChangeFlag::new(true));
     }
+    if !record.is_complete || package_switch::is_waiting(&layout) {
+        return Err(Failure::usage(
+            Message::new("a previous takeover of this host was interrupted")
+                .hint("run `ecconfigd takeover --undo`, then start again"),
+        ));
+    }
+    if options.finish {
+        finish(&layout, record)?;
+        return Ok(ChangeFlag::new(true));
+    }
+    print::line(
+        "This host has already been taken over. Next, run `ecconfigd takeover --finish` or \
+         `ecconfigd takeover --undo`.",
+    );
+    Ok(ChangeFlag::new(false))
+}
+
+/// Runs the command on a host that has no takeover in progress.
+fn begin(args: &Args, layout: &Layout, options: &TakeoverOptions) -> Result<ChangeFlag, Failure> {
+    if options.undo || options.finish {
+        return Err(Failure::usage(
+            "this host has not been taken over, or the takeover is already finished",
+        ));
+    }
+    let plan = plan::TakeoverPlan::new(layout, options)?;
+    if options.dry_run {
+        plan.print();
+        forward::dry_run(args, &plan, &options.conversion)?;
+        return Ok(ChangeFlag::new(false));
+    }
+    Failure::from_all(plan.obstacles())?;
+    forward::take_over(args, &plan, &options.conversion)?;
+    Ok(ChangeFlag::new(true))
 }
 
 fn lock(layout: &Layout) -> Result<File, Failure> {
@@ -91,6 +103,7 @@ fn finish(layout: &Layout, record: TakeoverRecord) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Runs one step of the package's script that switches between the original's programs and the new ones.
 fn switch(layout: &Layout, step: &str) -> Result<(), Failure> {
     SwitchStep::prepare(layout, step).and_then(SwitchStep::run).map_err(Failure::system)
 }

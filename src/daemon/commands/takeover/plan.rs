@@ -47,27 +47,34 @@ impl<'a> TakeoverPlan<'a> {
         };
         let site = OriginalSite::find(layout, &options)?;
         let state = layout.state();
-        match site.repositories.is_empty() {
-            true if !options.skipped.is_empty() => {
-                Err(Failure::usage("--skip leaves no repository to import"))
+
+        if site.repositories.is_empty() {
+            if !options.skipped.is_empty() {
+                return Err(Failure::usage("--skip leaves no repository to import"));
             }
-            true if layout.working_copy().join(".svn").exists() => Err(Failure::usage(
-                Message::new("this host is a node and has no Subversion repositories")
-                    .hint("to migrate a node, run `eccfg takeover`"),
-            )),
-            true if !package_switch::is_waiting(layout) => Err(Failure::usage(format!(
-                "nothing to take over: {} has no Subversion repositories",
-                state.display()
-            ))),
-            false if layout.accounts().exists() => Err(Failure::usage(
+            if layout.working_copy().join(".svn").exists() {
+                return Err(Failure::usage(
+                    Message::new("this host is a node and has no Subversion repositories")
+                        .hint("to migrate a node, run `eccfg takeover`"),
+                ));
+            }
+            // Even without repositories, the package may be waiting to replace the original's programs.
+            if !package_switch::is_waiting(layout) {
+                return Err(Failure::usage(format!(
+                    "nothing to take over: {} has no Subversion repositories",
+                    state.display()
+                )));
+            }
+        } else if layout.accounts().exists() {
+            return Err(Failure::usage(
                 Message::new(format!("the new server has already run in {}", state.display()))
                     .hint(
                         "move the Subversion repositories out of it, and import each with \
                          `ecconfigd import-svn SOURCE NAME`",
                     ),
-            )),
-            _ => Ok(Self { layout, options, bytes: site.bytes(), site }),
+            ));
         }
+        Ok(Self { layout, options, bytes: site.bytes(), site })
     }
 
     pub(super) fn backup(&self) -> PathBuf {
@@ -77,25 +84,19 @@ impl<'a> TakeoverPlan<'a> {
     /// Every problem with directories, disk space or the file `environment` that would stop the takeover.
     pub(super) fn obstacles(&self) -> Vec<Failure> {
         let (needed, free) = self.disk_space();
-        let shortage = (needed > free)
-            .then(|| format!("not enough disk space (about {needed} MiB needed, {free} MiB free)"));
-        let obstacles =
-            TakeoverRecord::obstacles(self.layout).into_iter().chain(shortage.map(Message::new));
-        let unwritable =
-            [self.layout.state(), self.layout.takeover()].into_iter().filter_map(|path| {
-                // The trailing slash makes the check fail if the path is a file instead of a directory.
-                let existing =
-                    path.ancestors().find(|dir| dir.symlink_metadata().is_ok())?.join("");
-                Some(Failure::cannot_write(
-                    &path,
-                    &access(&existing, AccessFlags::W_OK).err()?.into(),
-                ))
-            });
-        obstacles
+        let mut obstacles: Vec<_> = TakeoverRecord::obstacles(self.layout)
+            .into_iter()
             .map(Failure::cannot_create)
-            .chain(unwritable)
-            .chain(self.check_environment().err())
-            .collect()
+            .collect();
+        if needed > free {
+            obstacles.push(Failure::cannot_create(format!(
+                "not enough disk space (about {needed} MiB needed, {free} MiB free)"
+            )));
+        }
+        obstacles.extend(check_writable(&self.layout.state()).err());
+        obstacles.extend(check_writable(&self.layout.takeover()).err());
+        obstacles.extend(self.check_environment().err());
+        obstacles
     }
 
     /// Fails if the new server would not start with the arguments in the original's `environment`.
@@ -157,6 +158,7 @@ impl<'a> TakeoverPlan<'a> {
         self.print_cost();
     }
 
+    /// Lists the accounts and write permissions as they will be after the takeover.
     pub(super) fn print_rights(&self) {
         let rights = &self.site.rights;
         list(
@@ -215,14 +217,25 @@ impl<'a> TakeoverPlan<'a> {
 
     /// The required and the free disk space, in MiB.
     fn disk_space(&self) -> (u64, u64) {
-        let free = |path: &Path| {
-            path.ancestors()
-                .find_map(|path| statvfs(path).ok())
-                .map_or(0, |disk| disk.blocks_available() * disk.fragment_size())
-        };
-        let free = free(&self.layout.state()).min(free(&self.layout.takeover()));
+        let free = free_bytes(&self.layout.state()).min(free_bytes(&self.layout.takeover()));
         ((self.bytes * SPACE_FACTOR + SPACE_FOR_LOG) >> 20, free >> 20)
     }
+}
+
+/// Checks that a directory can be written, or created if it is missing.
+fn check_writable(path: &Path) -> Result<(), Failure> {
+    let Some(existing) = path.ancestors().find(|dir| dir.symlink_metadata().is_ok()) else {
+        return Ok(());
+    };
+    // The trailing slash makes the check fail if the path is a file instead of a directory.
+    access(&existing.join(""), AccessFlags::W_OK)
+        .map_err(|error| Failure::cannot_write(path, &error.into()))
+}
+
+/// The free space on the file system of `path`, which need not exist yet.
+fn free_bytes(path: &Path) -> u64 {
+    let disk = path.ancestors().find_map(|ancestor| statvfs(ancestor).ok());
+    disk.map_or(0, |disk| disk.blocks_available() * disk.fragment_size())
 }
 
 /// Prints indented lines. They are sanitized, because they contain names chosen by non-root users.

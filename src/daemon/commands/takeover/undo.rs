@@ -27,6 +27,7 @@ pub(super) struct LaterCommits<'a> {
     pub(super) force: bool,
 }
 
+/// Stops the new server, exports its commits if requested, and restores and starts the original.
 pub(super) fn undo(
     layout: &Layout,
     record: TakeoverRecord,
@@ -44,14 +45,9 @@ pub(super) fn undo(
             )),
         ));
     }
-    let to_export = || -> Result<Vec<Dump>, Failure> {
-        if options.force {
-            return Ok(Vec::new());
-        }
-        let names = changed(layout, &record, export.is_some())?;
-        prepare_dumps(layout, names, options.secrets)
-    };
-    to_export()?;
+    // Fail before the server is stopped, if the commits cannot be exported.
+    dumps_to_export(layout, &record, options)?;
+
     switch(layout, "stop")?;
     if lock::server_address(layout).is_some() {
         return Err(Failure::temporary(
@@ -59,13 +55,15 @@ pub(super) fn undo(
         ));
     }
     // Check again, because commits may have arrived before the server stopped.
-    let saved = to_export().and_then(|dumps| {
-        archive.map_or(Ok(()), |archive| write_archive(layout, dumps, options.secrets, archive))
+    let saved = dumps_to_export(layout, &record, options).and_then(|dumps| match archive {
+        Some(archive) => write_archive(layout, dumps, options.secrets, archive),
+        None => Ok(()),
     });
     if let Err(failure) = saved {
         switch(layout, "start")?;
         return Err(failure);
     }
+
     if let Ok(Some((_, members))) = replication::known_members(layout) {
         print::line(format_args!(
             "This server was a cluster member. Stop the other members too (the cluster was: {}).",
@@ -87,35 +85,48 @@ pub(super) fn undo(
     Ok(())
 }
 
+fn dumps_to_export(
+    layout: &Layout,
+    record: &TakeoverRecord,
+    options: &LaterCommits<'_>,
+) -> Result<Vec<Dump>, Failure> {
+    if options.force {
+        return Ok(Vec::new());
+    }
+    let subclusters = changed_subclusters(layout, record, options.export.is_some())?;
+    prepare_dumps(layout, subclusters, options.secrets)
+}
+
 /// The subclusters with new revisions. Fails if there are any and they are not being exported.
-fn changed(
+fn changed_subclusters(
     layout: &Layout,
     record: &TakeoverRecord,
     is_exported: bool,
 ) -> Result<Vec<String>, Failure> {
     let _owner = act_as_service(layout)?;
-    match record.changed(layout).map_err(|error| {
+    let names = record.changed(layout).map_err(|error| {
         Failure::system(
             error
                 .to_message()
                 .hint("to skip the check for new commits, run `ecconfigd takeover --undo --force`"),
         )
-    })? {
-        names if names.is_empty() || is_exported => Ok(names),
-        names => Err(Failure::usage(
-            Message::new(format!(
-                "the original lacks the commits made since the takeover in {}",
-                names.join(", ")
-            ))
-            .note("nothing was changed")
-            .hint("to save them for svnadmin load, run `ecconfigd takeover --undo --export FILE`"),
-        )),
+    })?;
+    if names.is_empty() || is_exported {
+        return Ok(names);
     }
+    Err(Failure::usage(
+        Message::new(format!(
+            "the original lacks the commits made since the takeover in {}",
+            names.join(", ")
+        ))
+        .note("nothing was changed")
+        .hint("to save them for svnadmin load, run `ecconfigd takeover --undo --export FILE`"),
+    ))
 }
 
 fn act_as_service(layout: &Layout) -> Result<Option<ActingAsOwner>, Failure> {
-    let owner = layout.repositories().symlink_metadata().ok();
-    owner.map_or(Ok(None), |owner| files::act_as_owner(&owner)).map_err(Failure::system)
+    let Ok(metadata) = layout.repositories().symlink_metadata() else { return Ok(None) };
+    files::act_as_owner(&metadata).map_err(Failure::system)
 }
 
 /// The new revisions of one subcluster.
@@ -149,6 +160,7 @@ fn write_archive(
         export_svn::report_secrets(layout, &dump.subcluster, &dump.export, secrets);
         add_dump(layout, dump, &mut archive)?;
     }
+    // The archive is the caller's, and the service user may not be allowed to rename it.
     drop(owner);
     Ok(archive.into_inner().and_then(AtomicFile::commit).map_err(import::Error::Io)?)
 }
@@ -159,6 +171,7 @@ fn add_dump(
     archive: &mut tar::Builder<impl Write>,
 ) -> Result<(), import::Error> {
     let (first, last) = export.revisions().into_inner();
+    // A tar header has the size of its file, so the dump cannot be streamed.
     let mut file = BufWriter::new(tempfile::tempfile_in(layout.spool())?);
     export.write(&mut file)?;
     file.rewind()?;
