@@ -22,7 +22,7 @@ use ecconfigd_tls as tls;
 pub(super) const TARGET: &str = module_path!();
 
 /// The exit code for a user who may not read the files that the command needs.
-const UNKNOWN: u8 = 3;
+const NO_READ_ACCESS: u8 = 3;
 const EX_USAGE: u8 = 64;
 const EX_DATAERR: u8 = 65;
 const EX_UNAVAILABLE: u8 = 69;
@@ -53,13 +53,15 @@ impl Failure {
     /// Fails with the first failure's exit code if there are any failures. Prints every message except the last, which
     /// the caller reports.
     pub(super) fn from_all(failures: impl IntoIterator<Item = Self>) -> Result<(), Self> {
-        let combined = failures.into_iter().reduce(|previous, next| {
-            if previous.message != next.message {
-                print::error(&previous.message);
+        let mut failures = failures.into_iter();
+        let Some(mut combined) = failures.next() else { return Ok(()) };
+        for next in failures {
+            if combined.message != next.message {
+                print::error(&combined.message);
             }
-            Self { message: next.message, ..previous }
-        });
-        combined.map_or(Ok(()), Err)
+            combined.message = next.message;
+        }
+        Err(combined)
     }
 
     /// Fails if this user may not read the server's files, because a partial result would be misleading.
@@ -68,12 +70,10 @@ impl Failure {
         let is_denied = |path: &&PathBuf| {
             File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
         };
-        needed.iter().find(is_denied).map_or(Ok(()), |path| {
-            let message =
-                Message::new(format!("cannot read {}: Permission denied", path.display()))
-                    .hint(format!("run this command as root or {SERVICE}"));
-            Err(Self::new(UNKNOWN, message))
-        })
+        let Some(path) = needed.iter().find(is_denied) else { return Ok(()) };
+        let message = Message::new(format!("cannot read {}: Permission denied", path.display()))
+            .hint(format!("run this command as root or {SERVICE}"));
+        Err(Self::new(NO_READ_ACCESS, message))
     }
 
     pub(super) fn usage(message: impl ToMessage) -> Self {
@@ -142,7 +142,7 @@ impl Failure {
     }
 
     /// The replication log failed while the server was running.
-    pub(super) fn log(cause: &str) -> Self {
+    pub(super) fn log_failed(cause: &str) -> Self {
         Self::system(
             Message::new(format!("exiting because the replication log failed: {cause}"))
                 .note("the server checks the entire log at its next start"),
@@ -192,7 +192,7 @@ impl Failure {
     /// The code for scripts, as listed in docs/json.md.
     fn json_code(&self) -> &'static str {
         match self.code {
-            UNKNOWN | EX_CANTCREAT => "local-file",
+            NO_READ_ACCESS | EX_CANTCREAT => "local-file",
             EX_USAGE => "usage",
             EX_DATAERR => "corrupt",
             EX_UNAVAILABLE if self.is_outcome_unknown => "outcome-unknown",

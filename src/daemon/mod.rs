@@ -54,8 +54,13 @@ fn run(passed: &mut PassedSockets) -> ExitCode {
         Some(command) => commands::run(&args, command, printer),
         None => serve::serve(&args, passed).map(|()| ExitCode::SUCCESS),
     };
-    let result = result.inspect(|_| printer.finish(None));
-    result.unwrap_or_else(|failure| failure.report_to(printer))
+    match result {
+        Ok(code) => {
+            printer.finish(None);
+            code
+        }
+        Err(failure) => failure.report_to(printer),
+    }
 }
 
 /// Parses the arguments and drops root privileges. The service user could replace the service's files with symbolic

@@ -305,6 +305,6 @@ pub(super) fn with_own_examples(command: clap::Command) -> clap::Command {
 }
 
 fn name_and_address(text: &str) -> Result<(String, String), &'static str> {
-    let parts = text.split_once('=').ok_or("expected NAME=HOST or NAME=HOST:PORT")?;
-    Ok((parts.0.to_owned(), parts.1.to_owned()))
+    let (name, address) = text.split_once('=').ok_or("expected NAME=HOST or NAME=HOST:PORT")?;
+    Ok((name.to_owned(), address.to_owned()))
 }

@@ -30,9 +30,6 @@ pub(crate) struct ExtraArgs {
 
 impl ExtraArgs {
     /// The arguments from the environment.
-    ///
-    /// # Errors
-    /// If a variable has an unterminated quote.
     pub(crate) fn from_environment() -> Result<Vec<Self>, Failure> {
         let set = NAMES.into_iter().filter_map(|name| Some((name, var_os(name)?)));
         set.map(|(name, value)| Self::new(&value, name.to_owned())).collect()
@@ -40,9 +37,6 @@ impl ExtraArgs {
 
     /// The arguments from the file, except for variables that are set in the environment, even to an empty value. An
     /// unreadable file yields only a warning.
-    ///
-    /// # Errors
-    /// If a variable has an unterminated quote.
     pub(crate) fn from_file(path: &Path, command: &clap::Command) -> Result<Vec<Self>, Failure> {
         let environment = match Environment::read(path) {
             Ok(environment) => environment,
@@ -58,19 +52,21 @@ impl ExtraArgs {
                 return Ok(vec![Self { warnings: vec![warning], ..Self::default() }]);
             }
         };
-        let wanted = NAMES.into_iter().filter(|name| var_os(name).is_none());
-        let found = wanted.map(|name| {
+
+        let mut all = Vec::new();
+        for name in NAMES.into_iter().filter(|name| var_os(name).is_none()) {
             let value = environment.variables.get(name).map(String::as_str).unwrap_or_default();
             let mut found = Self::new(value.as_ref(), format!("{name} in {}", path.display()))?;
             found.warnings = warnings(&environment, path, name);
             if name == SHARED {
                 found.drop_unknown_options(command);
             }
-            Ok(found)
-        });
-        found.collect()
+            all.push(found);
+        }
+        Ok(all)
     }
 
+    /// Splits `value` into words as a shell would. `origin` names its source in messages.
     fn new(value: &OsStr, origin: String) -> Result<Self, Failure> {
         match shlex::bytes::split(value.as_bytes()) {
             Some(words) => {
@@ -87,16 +83,14 @@ impl ExtraArgs {
         let mut words = std::mem::take(&mut self.words).into_iter();
         while let Some(word) = words.next() {
             let text = word.to_string_lossy().into_owned();
-            let (name, value) = text.split_once('=').map_or((&*text, None), |(n, v)| (n, Some(v)));
-            let long = name.strip_prefix("--");
-            let is_match = |option: &&clap::Arg| long.is_some() && option.get_long() == long;
-            match command.get_arguments().find(is_match) {
-                None => others.push(text),
-                Some(option) => {
-                    self.words.push(word);
-                    let takes_value = value.is_none() && option.get_action().takes_values();
-                    self.words.extend(takes_value.then(|| words.next()).flatten());
-                }
+            let Some(option) = find_long_option(command, &text) else {
+                others.push(text);
+                continue;
+            };
+            self.words.push(word);
+            let value_follows = !text.contains('=') && option.get_action().takes_values();
+            if value_follows {
+                self.words.extend(words.next());
             }
         }
         if !others.is_empty() {
@@ -108,6 +102,12 @@ impl ExtraArgs {
             ));
         }
     }
+}
+
+/// The option that a word of the form `--NAME` or `--NAME=VALUE` refers to.
+fn find_long_option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a clap::Arg> {
+    let name = word.strip_prefix("--")?.split('=').next()?;
+    command.get_arguments().find(|option| option.get_long() == Some(name))
 }
 
 /// Warnings about malformed lines that mention the variable. The file is a shell script, so other lines may use syntax

@@ -121,9 +121,6 @@ impl Args {
     }
 
     /// Adds the extra arguments in the file `environment`. They apply only to the server, not to subcommands.
-    ///
-    /// # Errors
-    /// If the arguments in the file are invalid.
     pub(crate) fn with_file(self) -> Result<Self, Failure> {
         if self.command.is_some() {
             return Ok(self);
@@ -152,6 +149,7 @@ impl Args {
         for ExtraArgs { words: extra_words, origin, warnings: found } in extra {
             words.extend(extra_words);
             warnings.extend(found);
+            // Parse after each source, so that an error names the one that caused it.
             self = Self::try_parse_from(&words).map_err(|error| {
                 Failure::usage(
                     Message::new(origin.clone()).because(usage_error("ecconfigd", &error)),

@@ -37,6 +37,7 @@ impl OwnedEvent {
         owned
     }
 
+    /// Rebuilds the borrowed form that tracing needs, and passes it to `to`.
     fn replay<T>(&self, to: impl FnOnce(&'static Metadata<'static>, &ValueSet<'_>) -> T) -> T {
         let values: Vec<_> =
             self.values.iter().map(|value| Some(value.as_ref()? as &dyn Value)).collect();

@@ -39,18 +39,8 @@ static BACKLOG: OnceLock<Arc<Backlog>> = OnceLock::new();
 
 /// Starts logging at a syslog level from 0 to 7. Fatal errors are logged at every level. tracing's levels are offset by
 /// one from syslog's, so `info` is a notice and `debug` is info. tracing-journald maps them the same way.
-///
-/// # Errors
-/// If the thread that writes the log cannot be started.
 pub(super) fn start(level: u8) -> io::Result<()> {
-    let max = match level {
-        0..=2 => LevelFilter::OFF,
-        3 => LevelFilter::ERROR,
-        4 => LevelFilter::WARN,
-        5 => LevelFilter::INFO,
-        6 => LevelFilter::DEBUG,
-        _ => LevelFilter::TRACE,
-    };
+    let max = level_filter(level);
     let is_logged = move |metadata: &Metadata<'_>| match metadata.target() {
         failure::TARGET | DROPPED => true,
         target => target.starts_with("ecconfigd") && *metadata.level() <= max,
@@ -66,7 +56,9 @@ pub(super) fn start(level: u8) -> io::Result<()> {
     let writer = if is_file {
         BoxMakeWriter::new(stderr)
     } else {
-        BoxMakeWriter::new(start_queue(|line: Vec<u8>| _ = stderr().write_all(&line))?)
+        BoxMakeWriter::new(start_queue(|line: Vec<u8>| {
+            let _ = stderr().write_all(&line);
+        })?)
     };
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(writer)
@@ -77,6 +69,17 @@ pub(super) fn start(level: u8) -> io::Result<()> {
         .event_format(TextLine);
     registry().with(layer).init();
     Ok(())
+}
+
+fn level_filter(syslog_level: u8) -> LevelFilter {
+    match syslog_level {
+        0..=2 => LevelFilter::OFF,
+        3 => LevelFilter::ERROR,
+        4 => LevelFilter::WARN,
+        5 => LevelFilter::INFO,
+        6 => LevelFilter::DEBUG,
+        _ => LevelFilter::TRACE,
+    }
 }
 
 /// Joins the lines of a text, so that `grep` and `journalctl` show all of it.
@@ -94,6 +97,7 @@ pub(super) fn flush() {
     }
 }
 
+/// Starts the thread that calls `write` for each message, and makes its backlog known to [`flush`].
 fn start_queue<T: Send + 'static>(write: impl FnMut(T) + Send + 'static) -> io::Result<Queue<T>> {
     let report = |count| {
         tracing::warn!(
@@ -107,23 +111,26 @@ fn start_queue<T: Send + 'static>(write: impl FnMut(T) + Send + 'static) -> io::
 }
 
 /// Queues one formatted message. The fmt layer writes each message in a single call.
-struct LineWriter<'a>(&'a Queue<Vec<u8>>, Level);
+struct LineWriter<'a> {
+    queue: &'a Queue<Vec<u8>>,
+    level: Level,
+}
 
 impl<'a> MakeWriter<'a> for Queue<Vec<u8>> {
     type Writer = LineWriter<'a>;
 
     fn make_writer(&'a self) -> LineWriter<'a> {
-        LineWriter(self, Level::ERROR)
+        LineWriter { queue: self, level: Level::ERROR }
     }
 
     fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> LineWriter<'a> {
-        LineWriter(self, *metadata.level())
+        LineWriter { queue: self, level: *metadata.level() }
     }
 }
 
 impl Write for LineWriter<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.push(self.1, line.to_vec());
+        self.queue.push(self.level, line.to_vec());
         Ok(line.len())
     }
 

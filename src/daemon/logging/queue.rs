@@ -46,9 +46,6 @@ pub(super) struct Queue<T> {
 impl<T: Send + 'static> Queue<T> {
     /// Starts the thread that calls `write` for each message. `dropped` counts the messages lost to a full queue.
     /// Once the queue has drained, `report` is called with the number of lost messages.
-    ///
-    /// # Errors
-    /// If the thread cannot be started.
     pub(super) fn start(
         mut write: impl FnMut(T) + Send + 'static,
         dropped: Counter,
@@ -64,8 +61,10 @@ impl<T: Send + 'static> Queue<T> {
                 for message in messages {
                     write(message);
                     let total = dropped.get();
+                    // The report is a log message itself, so it needs room in the queue.
                     if total > reported && backlog.len() <= CAPACITY / 2 {
-                        report(total - std::mem::replace(&mut reported, total));
+                        report(total - reported);
+                        reported = total;
                     }
                     backlog.0.fetch_sub(1, Ordering::Release);
                 }
@@ -74,6 +73,7 @@ impl<T: Send + 'static> Queue<T> {
         Ok(queue)
     }
 
+    /// Queues a message, or counts it as dropped if the queue is full for its level.
     pub(super) fn push(&self, level: Level, message: T) {
         let limit = if level <= Level::INFO { CAPACITY } else { VERBOSE_CAPACITY };
         let reserve = |length| (length < limit).then_some(length + 1);

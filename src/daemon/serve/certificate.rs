@@ -46,9 +46,6 @@ struct PollState {
 
 impl Certificate {
     /// Loads the key and certificate, creating them if they are missing and renewing the certificate if it is due.
-    ///
-    /// # Errors
-    /// If they cannot be used or written.
     pub(crate) fn start(layout: &Layout, now: SystemTime) -> Result<Self, Failure> {
         let dir = layout.certificates();
         let (pair, _) = tls::ensure(&dir, &Names::for_this_machine()?, now)?;
@@ -56,7 +53,7 @@ impl Certificate {
             Self { dir, tls: ServerTls::new(pair)?.into(), last_poll: Mutex::default() };
         certificate.last_poll.lock().files = Some(certificate.stamps());
         certificate.renew_if_due(now);
-        certificate.announce();
+        certificate.announce_expiry();
         certificate.report_host_name_change();
         Ok(certificate)
     }
@@ -82,7 +79,7 @@ impl Certificate {
             self.read_files();
         }
         self.renew_if_due(now);
-        self.announce();
+        self.announce_expiry();
         self.report_host_name_change();
     }
 
@@ -109,6 +106,7 @@ impl Certificate {
                 }
             }
             Err(error) => {
+                // If the service cannot see a file, that explains more than the error from reading it.
                 let hidden = |name| files::check_visible(&self.dir.join(name)).err();
                 let hidden = ["server.key", "server.crt"].into_iter().find_map(hidden);
                 tracing::error!(
@@ -132,7 +130,9 @@ impl Certificate {
     fn renew_if_due(&self, now: SystemTime) {
         let served = self.tls.pair();
         let due = tls::is_due(&served, now).then(|| served.days_left(now));
-        if std::mem::replace(&mut self.last_poll.lock().due, due) == due {
+        // The number of days left changes once a day, which limits the attempts.
+        let previous = std::mem::replace(&mut self.last_poll.lock().due, due);
+        if previous == due {
             return;
         }
         match tls::renew_if_due(&self.dir, now) {
@@ -155,7 +155,7 @@ impl Certificate {
     }
 
     /// Logs a coming renewal or expiry once a day.
-    fn announce(&self) {
+    fn announce_expiry(&self) {
         let notice = certificate_dates(&self.tls.pair()).notice(unix_now());
         let days_left = notice.as_ref().map(|notice| notice.days_left);
         let is_new =

@@ -14,7 +14,7 @@ use ecconfigd_base::events;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor::{self, TaskFailure};
 use ecconfigd_control::App;
-use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener};
+use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener, Ping};
 use ecconfigd_server::Server;
 use tokio::sync::{mpsc, watch as signal};
 use tokio::task::{self, JoinSet};
@@ -32,9 +32,6 @@ use super::systemd::status::Status;
 use super::systemd::{notify, watchdog};
 
 /// Starts the server and runs it until it receives a signal to stop.
-///
-/// # Errors
-/// If the server cannot be started, or the replication log or a background task fails.
 pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failure> {
     // These must run before any thread is spawned.
     system_limits::set_umask();
@@ -45,6 +42,7 @@ pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failu
     let failures = FailureCount::of(&args.layout());
     failures.wait_and_count(passed);
     let result = start_and_run(args, passed, failures.clone());
+    // Only a failure after which systemd restarts the server should delay the next start.
     let is_restarted = |failure: &Failure| !failure::is_permanent(failure.code().into());
     if !result.as_ref().is_err_and(is_restarted) {
         failures.reset();
@@ -52,6 +50,7 @@ pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failu
     result
 }
 
+/// Opens the server's files and sockets, and serves until a signal or a failure stops it.
 fn start_and_run(
     args: &Args,
     passed: &mut PassedSockets,
@@ -77,7 +76,7 @@ fn start_and_run(
     let listeners = sockets::listen(args, passed)?;
     let addresses = sockets::addresses(&listeners);
     let lock_file = layout.lock();
-    lock.record_addresses(&addresses).map_err(|e| Failure::cannot_write(&lock_file, &e))?;
+    lock.record_addresses(&addresses).map_err(|error| Failure::cannot_write(&lock_file, &error))?;
     port.store(addresses.first().map_or(0, SocketAddr::port), Ordering::Relaxed);
     let reload = Arc::new(Reload { app: app.clone(), certificate });
     reload::watch_accounts(&layout, app.log.clone());
@@ -106,9 +105,10 @@ struct RunningServer {
 }
 
 impl RunningServer {
+    /// Accepts connections until a signal or a failure, then finishes the requests in flight and saves the state.
     async fn run(self, listeners: Vec<Listener>) -> Result<(), Failure> {
         let mut signals = Signals::listen()
-            .map_err(|e| Failure::system(format!("cannot install signal handlers: {e}")))?;
+            .map_err(|error| Failure::system(format!("cannot install signal handlers: {error}")))?;
         let server = Arc::new(Server::start(self.status.app.clone()));
         let mut acceptors = JoinSet::new();
         let mut pings = Vec::new();
@@ -120,6 +120,32 @@ impl RunningServer {
             let acceptor = Acceptor::new(server.clone(), tls, drain, self.slots.clone(), pinged);
             acceptors.spawn(supervisor::task("accept", acceptor.run(listener)));
         }
+        self.start_background_tasks(pings);
+        let status = self.announce();
+        tokio::spawn(supervisor::task("status line", self.status.clone().send_changes(status)));
+
+        let result = tokio::select! {
+            // A log failure can make dependent tasks fail too, so check the log first.
+            biased;
+            cause = self.status.app.log.failed() => Err(Failure::log_failed(&cause)),
+            failure = supervisor::failure() => Err(task_failed(&failure)),
+            () = self.handle_signals(&mut signals) => Ok(()),
+        };
+        // Failures are no longer monitored, so tasks may end as the server stops.
+        notify::stopping();
+        self.status.app.log.prepare_stop().await;
+        // The acceptors may already have exited.
+        let _ = self.stop.send(true);
+        wait_until_drained(acceptors, signals).await;
+        self.status.app.log.stop().await;
+        let app = self.status.app.clone();
+        let saved = task::spawn_blocking(move || app.save());
+        let _ = timeout(SHUTDOWN_WORK_TIMEOUT, saved).await;
+        result
+    }
+
+    /// `pings` has a channel to each acceptor, through which the watchdog checks that it still responds.
+    fn start_background_tasks(&self, pings: Vec<mpsc::Sender<Ping>>) {
         tokio::spawn(supervisor::task("malloc_trim", system_limits::trim_continuously()));
         tokio::spawn(supervisor::task(
             "certificate",
@@ -130,27 +156,6 @@ impl RunningServer {
             let watchdog = watchdog::run(self.status.app.clone(), pings, self.drain.clone(), limit);
             tokio::spawn(supervisor::task("watchdog", watchdog));
         }
-        let status = self.announce();
-        tokio::spawn(supervisor::task("status line", self.status.clone().send_changes(status)));
-
-        let result = tokio::select! {
-            // A log failure can make dependent tasks fail too, so check the log first.
-            biased;
-            cause = self.status.app.log.failed() => Err(Failure::log(&cause)),
-            failure = supervisor::failure() => Err(task_failed(&failure)),
-            () = self.handle_signals(&mut signals) => Ok(()),
-        };
-        // Failures are no longer monitored, so tasks may end as the server stops.
-        notify::stopping();
-        self.status.app.log.prepare_stop().await;
-        // The acceptors may already have exited.
-        let _ = self.stop.send(true);
-        wait_for(acceptors, signals).await;
-        self.status.app.log.stop().await;
-        let app = self.status.app.clone();
-        let saved = task::spawn_blocking(move || app.save());
-        let _ = timeout(SHUTDOWN_WORK_TIMEOUT, saved).await;
-        result
     }
 
     /// Reloads on SIGHUP. Returns on a stop signal, even during a reload.
@@ -190,7 +195,7 @@ fn log_stopping(signal: &str) {
 }
 
 /// Waits until the acceptors have drained, or until a second stop signal arrives.
-async fn wait_for(mut acceptors: JoinSet<()>, mut signals: Signals) {
+async fn wait_until_drained(mut acceptors: JoinSet<()>, mut signals: Signals) {
     let finished = async { while acceptors.join_next().await.is_some() {} };
     tokio::select! {
         () = finished => {}

@@ -68,6 +68,7 @@ fn watches(layout: &Layout) -> io::Result<Inotify> {
     Ok(inotify)
 }
 
+/// Calls `changed` with the name of each file that changes. Returns only if inotify fails.
 fn read_events(mut inotify: Inotify, changed: impl Fn(&Path)) {
     let mut buffer = [0; 4096];
     loop {

@@ -26,9 +26,6 @@ pub(crate) enum SignalRequest {
 
 impl Signals {
     /// Installs the signal handlers.
-    ///
-    /// # Errors
-    /// If a handler cannot be installed.
     pub(crate) fn listen() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,

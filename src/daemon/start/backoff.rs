@@ -13,17 +13,22 @@ use crate::daemon::systemd::sockets::PassedSockets;
 
 /// A server that has run this long is considered stable.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// After fewer consecutive failures, the server restarts at once.
+const FAILURES_BEFORE_DELAY: u32 = 3;
+const FIRST_DELAY: Duration = Duration::from_secs(2);
 /// The maximum backoff delay, which also bounds how long the server stays down once the cause has been fixed.
 const MAX_DELAY: Duration = Duration::from_secs(15);
 
 /// The file that counts consecutive failed runs. A run counts as failed until it resets the file, so that SIGKILL
 /// counts too. Errors are ignored, because the only consequence is that restarts are not delayed.
 #[derive(Clone)]
-pub(crate) struct FailureCount(PathBuf);
+pub(crate) struct FailureCount {
+    path: PathBuf,
+}
 
 impl FailureCount {
     pub(crate) fn of(layout: &Layout) -> Self {
-        Self(layout.runtime().join("failures"))
+        Self { path: layout.runtime().join("failures") }
     }
 
     /// Waits for the backoff delay and counts this run. Rejects clients in the meantime, so that they fail over
@@ -33,7 +38,8 @@ impl FailureCount {
         if std::env::var_os("NOTIFY_SOCKET").is_none() {
             return;
         }
-        let failures = fs::read_to_string(&self.0).ok().and_then(|text| text.trim().parse().ok());
+        let failures =
+            fs::read_to_string(&self.path).ok().and_then(|text| text.trim().parse().ok());
         let failures: u32 = failures.unwrap_or(0);
         if let Some(delay) = delay(failures) {
             // A manual restart during the wait starts the server immediately.
@@ -46,11 +52,11 @@ impl FailureCount {
             notify::status(&text);
             sockets.reject_clients_for(delay);
         }
-        let _ = fs::write(&self.0, format!("{}\n", failures.saturating_add(1)));
+        let _ = fs::write(&self.path, format!("{}\n", failures.saturating_add(1)));
     }
 
     pub(crate) fn reset(&self) {
-        let _ = fs::remove_file(&self.0);
+        let _ = fs::remove_file(&self.path);
     }
 
     pub(crate) async fn reset_when_stable(self) {
@@ -60,7 +66,8 @@ impl FailureCount {
 }
 
 fn delay(failures: u32) -> Option<Duration> {
-    Some(Backoff::new(Duration::from_secs(2), MAX_DELAY).delay(failures.checked_sub(3)?))
+    let earlier_delays = failures.checked_sub(FAILURES_BEFORE_DELAY)?;
+    Some(Backoff::new(FIRST_DELAY, MAX_DELAY).delay(earlier_delays))
 }
 
 #[cfg(test)]

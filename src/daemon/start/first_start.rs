@@ -23,37 +23,31 @@ const REPOSITORIES: [&str; 2] = ["global", "default"];
 
 /// Creates the directories. The certificate's directory is world-readable, because local clients need it. The others
 /// are restricted to the service.
-///
-/// # Errors
-/// If a directory cannot be created.
 pub(crate) fn create_directories(layout: &Layout) -> Result<(), Failure> {
     create_state(layout)?;
-    create_directory(&layout.certificates(), 0o755, false)?;
-    create_directory(&layout.repositories(), 0o750, false)?;
-    create_directory(&layout.spool(), 0o700, false)
+    create_directory(&layout.certificates(), DirBuilder::new().mode(0o755))?;
+    create_directory(&layout.repositories(), DirBuilder::new().mode(0o750))?;
+    create_directory(&layout.spool(), DirBuilder::new().mode(0o700))
 }
 
 /// Creates the state directory. It is world-searchable, so that clients can reach the certificate.
-///
-/// # Errors
-/// If it cannot be created.
 pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
     let state = layout.state();
     if let Some(parent) = state.parent() {
-        create_directory(parent, 0o750, true)?;
+        create_directory(parent, DirBuilder::new().recursive(true).mode(0o750))?;
     }
-    create_directory(&state, 0o755, false)
+    create_directory(&state, DirBuilder::new().mode(0o755))
 }
 
 /// Creates a directory with its final mode. If the mode were set separately, a crash in between would leave the wrong
 /// mode permanently.
-fn create_directory(path: &Path, mode: u32, with_parents: bool) -> Result<(), Failure> {
+fn create_directory(path: &Path, builder: &DirBuilder) -> Result<(), Failure> {
     let previous = umask(Mode::empty());
-    let created = DirBuilder::new().recursive(with_parents).mode(mode).create(path);
+    let created = builder.create(path);
     umask(previous);
     match created {
-        Err(e) if e.kind() == ErrorKind::AlreadyExists => Ok(()),
-        created => created.map_err(|e| cannot_create_directory(path, e)),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        created => created.map_err(|error| cannot_create_directory(path, error)),
     }
 }
 
@@ -65,12 +59,10 @@ fn cannot_create_directory(path: &Path, error: std::io::Error) -> Failure {
 }
 
 /// Removes the files that a killed server or import left in the spool directory.
-///
-/// # Errors
-/// If a file cannot be removed.
 pub(crate) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
     let spool = layout.spool();
-    let failed = |e| Failure::cannot_create(format!("cannot empty {}: {e}", spool.display()));
+    let failed =
+        |error| Failure::cannot_create(format!("cannot empty {}: {error}", spool.display()));
     for entry in fs::read_dir(&spool).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         let is_temporary =
@@ -82,16 +74,12 @@ pub(crate) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Moves a joining server's repositories aside, because the cluster's repositories will replace them. Returns whether
-/// this server is a member that has lost its cluster directory.
-///
-/// # Errors
-/// If the repositories cannot be moved.
-pub(crate) fn move_repositories_aside(layout: &Layout) -> Result<bool, Failure> {
-    let failed = |e| {
+/// Moves a joining server's repositories aside, because the cluster's repositories will replace them.
+pub(crate) fn move_repositories_aside(layout: &Layout) -> Result<(), Failure> {
+    let failed = |error| {
         let path = layout.repositories();
         Failure::cannot_create(format!(
-            "cannot move the repositories in {} aside before joining the cluster: {e}",
+            "cannot move the repositories in {} aside before joining the cluster: {error}",
             path.display(),
         ))
     };
@@ -101,10 +89,15 @@ pub(crate) fn move_repositories_aside(layout: &Layout) -> Result<bool, Failure> 
             aside.display(),
         );
     }
-    let unusable = |e| {
+    Ok(())
+}
+
+/// Restores the member list of a member that has lost its cluster directory, and so its log. Returns whether it has.
+pub(crate) fn restore_lost_membership(layout: &Layout) -> Result<bool, Failure> {
+    let unusable = |error| {
         let path = layout.cluster_members();
         Failure::cannot_create(format!(
-            "cannot restore the member list from {}: {e}",
+            "cannot restore the member list from {}: {error}",
             path.display(),
         ))
     };
@@ -121,9 +114,6 @@ pub(crate) fn move_repositories_aside(layout: &Layout) -> Result<bool, Failure> 
 }
 
 /// Creates missing repositories, except on cluster members, which receive them from the others.
-///
-/// # Errors
-/// If a repository cannot be created.
 pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failure> {
     if log.is_member() {
         return Ok(());
@@ -136,7 +126,8 @@ pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failur
             continue;
         }
         let author = Author { who: "ecconfigd".into(), from: "localhost".into(), when: unix_now() };
-        let failed = |e| Failure::repositories(store.dir(), e);
+        let failed = |error| Failure::repositories(store.dir(), error);
+        // Every node gets `global`, so sample files in it could change the configuration of a migrated site.
         let first = if name.as_str() == GLOBAL && is_migrated() {
             prepare::without_files(store, &name, &author)
         } else {

@@ -21,9 +21,6 @@ const HTDIGEST_MODE: u32 = 0o640;
 const MAX_CREDENTIAL: u64 = 4096;
 
 /// The accounts that a new installation has before its first start.
-///
-/// # Errors
-/// If the accounts file or the original's password file cannot be read.
 pub(crate) fn supplied_accounts(layout: &Layout) -> Result<StoredAccounts, Failure> {
     let file = AccountsFile::of(layout);
     let mut accounts = file.read()?;
@@ -36,9 +33,6 @@ pub(crate) fn supplied_accounts(layout: &Layout) -> Result<StoredAccounts, Failu
 
 /// Writes the accounts for a new installation's log. The passwords of missing built-in accounts come from systemd
 /// credentials, or are generated and saved in a file for the administrator.
-///
-/// # Errors
-/// If an account cannot be created, or a credential is invalid.
 pub(crate) fn create_accounts(layout: &Layout) -> Result<(), Failure> {
     if !is_new_installation(layout) {
         return Ok(());
@@ -87,21 +81,22 @@ fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
     let is_passed_by_systemd = passed.is_some();
     let path = passed.filter(|path| path.exists());
     let path = path.unwrap_or_else(|| layout.credential_store().join(&file));
-    let failed = |e| Failure::config(format!("cannot read the credential {}: {e}", path.display()));
+    let failed =
+        |error| Failure::config(format!("cannot read the credential {}: {error}", path.display()));
     match fs::metadata(&path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         // systemd creates the directory with mode 700, so this does not mean that a credential exists.
-        Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             if !is_passed_by_systemd {
                 tracing::warn!(
-                    "cannot access {} ({e}), so the password for {name} is generated; to choose one, run \
+                    "cannot access {} ({error}), so the password for {name} is generated; to choose one, run \
                      `ecconfigd passwd {name}`",
                     path.display()
                 );
             }
             return Ok(None);
         }
-        Err(e) => return Err(failed(e)),
+        Err(error) => return Err(failed(error)),
         Ok(metadata) if metadata.len() > MAX_CREDENTIAL => {
             return Err(failed(io::ErrorKind::FileTooLarge.into()));
         }
@@ -109,8 +104,10 @@ fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
     }
     let text = fs::read_to_string(&path).map_err(failed)?;
     let password = text.trim_end_matches(['\n', '\r']);
-    accounts::check_password(password).map_err(|e| {
-        Failure::config(Message::new(format!("invalid credential {}", path.display())).because(e))
+    accounts::check_password(password).map_err(|error| {
+        Failure::config(
+            Message::new(format!("invalid credential {}", path.display())).because(error),
+        )
     })?;
     Ok(Some(password.to_owned()))
 }
@@ -118,13 +115,13 @@ fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
 /// Returns the account's password from the file of initial passwords, generating it if necessary. It is saved before
 /// the account is created, so a crash cannot lose it.
 fn generated_password(path: &Path, name: &str) -> Result<String, Failure> {
-    let failed = |e| Failure::cannot_write(path, &e);
+    let failed = |error| Failure::cannot_write(path, &error);
     let text = match fs::read_to_string(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => String::new(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         other => other.map_err(failed)?,
     };
-    let written = text.lines().filter_map(|line| line.split_once(' '));
-    if let Some((_, password)) = written.into_iter().find(|(written, _)| *written == name) {
+    let mut entries = text.lines().filter_map(|line| line.split_once(' '));
+    if let Some((_, password)) = entries.find(|(account, _)| *account == name) {
         return Ok(password.to_owned());
     }
     let password = accounts::generate()?;

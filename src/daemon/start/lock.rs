@@ -30,9 +30,12 @@ impl ServerLock {
 
 /// The first address of the server that holds the lock. `None` if no server is running or the file is unreadable.
 pub(crate) fn server_address(layout: &Layout) -> Option<SocketAddr> {
-    let path = layout.lock();
-    holder(&File::open(&path).ok()?).ok()??;
-    io::read_to_string(File::open(&path).ok()?).ok()?.lines().nth(1)?.parse().ok()
+    if !is_held(layout) {
+        return None;
+    }
+    let text = std::fs::read_to_string(layout.lock()).ok()?;
+    // The first line is the process ID.
+    text.lines().nth(1)?.parse().ok()
 }
 
 /// Whether a server or a command holds the lock.
@@ -46,33 +49,38 @@ pub(crate) fn is_held(layout: &Layout) -> bool {
 /// If another process holds it, or the file cannot be written.
 pub(crate) fn acquire(layout: &Layout) -> Result<ServerLock, Failure> {
     let path = layout.lock();
-    let failed = |e| Failure::cannot_write(&path, &e);
+    let failed = |error| Failure::cannot_write(&path, &error);
     let mut options = OpenOptions::new();
     options.create(true).truncate(false).read(true).write(true).custom_flags(O_NOFOLLOW);
     let mut file = options.open(&path).map_err(failed)?;
-    while !try_lock(&file).map_err(|e| failed(e.into()))? {
-        if let Some(holder) = holder(&file).map_err(|e| failed(e.into()))? {
-            let is_beside_service = layout.root() == Path::new("/")
-                && std::env::var_os("NOTIFY_SOCKET").is_none()
-                && socket_unit::is_active();
-            let hint = if is_beside_service {
-                socket_unit::STOP_HINT
-            } else {
-                "stop it first, or choose another directory with `--root DIR`"
-            };
-            return Err(Failure::temporary(
-                Message::new(format!(
-                    "another ecconfigd (process {holder}) is already using {}",
-                    layout.state().display()
-                ))
-                .hint(hint),
-            ));
+    // Try again if the holder exits between the two calls.
+    while !try_lock(&file).map_err(|error| failed(error.into()))? {
+        if let Some(holder) = holder(&file).map_err(|error| failed(error.into()))? {
+            return Err(held_by(layout, holder));
         }
     }
     // The PID is informational only, because it may be stale.
     let written = file.set_len(0).and_then(|()| writeln!(file, "{}", process::id()));
     written.map_err(failed)?;
     Ok(ServerLock { file })
+}
+
+fn held_by(layout: &Layout, holder: libc::pid_t) -> Failure {
+    let is_beside_service = layout.root() == Path::new("/")
+        && std::env::var_os("NOTIFY_SOCKET").is_none()
+        && socket_unit::is_active();
+    let hint = if is_beside_service {
+        socket_unit::STOP_HINT
+    } else {
+        "stop it first, or choose another directory with `--root DIR`"
+    };
+    Failure::temporary(
+        Message::new(format!(
+            "another ecconfigd (process {holder}) is already using {}",
+            layout.state().display()
+        ))
+        .hint(hint),
+    )
 }
 
 /// An fcntl_locking(2) lock on the entire file. Unlike with flock(2), the kernel reports who holds it.

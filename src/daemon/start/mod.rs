@@ -70,17 +70,21 @@ impl OpenedState {
         state_format::record(&layout)
             .map_err(|error| Failure::cannot_write(&layout.state_format(), &error))?;
         backup::complete_restore(&layout)?;
-        let has_lost_log = first_start::move_repositories_aside(&layout)?;
+        first_start::move_repositories_aside(&layout)?;
+        let has_lost_log = first_start::restore_lost_membership(&layout)?;
         first_start::create_directories(&layout)?;
         first_start::empty_spool(&layout)?;
+
         let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
         let open =
             if is_clustered(&layout) { ConfigStore::open_for_member } else { ConfigStore::open };
         let store = open(layout.repositories())
-            .map_err(|e| Failure::repositories(&layout.repositories(), e))?;
+            .map_err(|error| Failure::repositories(&layout.repositories(), error))?;
         let store = Arc::new(store);
         let runtime = runtime::Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.map_err(Failure::cannot_spawn_thread)?;
+
+        // A new log takes its accounts from the file, so they must exist before it starts.
         initial_accounts::create_accounts(&layout)?;
         let config = LogConfig {
             layout: layout.clone(),

@@ -30,6 +30,7 @@ pub(crate) fn check_available(layout: &Layout) -> Result<(), Failure> {
 /// If the directory was replaced during the previous run and now holds no data.
 pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
     let state = layout.state();
+    // The exiting server leaves this file for the next start, outside the directory that was replaced.
     let marker = layout.runtime().join("state-replaced");
     if marker.exists() && !layout.accounts().exists() {
         return Err(Failure::temporary(

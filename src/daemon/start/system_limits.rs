@@ -34,19 +34,20 @@ const MIN_OTHER_THREADS: usize = 12;
 
 /// Checks that the server can start the threads that it needs. tokio panics if it cannot start any, and queues work
 /// forever if it can start only a few.
-///
-/// # Errors
-/// If a thread cannot be started.
 pub(crate) fn check_threads() -> io::Result<()> {
     let needed = thread::available_parallelism().map_or(1, usize::from) + MIN_OTHER_THREADS;
     let gate = RwLock::new(());
     thread::scope(|scope| {
+        // Each thread waits at the gate, so that all of them exist at the same time.
         let closed = gate.write();
         let start = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
         let started: io::Result<Vec<_>> = (0..needed).map(start).collect();
         drop(closed);
         // Join explicitly, because leaving the scope does not wait until the kernel has released the threads.
-        started.map(|threads| threads.into_iter().for_each(|thread| _ = thread.join()))
+        for thread in started? {
+            let _ = thread.join();
+        }
+        Ok(())
     })
 }
 
@@ -64,11 +65,11 @@ pub(crate) fn return_freed_memory() {
     {
         let arenas =
             std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
-        let arenas = std::env::var_os("MALLOC_ARENA_MAX")
-            .is_none()
-            .then_some((libc::M_ARENA_MAX, arenas as libc::c_int));
-        for (option, value) in [(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD)].into_iter().chain(arenas)
-        {
+        let mut options = vec![(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD)];
+        if std::env::var_os("MALLOC_ARENA_MAX").is_none() {
+            options.push((libc::M_ARENA_MAX, arenas as libc::c_int));
+        }
+        for (option, value) in options {
             // SAFETY: mallopt takes only integers, and the process is still single-threaded.
             // If it fails, the allocator merely keeps more free memory.
             unsafe { libc::mallopt(option, value) };

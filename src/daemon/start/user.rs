@@ -17,9 +17,6 @@ use crate::daemon::failure::Failure;
 
 /// Switches to the service user when running as root on the system installation. Must be called before any thread is
 /// spawned.
-///
-/// # Errors
-/// If the switch fails.
 pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     let layout = args.layout();
     if !is_root_on_system_installation(&layout)
@@ -28,7 +25,7 @@ pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
         return Ok(());
     }
     let is_server = args.command.is_none();
-    let failed = |e| Failure::system(format!("cannot switch to user {SERVICE}: {e}"));
+    let failed = |error| Failure::system(format!("cannot switch to user {SERVICE}: {error}"));
     let Some(user) = User::from_name(SERVICE).map_err(failed)? else {
         if is_server {
             args.warnings.push(format!(
@@ -48,26 +45,22 @@ fn is_root_on_system_installation(layout: &Layout) -> bool {
 }
 
 /// Creates the state directory if it is missing, owned by the service user.
-///
-/// # Errors
-/// If it cannot be created, or its owner cannot be changed.
 pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
-    let failed = |e| Failure::system(format!("cannot look up user {SERVICE}: {e}"));
-    match User::from_name(SERVICE)
-        .map_err(failed)?
-        .filter(|_| is_root_on_system_installation(layout))
-    {
-        Some(user) => create_state_owned_by(layout, &user),
-        None => first_start::create_state(layout),
+    let failed = |error| Failure::system(format!("cannot look up user {SERVICE}: {error}"));
+    match User::from_name(SERVICE).map_err(failed)? {
+        Some(user) if is_root_on_system_installation(layout) => {
+            create_state_owned_by(layout, &user)
+        }
+        _ => first_start::create_state(layout),
     }
 }
 
-/// Creates the directory as root, and makes `user` its owner.
+/// Creates the directory as root, and makes `user` its owner unless it already belongs to someone other than root.
 fn create_state_owned_by(layout: &Layout, user: &User) -> Result<(), Failure> {
     state_format::check(layout)?;
     first_start::create_state(layout)?;
     let state = layout.state();
-    let failed = |e| Failure::cannot_create(format!("cannot use {}: {e}", state.display()));
+    let failed = |error| Failure::cannot_create(format!("cannot use {}: {error}", state.display()));
     if fs::metadata(&state).map_err(failed)?.uid() != 0 {
         return Ok(());
     }

@@ -16,7 +16,7 @@ const MAX_QUEUED: usize = 64;
 /// How long to wait at exit for the last messages to be sent.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
-enum Message {
+enum Request {
     Send(String),
     /// Replies on this channel once all earlier messages have been sent.
     Flush(SyncSender<()>),
@@ -24,16 +24,18 @@ enum Message {
 
 /// The channel to the sender thread. systemd's socket buffers only a few messages and then blocks, so threads that
 /// serve requests must not write to it.
-static SENDER: LazyLock<SyncSender<Message>> = LazyLock::new(|| {
+static SENDER: LazyLock<SyncSender<Request>> = LazyLock::new(|| {
     let (sender, messages) = sync_channel(MAX_QUEUED);
     let started = thread::Builder::new().name("notify".into()).spawn(supervisor::thread(
         "sd_notify",
         move || {
             for message in messages {
                 match message {
-                    Message::Send(state) => notify(&state),
+                    Request::Send(state) => notify(&state),
                     // The caller may have stopped waiting.
-                    Message::Flush(done) => _ = done.send(()),
+                    Request::Flush(done) => {
+                        let _ = done.send(());
+                    }
                 }
             }
         },
@@ -52,7 +54,7 @@ fn notify(state: &str) {
 
 fn send(states: &[NotifyState<'_>]) {
     let lines: Vec<String> = states.iter().map(|state| single_line(state.to_string())).collect();
-    if SENDER.try_send(Message::Send(lines.join("\n"))).is_err() {
+    if SENDER.try_send(Request::Send(lines.join("\n"))).is_err() {
         tracing::debug!("systemd is not reading notifications; dropped {}", lines.join(" "));
     }
 }
@@ -86,7 +88,7 @@ pub(crate) fn watchdog() {
 /// Blocks for up to [`FINISH_TIMEOUT`], until all messages have been sent.
 pub(crate) fn finish() {
     let (done, is_done) = sync_channel(1);
-    if SENDER.try_send(Message::Flush(done)).is_ok() {
+    if SENDER.try_send(Request::Flush(done)).is_ok() {
         let _ = is_done.recv_timeout(FINISH_TIMEOUT);
     }
 }

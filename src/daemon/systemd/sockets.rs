@@ -18,6 +18,8 @@ use super::socket_unit;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
+/// `SD_LISTEN_FDS_START` in sd_listen_fds(3).
+const FIRST_PASSED_DESCRIPTOR: usize = 3;
 /// The minimum interval between client-triggered starts while the configuration is invalid.
 const RETRIGGER_INTERVAL: Duration = Duration::from_secs(2);
 /// The maximum time that a client waits before it is rejected.
@@ -31,9 +33,6 @@ pub(crate) struct PassedSockets {
 
 impl PassedSockets {
     /// Takes the sockets from the environment. Must be called before any thread is spawned.
-    ///
-    /// # Errors
-    /// If a passed descriptor is not a listening TCP socket.
     pub(crate) fn take() -> Result<Self, Failure> {
         let names = std::env::var("LISTEN_FDNAMES").unwrap_or_default();
         let mut passed = ListenFd::from_env();
@@ -44,7 +43,7 @@ impl PassedSockets {
                 Failure::config(
                     Message::new(format!(
                         "file descriptor {} (from LISTEN_FDS) is not a listening TCP socket",
-                        index + 3
+                        FIRST_PASSED_DESCRIPTOR + index
                     ))
                     .hint("check ListenStream= and Accept= in ecconfigd.socket"),
                 )
@@ -86,9 +85,6 @@ fn is_listening(socket: &TcpListener) -> bool {
 }
 
 /// Returns the passed sockets, or else binds a new one.
-///
-/// # Errors
-/// If the address cannot be used.
 pub(crate) fn listen(args: &Args, passed: &mut PassedSockets) -> Result<Vec<Listener>, Failure> {
     if passed.sockets.is_empty() {
         let socket = match args.listen {
@@ -108,6 +104,7 @@ pub(crate) fn addresses(listeners: &[Listener]) -> Vec<SocketAddr> {
     listeners.iter().filter_map(|listener| listener.socket.local_addr().ok()).collect()
 }
 
+/// Binds the first address that works, or returns the error of the last.
 fn bind_first(addresses: &[SocketAddr]) -> Result<TcpListener, Failure> {
     let mut result = Err(Failure::unavailable("no address to listen on"));
     for &address in addresses {
@@ -120,33 +117,32 @@ fn bind_first(addresses: &[SocketAddr]) -> Result<TcpListener, Failure> {
 }
 
 fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
-    bind_dual_stack(address).map_err(|error| {
-        let is_held_by_unit =
-            |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
-        if error.kind() == ErrorKind::AddrInUse
-            && socket_unit::address().is_some_and(is_held_by_unit)
-        {
-            return Failure::unavailable(
-                Message::new(format!(
-                    "cannot listen on {address}, because systemd holds the port for \
+    bind_dual_stack(address).map_err(|error| bind_failure(address, error))
+}
+
+fn bind_failure(address: SocketAddr, error: io::Error) -> Failure {
+    let is_held_by_unit =
+        |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
+    if error.kind() == ErrorKind::AddrInUse && socket_unit::address().is_some_and(is_held_by_unit) {
+        return Failure::unavailable(
+            Message::new(format!(
+                "cannot listen on {address}, because systemd holds the port for \
                      ecconfigd.socket"
-                ))
-                .hint(socket_unit::STOP_HINT),
-            );
+            ))
+            .hint(socket_unit::STOP_HINT),
+        );
+    }
+    let message = Message::new(format!("cannot listen on {address}")).because(&error);
+    Failure::unavailable(match error.kind() {
+        ErrorKind::AddrInUse => message
+            .hint("to see which program is using the port, run `ss -ltnp`")
+            .hint("to use another port, add `--listen ADDR`"),
+        ErrorKind::AddrNotAvailable => {
+            message.hint("pass one of this host's own addresses to `--listen`")
         }
-        let message = Message::new(format!("cannot listen on {address}")).because(&error);
-        Failure::unavailable(match error.kind() {
-            ErrorKind::AddrInUse => message
-                .hint("to see which program is using the port, run `ss -ltnp`")
-                .hint("to use another port, add `--listen ADDR`"),
-            ErrorKind::AddrNotAvailable => {
-                message.hint("pass one of this host's own addresses to `--listen`")
-            }
-            ErrorKind::PermissionDenied => message.hint(
-                "ports below 1024 require root, or socket activation through ecconfigd.socket",
-            ),
-            _ => message,
-        })
+        ErrorKind::PermissionDenied => message
+            .hint("ports below 1024 require root, or socket activation through ecconfigd.socket"),
+        _ => message,
     })
 }
 

@@ -35,6 +35,7 @@ impl Status {
         )
     }
 
+    /// Describes the subclusters and their problems, as in `2 subclusters (default at 7, global at 3, 1 IN CONFLICT)`.
     fn subclusters(&self) -> String {
         let all = self.app.store.snapshots();
         let mut parts: Vec<String> =

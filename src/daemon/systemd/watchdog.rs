@@ -36,6 +36,7 @@ pub(crate) async fn run(
     }
 }
 
+/// Whether each acceptor responds within `limit`, and the directory of the repositories can be read.
 async fn is_healthy(app: &Arc<App>, acceptors: &[mpsc::Sender<Ping>], limit: Duration) -> bool {
     for acceptor in acceptors {
         let (ping, pong) = oneshot::channel();
