@@ -217,6 +217,7 @@ impl Error {
     /// The code for scripts, as listed in docs/json.md: the server's if there is one.
     fn code(&self) -> &'static str {
         let code = match self {
+            Self::Unconfirmed(_) | Self::Undecided(_) => return "confirmation-required",
             Self::Remote(error) if error.is_outcome_unknown() => ErrorCode::OutcomeUnknown,
             Self::Remote(client::Error::Stale { .. }) => ErrorCode::Stale,
             Self::Remote(client::Error::NeedsApproval(_)) => ErrorCode::ApprovalRequired,
@@ -226,20 +227,20 @@ impl Error {
             | Self::NoSuchPath { .. } => ErrorCode::NotFound,
             _ => ErrorCode::Unknown,
         };
-        match (code, self, self.exit_code()) {
-            (_, Self::Unconfirmed(_) | Self::Undecided(_), _) => "confirmation-required",
-            (ErrorCode::Unknown, _, status) => match status {
-                2 => "usage",
-                3 => ErrorCode::Unauthenticated.into(),
-                4 => ErrorCode::Unavailable.into(),
-                5 => "untrusted-server",
-                6 => "local-file",
-                7 => "reload-failed",
-                9 => "update-failed",
-                10 => ErrorCode::InvalidConfiguration.into(),
-                _ => "failed",
-            },
-            _ => code.into(),
+        if code != ErrorCode::Unknown {
+            return code.into();
+        }
+        // The numbers are those of `EXIT_CODES`.
+        match self.exit_code() {
+            2 => "usage",
+            3 => ErrorCode::Unauthenticated.into(),
+            4 => ErrorCode::Unavailable.into(),
+            5 => "untrusted-server",
+            6 => "local-file",
+            7 => "reload-failed",
+            9 => "update-failed",
+            10 => ErrorCode::InvalidConfiguration.into(),
+            _ => "failed",
         }
     }
 }

@@ -56,6 +56,10 @@ pub use self::login::password;
 use self::outcome::Completion;
 pub use self::output::printer::Printer;
 
+// The entries of `error::EXIT_CODES` that can also occur without an `Error`.
+const EXIT_USAGE: u8 = 2;
+const EXIT_LOCAL_FILE: u8 = 6;
+
 /// The command-line definition, for the manual page, completions and tests.
 pub fn command() -> clap::Command {
     cli::help::ordered(CommandLine::command())
@@ -72,6 +76,7 @@ pub fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
+
     let printer = &mut Printer::default();
     let typed: Vec<_> = std::env::args_os().collect();
     let arguments = match cli::normalize::normalize(typed.clone()) {
@@ -85,21 +90,22 @@ pub fn main() -> ExitCode {
     if let Err(error) = password::hide_from_process_list(&arguments) {
         print::warning(format_args!("cannot hide the password from the process list: {error}"));
     }
-    let matches = command().try_get_matches_from(&arguments);
-    if let Ok(matches) = &matches
-        && let Err(error) = printer.start(matches)
-    {
-        print::error(format_args!("cannot redirect standard output: {error}"));
-        return ExitCode::from(6);
-    }
-    let parsed =
-        matches.and_then(|matches| Ok((CommandLine::from_arg_matches(&matches)?, matches)));
-    let (command_line, matches) = match parsed {
-        Ok(parsed) => parsed,
+
+    let matches = match command().try_get_matches_from(&arguments) {
+        Ok(matches) => matches,
         Err(error) => return print_usage(error, &arguments, printer),
     };
+    if let Err(error) = printer.start(&matches) {
+        print::error(format_args!("cannot redirect standard output: {error}"));
+        return ExitCode::from(EXIT_LOCAL_FILE);
+    }
+    let command_line = match CommandLine::from_arg_matches(&matches) {
+        Ok(command_line) => command_line,
+        Err(error) => return print_usage(error, &arguments, printer),
+    };
+
     match run(command_line, &matches, printer) {
-        Ok(completion) => print_completion(&completion, printer),
+        Ok(completion) => print_outcome(&completion, printer),
         Err(error) => {
             print_failure(&error, printer);
             ExitCode::from(error.exit_code())
@@ -118,6 +124,7 @@ fn print_usage(mut error: clap::Error, arguments: &[OsString], printer: &mut Pri
         ErrorKind::DisplayHelp
         | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
         | ErrorKind::DisplayVersion => {
+            // clap returns a help page as an error, so parse again with the definition that is meant for display.
             let page = help_pages(command()).try_get_matches_from(arguments).err();
             // There is nowhere left to report a failure to print.
             let _ = page.as_ref().unwrap_or(&error).print();
@@ -128,7 +135,7 @@ fn print_usage(mut error: clap::Error, arguments: &[OsString], printer: &mut Pri
             print_failure(&Error::usage(usage_error("eccfg", &error), []), printer);
         }
     }
-    if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS }
+    if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS }
 }
 
 /// Adds a tip to clap's error about a missing revision.
@@ -142,11 +149,12 @@ fn suggest_revision(error: &mut clap::Error) {
     }
 }
 
-fn print_completion(completion: &Completion, printer: &mut Printer) -> ExitCode {
+/// Ends a command that has not failed: says so if its change is not live yet, and returns the exit code.
+fn print_outcome(completion: &Completion, printer: &mut Printer) -> ExitCode {
     printer.finish(None);
     let code = completion.exit_code();
     match completion {
-        Completion::Done if print::is_incomplete() => return ExitCode::from(6),
+        Completion::Done if print::is_incomplete() => return ExitCode::from(EXIT_LOCAL_FILE),
         Completion::Done => {}
         Completion::Proposed(proposal) => {
             print::stderr_line(proposal.message().text());

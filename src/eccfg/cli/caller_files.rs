@@ -26,6 +26,7 @@ pub struct CallerFiles {
 }
 
 impl CallerFiles {
+    /// Reads what this command needs. No command needs more than one of the fields.
     pub fn read(command: &EccfgCommand) -> Result<Self, Error> {
         let verification = match command {
             EccfgCommand::Bootstrap(options) => &options.enrollment.verification,

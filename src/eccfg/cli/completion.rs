@@ -40,6 +40,7 @@ fn with_completers(command: Command) -> Command {
             "source" | "destination" if is_copy => |typed| candidates(typed, subclusters),
             "file" | "files" | "directory" | "source" | "destination" => files,
             "node" => |typed| candidates(typed, nodes),
+            // This argument names either a node or a subcluster.
             "wanted" => |typed| {
                 let mut all = candidates(typed, nodes);
                 all.extend(candidates(typed, subclusters));
@@ -87,6 +88,7 @@ fn session() -> Result<Session, Error> {
     Ok(session)
 }
 
+/// The newest revision numbers of the working copy's own subcluster, each with its subject.
 fn revisions(session: &Session) -> Result<Vec<Candidate>, Error> {
     let working_copy = session.working_copy()?;
     let history = History::of(&working_copy, &working_copy.checkouts[0])?;
@@ -128,8 +130,8 @@ fn files(typed: &OsStr) -> Vec<CompletionCandidate> {
     paths.filter(|path| path.starts_with(&*typed)).map(CompletionCandidate::new).collect()
 }
 
-fn is_shell_safe(c: char) -> bool {
-    c.is_alphanumeric() || "._-+,:@%/".contains(c)
+fn is_shell_safe(character: char) -> bool {
+    character.is_alphanumeric() || "._-+,:@%/".contains(character)
 }
 
 /// The entries of a directory. Subdirectories have a trailing slash.

@@ -75,6 +75,7 @@ impl CommandLine {
             return Err(not_taken(&path.join(" "), "--signing-key"));
         }
         if let Some(subcluster) = &self.options.subcluster {
+            // A command on the working copy accepts the name of that one's subcluster, which is not known yet.
             if !takes_subcluster(&path) && self.command.requirement() != Requirement::WorkingCopy {
                 return Err(not_taken(&path.join(" "), "--subcluster"));
             }
@@ -90,7 +91,7 @@ impl CommandLine {
     }
 }
 
-/// Fills in the command's own argument for a subcluster.
+/// Copies `--subcluster` into the command's own argument for a subcluster. Fails if that names a different one.
 fn share_subcluster(command: &mut EccfgCommand, subcluster: &str) -> Result<(), Error> {
     let argument = match command {
         EccfgCommand::Bootstrap(options) if options.singlenode => {
@@ -104,7 +105,12 @@ fn share_subcluster(command: &mut EccfgCommand, subcluster: &str) -> Result<(), 
         EccfgCommand::Subcluster(
             SubclusterCommand::Master { cluster } | SubclusterCommand::Slaves { cluster, .. },
         ) => cluster,
-        other => &mut implied_subcluster(other).map(str::to_owned),
+        other => {
+            return match implied_subcluster(other) {
+                Some(implied) => ensure_same("--subcluster", subcluster, implied),
+                None => Ok(()),
+            };
+        }
     };
     let own = argument.get_or_insert_with(|| subcluster.to_owned());
     ensure_same("--subcluster", subcluster, own)

@@ -131,13 +131,15 @@ pub fn for_display(eccfg: Command) -> Command {
     eccfg.mut_subcommands(|command| with_relevant_options(command, &[]))
 }
 
+/// Hides the global options that do not select what this command or its subcommands do. `parents` names the enclosing
+/// commands, such as `["nodes"]` for `eccfg nodes wait`.
 fn with_relevant_options(command: Command, parents: &[&str]) -> Command {
     let name = command.get_name().to_owned();
     let path = [parents, &[&name]].concat();
-    let commits = command.get_arguments().any(|argument| argument.get_id() == "message");
+    let creates_commits = command.get_arguments().any(|argument| argument.get_id() == "message");
     let is_relevant = |option: &Arg| match option.get_id().as_str() {
         "subcluster" => takes_subcluster(&path),
-        "signing_key" => commits,
+        "signing_key" => creates_commits,
         "username" => true,
         _ => !option.is_global_set(),
     };
@@ -148,6 +150,7 @@ fn with_relevant_options(command: Command, parents: &[&str]) -> Command {
         .mut_subcommands(|subcommand| with_relevant_options(subcommand, &path))
 }
 
+/// The page of `eccfg help --all`.
 fn all_commands(eccfg: Command) -> String {
     let mut groups = String::new();
     for group in &ALL {

@@ -24,26 +24,33 @@ use crate::session::Session;
 /// # Errors
 /// [`Error::Usage`] if the path is outside the working copy.
 pub fn resolve(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, Error> {
-    let paths = &working_copy.paths;
-    let tree = &paths.tree;
-    let here = in_working_copy(paths);
-    let is_dot = normalize(argument).as_os_str().is_empty();
-    let candidates = if argument.is_absolute() {
-        vec![argument.to_owned()]
-    } else {
-        let scope = tree.join(OsStr::from_bytes(&paths.scope));
-        let from_root = (paths.is_explicit || !is_dot).then(|| scope.join(argument));
-        let from_here = here.or_else(|| env::current_dir().ok()).map(|here| here.join(argument));
-        [from_root, from_here].into_iter().flatten().collect()
-    };
+    let tree = &working_copy.paths.tree;
+    let candidates = candidates(&working_copy.paths, argument);
     let inside: Vec<PathBuf> =
         candidates.iter().filter_map(|path| relative_to_tree(tree, path)).collect();
     let existing = inside.iter().find(|path| tree.join(path).symlink_metadata().is_ok());
-    let missing = |path: &&PathBuf| missing_directories(tree, path);
-    match existing.or(inside.iter().rev().min_by_key(missing)) {
+    // In reverse, so that the current directory wins a tie.
+    let closest = inside.iter().rev().min_by_key(|path| missing_directories(tree, path));
+    match existing.or(closest) {
         Some(path) => Ok(path.as_os_str().as_bytes().to_vec()),
         None => Err(outside_error(working_copy, argument)),
     }
+}
+
+/// The absolute paths that an argument can stand for: first from the root, then from the current directory.
+fn candidates(paths: &WorkingCopyPaths, argument: &Path) -> Vec<PathBuf> {
+    if argument.is_absolute() {
+        return vec![argument.to_owned()];
+    }
+    let mut candidates = Vec::new();
+    let is_dot = normalize(argument).as_os_str().is_empty();
+    if paths.is_explicit || !is_dot {
+        candidates.push(paths.tree.join(OsStr::from_bytes(&paths.scope)).join(argument));
+    }
+    if let Some(here) = in_working_copy(paths).or_else(|| env::current_dir().ok()) {
+        candidates.push(here.join(argument));
+    }
+    candidates
 }
 
 /// Like [`resolve`], for destructive commands. If the current directory is outside the working copy and has a file of
@@ -77,12 +84,10 @@ pub fn resolve_unambiguous(working_copy: &WorkingCopy, argument: &Path) -> Resul
 }
 
 /// The path under version control that a resolved path stands for: `PATH.age` for a secret, and otherwise the same.
-///
-/// # Errors
-/// [`Error::Worktree`] if the repository cannot be read.
 pub fn versioned_path(working_copy: &WorkingCopy, path: Vec<u8>) -> Result<Vec<u8>, Error> {
     let encrypted = secret_path::encrypted(&path);
-    let is_secret = !working_copy.locate(&path).1.is_empty()
+    let (_, path_in_checkout) = working_copy.locate(&path);
+    let is_secret = !path_in_checkout.is_empty()
         && working_copy.exists(&encrypted)
         && working_copy.secrets().is_plaintext(&path)?;
     Ok(if is_secret { encrypted } else { path })
@@ -114,7 +119,8 @@ fn relative_to_tree(tree: &Path, path: &Path) -> Option<PathBuf> {
     let top = path.ancestors().find(|above| above == &tree);
     let top = top.or_else(|| path.ancestors().find(is_tree))?;
     let below = path.strip_prefix(top).ok()?;
-    (!below.components().any(|part| part.as_os_str() == ".git")).then(|| below.to_owned())
+    let is_git_metadata = below.components().any(|part| part.as_os_str() == ".git");
+    if is_git_metadata { None } else { Some(below.to_owned()) }
 }
 
 /// Removes `.` and `..` components without accessing the file system.
@@ -122,7 +128,9 @@ fn normalize(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for component in path.components() {
         match component {
-            Component::ParentDir => _ = normal.pop(),
+            Component::ParentDir => {
+                normal.pop();
+            }
             Component::CurDir => {}
             other => normal.push(other),
         }

@@ -21,7 +21,9 @@ cat >"$file" && eval "${VISUAL:-${EDITOR:-vi}}" '"$file"' <&2 >&2 && cat "$file"
 "#;
 
 /// A helper process that runs as the caller and waits for one file to edit.
-pub struct SecretEditor(Child);
+pub struct SecretEditor {
+    process: Child,
+}
 
 impl SecretEditor {
     /// Starts the helper. Must be called before dropping privileges, because the service user's other processes could
@@ -43,13 +45,10 @@ impl SecretEditor {
             .env_remove(PASSWORD_VARIABLE)
             .env_remove(TOKEN_VARIABLE);
         let process = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        process.map(Self).map_err(Error::file("/bin/sh".as_ref()))
+        Ok(Self { process: process.map_err(Error::file("/bin/sh".as_ref()))? })
     }
 
     /// Returns the edited contents. `name` must be one line; it lets the editor recognize the file's type.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] if the editor fails.
     pub fn edit(self, name: &str, content: &[u8]) -> Result<Vec<u8>, Error> {
         self.exchange(name, content).map_err(|reason| {
             Error::refused(
@@ -59,11 +58,12 @@ impl SecretEditor {
         })
     }
 
+    /// Sends the file to [`SCRIPT`], and waits for the edited contents.
     fn exchange(mut self, name: &str, content: &[u8]) -> io::Result<Vec<u8>> {
-        let input = self.0.stdin.as_mut().expect("stdin is piped");
+        let input = self.process.stdin.as_mut().expect("stdin is piped");
         writeln!(input, "{name}")?;
         input.write_all(content)?;
-        let output = self.0.wait_with_output()?;
+        let output = self.process.wait_with_output()?;
         if output.status.success() {
             Ok(output.stdout)
         } else {

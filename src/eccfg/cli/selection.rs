@@ -46,6 +46,7 @@ pub fn select(
     Ok(changes)
 }
 
+/// A path that was deleted locally still counts, because it is among the `changes`.
 fn ensure_path_exists(
     working_copy: &WorkingCopy,
     path: &[u8],
@@ -123,6 +124,7 @@ impl<'a> SubclusterPair<'a> {
         Self::split(options, split_node).filter(|_| options.effective)
     }
 
+    /// Reads `OLD NEW PATH...` or `OLD..NEW PATH...`. `side` splits each of the two into a name and a revision.
     fn split(options: &'a DiffOptions, side: fn(&str) -> Option<(&str, &str)>) -> Option<Self> {
         let (first, rest) = options.files.split_first()?;
         let (first, second, paths) = match first.to_str()?.split_once("..") {
@@ -144,7 +146,7 @@ fn split_node(text: &str) -> Option<(&str, &str)> {
 /// Splits `staging:12` or `staging@12` into the subcluster and the revision, which is `HEAD` if there is none.
 pub fn split_subcluster(text: &str) -> Option<(&str, &str)> {
     let (name, revision) = text.split_once([':', '@']).unwrap_or((text, "HEAD"));
-    let is_name = name.starts_with(|c: char| c.is_ascii_lowercase())
-        && name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '_'));
+    let is_name = name.starts_with(|character: char| character.is_ascii_lowercase())
+        && name.chars().all(|character| matches!(character, 'a'..='z' | '0'..='9' | '-' | '_'));
     (is_name && !is_revision(name) && is_revision(revision)).then_some((name, revision))
 }

@@ -31,10 +31,14 @@ impl TimeFilter {
     /// Fails if no event can match, so that a mistyped time is not reported as "nothing has happened".
     pub fn ensure_possible(&self) -> Result<(), Error> {
         let Some(since) = self.since else { return Ok(()) };
-        let problem = match self.until {
-            _ if since > unix_now() => "is in the future".to_owned(),
-            Some(until) if until < since => format!("is after --until ({})", exact_time(until)),
-            _ => return Ok(()),
+        let problem = if since > unix_now() {
+            "is in the future".to_owned()
+        } else if let Some(until) = self.until
+            && until < since
+        {
+            format!("is after --until ({})", exact_time(until))
+        } else {
+            return Ok(());
         };
         Err(Error::usage(format!("--since ({}) {problem}", exact_time(since)), []))
     }

@@ -122,17 +122,18 @@ const ADVICE: [Advice; 9] = [
 pub fn lookup(word: &str, command: &Command) -> Option<AliasTarget> {
     // After the first position, the word may be the name of a subcluster or a file.
     let is_first = command.get_name() == "eccfg";
-    let commands = ALIASES.iter().filter(|(words, _)| words.contains(&word));
-    let exists = |target: &&&str| {
-        let name = target.split(' ').next().unwrap_or_default();
-        command.find_subcommand(name).is_some() || is_first && name.starts_with("--")
-    };
-    let mut commands = commands.flat_map(|(_, commands)| *commands);
-    if let Some(target) = commands.find(exists) {
-        return Some(AliasTarget::Command(target));
+    for (_, targets) in ALIASES.iter().filter(|(words, _)| words.contains(&word)) {
+        for target in *targets {
+            let name = target.split(' ').next().unwrap_or_default();
+            if command.find_subcommand(name).is_some() || (is_first && name.starts_with("--")) {
+                return Some(AliasTarget::Command(target));
+            }
+        }
     }
-    let advice = ADVICE.iter().find(|advice| is_first && advice.words.contains(&word));
-    advice.map(AliasTarget::Advice)
+    if !is_first {
+        return None;
+    }
+    ADVICE.iter().find(|advice| advice.words.contains(&word)).map(AliasTarget::Advice)
 }
 
 /// The first word of everything that [`lookup`] may return for this word, with or without a `--` after it.

@@ -31,17 +31,19 @@ const MIN_ABBREVIATION: usize = 3;
 
 /// Finds an option by its name or abbreviation. Returns `None` if it is unknown or ambiguous.
 pub fn find<'a>(options: &[&'a Arg], typed: &str) -> Option<&'a Arg> {
-    let exact = options.iter().find(|option| names(option).any(|name| name == typed));
+    if let Some(&exact) = options.iter().find(|option| names(option).any(|name| name == typed)) {
+        return Some(exact);
+    }
     let is_original = |name: &str| ORIGINAL.contains(&name) && name.starts_with(typed);
     let is_other = |name: &str| typed.len() >= MIN_ABBREVIATION && name.starts_with(typed);
-    let exact = exact.copied();
-    exact.or_else(|| unique_match(options, is_original)).or_else(|| unique_match(options, is_other))
+    unique_match(options, is_original).or_else(|| unique_match(options, is_other))
 }
 
 /// The matching option, if there is exactly one.
 fn unique_match<'a>(options: &[&'a Arg], is_match: impl Fn(&str) -> bool) -> Option<&'a Arg> {
     let mut found = options.iter().filter(|option| names(option).any(&is_match));
-    found.next().copied().filter(|_| found.next().is_none())
+    let first = *found.next()?;
+    if found.next().is_some() { None } else { Some(first) }
 }
 
 fn names<'a>(option: &&'a Arg) -> impl Iterator<Item = &'a str> + use<'a> {

@@ -15,9 +15,6 @@ use self::aliases::AliasTarget;
 use super::args::CommandLine;
 use crate::Error;
 
-/// Short options from git that override a global option of eccfg for one command: (command, letter, long option).
-const SHORT_OVERRIDES: [(&str, u8, &str); 1] = [("log", b'p', "patch")];
-
 /// The error for `eccfg revert -r REVISION`.
 fn revert_with_revision() -> Message {
     Message::new("revert discards local changes and does not take a revision")
@@ -53,6 +50,8 @@ pub fn normalize(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
     reader.normalized.extend(arguments.next());
     arguments.try_for_each(|argument| reader.read(argument))?;
     ensure_no_value_is_lost(&reader.given)?;
+
+    // Users of Subversion type `status -u` to see the changes on the server.
     let last = reader.normalized.last();
     if reader.command.get_name() == "status" && last.is_some_and(|argument| argument == "-u") {
         return Err(Error::usage(
@@ -124,48 +123,61 @@ struct ArgumentReader<'c> {
     normalized: Vec<OsString>,
 }
 
+/// The arguments that take the place of one that the user typed. `None` keeps it, and an empty list drops it.
+type Replacement = Option<Vec<OsString>>;
+
 impl ArgumentReader<'_> {
+    /// Appends the normal form of one argument.
     fn read(&mut self, argument: OsString) -> Result<(), Error> {
-        let replaced = match (self.next, argument.as_bytes()) {
-            (NextArgument::Positional, _) => None,
-            (NextArgument::Value, _) => {
+        let replacement = match self.next {
+            NextArgument::Positional => None,
+            NextArgument::Value => {
                 self.next = NextArgument::Any;
                 None
             }
-            (NextArgument::Any, b"--") => {
+            NextArgument::Any => self.option_or_word(argument.as_bytes())?,
+        };
+        match replacement {
+            Some(arguments) => self.normalized.extend(arguments),
+            None => self.normalized.push(argument),
+        }
+        Ok(())
+    }
+
+    /// Interprets an argument that neither is an option's value nor follows `--`.
+    fn option_or_word(&mut self, argument: &[u8]) -> Result<Replacement, Error> {
+        Ok(match argument {
+            b"--" => {
                 self.next = NextArgument::Positional;
                 None
             }
-            (NextArgument::Any, b"--json") if self.has_option("format") => {
-                Some(vec!["--format=json".into()])
-            }
-            (NextArgument::Any, option @ [b'-', ..])
+            b"--json" if self.has_option("format") => Some(vec!["--format=json".into()]),
+            option @ [b'-', ..]
                 if self.command.get_name() == "checkout" && is_bootstrap_option(option) =>
             {
                 return Err(Error::usage(checkout_of_node(), []));
             }
-            (NextArgument::Any, [b'-', b'-', name @ ..]) => self.long_option(name),
-            (NextArgument::Any, [b'-', b'r' | b'c', digits @ ..])
+            [b'-', b'-', name @ ..] => self.long_option(name),
+            [b'-', b'r' | b'c', digits @ ..]
                 if self.command.get_name() == "revert" && digits.iter().all(u8::is_ascii_digit) =>
             {
                 return Err(Error::usage(revert_with_revision(), []));
             }
-            (NextArgument::Any, [b'-', letters @ ..]) => self.letters(letters),
-            (NextArgument::Any, word) => self.command_word(word)?,
-        };
-        self.normalized.extend(replaced.unwrap_or_else(|| vec![argument]));
-        Ok(())
+            [b'-', letters @ ..] => self.letters(letters),
+            word => self.command_word(word)?,
+        })
     }
 
     /// Expands a long option, which may be abbreviated and include a value: `mess=text`.
-    fn long_option(&mut self, typed: &[u8]) -> Option<Vec<OsString>> {
+    fn long_option(&mut self, typed: &[u8]) -> Replacement {
         let (name, value) = match typed.iter().position(|&byte| byte == b'=') {
-            Some(end) => (&typed[..end], Some(&typed[end..])),
+            Some(end) => (&typed[..end], Some(&typed[end + 1..])),
             None => (typed, None),
         };
         let name = std::str::from_utf8(name).ok().filter(|name| !name.is_empty())?;
         if name == "revision" && self.has_revision_argument() {
-            return Some(value.map(|value| text(&value[1..])).into_iter().collect());
+            // Drop the option's name, so that its value becomes the positional argument.
+            return Some(Vec::from_iter(value.map(os_string)));
         }
         let options: Vec<&Arg> = self.command.get_arguments().collect();
         let option = long_options::find(&options, name)?;
@@ -176,36 +188,40 @@ impl ArgumentReader<'_> {
             NextArgument::Any
         };
         let name = option.get_long()?.as_bytes();
-        Some(vec![text(&[b"--", name, value.unwrap_or_default()].concat())])
+        let expanded = match value {
+            Some(value) => [b"--", name, b"=", value].concat(),
+            None => [b"--", name].concat(),
+        };
+        Some(vec![os_string(&expanded)])
     }
 
     /// Interprets an argument that starts with a single hyphen.
-    fn letters(&mut self, letters: &[u8]) -> Option<Vec<OsString>> {
+    fn letters(&mut self, letters: &[u8]) -> Replacement {
         let command = self.command.get_name();
-        let short_override = SHORT_OVERRIDES
-            .iter()
-            .find(|(name, letter, _)| *name == command && letters == [*letter]);
         match letters {
-            _ if short_override.is_some() => self.long_option(short_override?.2.as_bytes()),
+            // As in `git log -p`. Elsewhere, `-p` is the password.
+            b"p" if command == "log" => self.long_option(b"patch"),
             // grep's `-v` inverts the match, so it must not be accepted with another meaning.
             b"v" if command == "grep" => None,
             b"v" => self.long_option(self.meaning_of_v()),
             // git's `-a` commits all tracked files and no others, which is what eccfg does by default.
             [b'a', rest @ ..] if command == "commit" && rest.starts_with(b"m") => {
                 self.next = self.after_short_options(rest);
-                Some(vec![text(&[b"-", rest].concat())])
+                Some(vec![os_string(&[b"-", rest].concat())])
             }
             [letter] if self.has_short_option(*letter) => {
                 self.next = self.after_short_options(letters);
                 None
             }
             [b'r', value @ ..] if !self.has_short_option(b'r') && self.has_revision_argument() => {
-                Some(Some(value).filter(|value| !value.is_empty()).map(text).into_iter().collect())
+                // Drop `-r`, so that its value becomes the positional argument.
+                Some(if value.is_empty() { Vec::new() } else { vec![os_string(value)] })
             }
             // As in `git log -5`.
             number if self.has_short_option(b'n') && is_number(number) => {
-                Some(vec![text(&[b"-n", number].concat())])
+                Some(vec![os_string(&[b"-n", number].concat())])
             }
+            // A long option with a single hyphen, or else a group of short options.
             _ => self.long_option(letters).or_else(|| {
                 self.next = self.after_short_options(letters);
                 None
@@ -250,11 +266,16 @@ impl ArgumentReader<'_> {
     }
 
     /// Descends into the subcommand that this word names, if any, so that its options are recognized.
-    fn command_word(&mut self, word: &[u8]) -> Result<Option<Vec<OsString>>, Error> {
+    fn command_word(&mut self, word: &[u8]) -> Result<Replacement, Error> {
         let Ok(word) = std::str::from_utf8(word) else { return Ok(None) };
-        let before_files = self.has_separator.then(|| format!("{word} --"));
-        let before_files = before_files.and_then(|word| aliases::lookup(&word, self.command));
-        if let Some(command) = self.command.find_subcommand(word).filter(|_| before_files.is_none())
+        // An alias that includes `--` wins over a real command: `checkout -- FILE` means `restore FILE`.
+        let before_files = if self.has_separator {
+            aliases::lookup(&format!("{word} --"), self.command)
+        } else {
+            None
+        };
+        if before_files.is_none()
+            && let Some(command) = self.command.find_subcommand(word)
         {
             self.command = command;
             return Ok(None);
@@ -266,9 +287,11 @@ impl ArgumentReader<'_> {
                 Err(Error::Usage(message.notes(advice.note).hints(advice.hints.iter().copied())))
             }
             Some(AliasTarget::Command(command)) => {
-                self.command = command
-                    .split(' ')
-                    .fold(self.command, |here, word| here.find_subcommand(word).unwrap_or(here));
+                for word in command.split(' ') {
+                    if let Some(subcommand) = self.command.find_subcommand(word) {
+                        self.command = subcommand;
+                    }
+                }
                 Ok(Some(command.split(' ').map(OsString::from).collect()))
             }
         }
@@ -290,7 +313,7 @@ fn is_number(text: &[u8]) -> bool {
     !text.is_empty() && text.iter().all(u8::is_ascii_digit)
 }
 
-fn text(bytes: &[u8]) -> OsString {
+fn os_string(bytes: &[u8]) -> OsString {
     OsString::from_vec(bytes.to_vec())
 }
 
