@@ -50,6 +50,7 @@ impl<'a> ChangeRecipe<'a> {
         Self { checkouts, undo: Some(undo), edit: &|_, files| Ok(files.clone()) }
     }
 
+    /// Computes the new files on top of `heads`, which has the newest commit of each checkout.
     pub(super) fn apply(self, heads: Vec<Option<Oid>>) -> Result<DraftChange<'a>, Error> {
         let mut parts = Vec::new();
         for (&checkout, &parent) in self.checkouts.iter().zip(&heads) {
@@ -58,6 +59,7 @@ impl<'a> ChangeRecipe<'a> {
                 Some(part) if parent == Some(part.selected.newest.commit.into()) => {
                     part.merged.files.clone()
                 }
+                // The undo was computed for an older commit, so its files would also revert the newer ones.
                 Some(_) => return Err(outdated("undo", checkout)),
                 None => before.clone(),
             };
@@ -118,9 +120,10 @@ impl Submitter<'_> {
     ) -> Result<(), Error> {
         let mut commits = Vec::new();
         for (checkout, head) in draft.recipe.checkouts.iter().zip(&draft.heads) {
-            commits.extend(
-                draft.part(checkout).map(DraftPart::unsigned_commit).transpose()?.or(*head),
-            );
+            match draft.part(checkout) {
+                Some(part) => commits.push(part.unsigned_commit()?),
+                None => commits.extend(*head),
+            }
         }
         let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
         if plan.conflicts.is_empty() {

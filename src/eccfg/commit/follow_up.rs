@@ -47,12 +47,18 @@ impl EarlierChange {
                 ["commit without --after"],
             ));
         }
+
         let mut parts = Vec::new();
         let mut known = Vec::from_iter(working_copy.tracked_files()?);
         for checkout in &working_copy.checkouts {
             let subcluster = checkout.subcluster.clone();
-            let own = (subcluster == status.subcluster).then_some(status.commit);
-            let Some(commit) = own.or(status.global_commit.filter(|_| subcluster == GLOBAL)) else {
+            let commit = if subcluster == status.subcluster {
+                status.commit
+            } else if subcluster == GLOBAL
+                && let Some(commit) = status.global_commit
+            {
+                commit
+            } else {
                 continue;
             };
             let commit = commit.into();
@@ -64,6 +70,8 @@ impl EarlierChange {
                 checked_out: working_copy.head(checkout)?,
             });
         }
+
+        // A named path may exist only in the earlier change. If it exists nowhere, it is a typo.
         for path in &named {
             if !working_copy.exists(path) && !known.iter().any(|file| is_within(file, path)) {
                 return Err(Error::NoSuchPath { path: path.clone(), revision: None });
@@ -89,7 +97,9 @@ impl EarlierChange {
             }
         }
         edits.extend(local.cloned().unwrap_or_default());
+
         // Revisions that were pulled since must not become part of this change, because they may yet be reverted.
+        // So add them to the earlier change, make the edits there, and carry only those edits back to `files`.
         let base =
             checkout.files(Some(checkout.repository.merge_base(part.commit, part.checked_out)?))?;
         let expected = self.merge(checkout, [&base, &checked_out, files])?;
@@ -123,7 +133,9 @@ impl EarlierChange {
         let mut heads = submitter.fetch_heads(&recipe.checkouts)?;
         for (checkout, head) in recipe.checkouts.iter().zip(&mut heads) {
             let Some(part) = self.part(checkout) else { continue };
-            if let Some(newest) = head.replace(part.commit)
+            // Build on the earlier change instead of the branch.
+            let branch_head = head.replace(part.commit);
+            if let Some(newest) = branch_head
                 && !part.is_base_checked_out(checkout, newest)?
             {
                 return Err(Error::refused(
@@ -146,7 +158,8 @@ impl EarlierChange {
             return Err(Error::refused(
                 format!("cannot build on change {name}: only one of the two changes is in global"),
                 [&format!(
-                    "run `eccfg changes cancel {name}` and `eccfg changes restore {name}`, then schedule both in one commit"
+                    "run `eccfg changes cancel {name}` and `eccfg changes restore {name}`, then \
+                     schedule both in one commit"
                 )],
             ));
         }
@@ -159,7 +172,8 @@ impl EarlierChange {
 }
 
 impl EarlierPart {
-    /// Otherwise, the files of the working copy would undo revisions that the user has not seen.
+    /// Whether the working copy has the revision that the earlier change is based on. Otherwise, its files would undo
+    /// revisions that the user has not seen.
     fn is_base_checked_out(&self, checkout: &Checkout, newest: Oid) -> Result<bool, Error> {
         let repository = &checkout.repository;
         let base = repository.merge_base(self.commit, newest)?;

@@ -12,7 +12,7 @@ use crate::Error;
 use crate::commit::next_step::ServerMessages;
 use crate::session::Session;
 
-fn update(half: UnpushedCommit<'_>) -> BootUpdate<'_> {
+fn boot_update(half: UnpushedCommit<'_>) -> BootUpdate<'_> {
     let Checkout { subcluster, repository, .. } = half.checkout;
     BootUpdate {
         subcluster,
@@ -34,7 +34,7 @@ pub fn push_both(
     commits: [UnpushedCommit<'_>; 2],
     messages: &mut ServerMessages,
 ) -> Result<[PushResult; 2], client::Error> {
-    let updates = commits.map(update);
+    let updates = commits.map(boot_update);
     let [own, global] = updates.map(|update| update.subcluster);
     let mut send = |remote: &mut Remote| {
         with_progress(session, messages, |progress| {
@@ -53,11 +53,16 @@ pub fn push_both(
         Err(_) => return Err(unknown),
     }
     // The first request may still be running. Both expect the same parents, so at most one of them is applied.
-    send(remote).or_else(|error| match (find_committed(session, remote, commits), error) {
-        (Ok(Some(results)), _) => Ok(results),
-        (Ok(None), stale @ client::Error::Stale { .. }) => Err(stale),
+    let second_error = match send(remote) {
+        Ok(results) => return Ok(results),
+        Err(error) => error,
+    };
+    match find_committed(session, remote, commits) {
+        Ok(Some(results)) => Ok(results),
+        // Another commit has moved a branch, so the first request can no longer be applied.
+        Ok(None) if matches!(second_error, client::Error::Stale { .. }) => Err(second_error),
         _ => Err(unknown),
-    })
+    }
 }
 
 /// Creates one proposal for a commit to a subcluster and one to `global`, in that order.
@@ -69,7 +74,7 @@ pub fn propose_both(
     messages: &mut ServerMessages,
 ) -> Result<(), client::Error> {
     with_progress(session, messages, |progress| {
-        remote.propose_joint(name, commits.map(update), progress)
+        remote.propose_joint(name, commits.map(boot_update), progress)
     })
 }
 

@@ -30,15 +30,16 @@ pub fn message_or_prompt(
     default: String,
     changes: &[String],
 ) -> Result<String, Error> {
-    let message = match (message, editor()) {
-        (Some(message), _) => Some(message.to_owned()),
-        (None, _) if !session.output.can_prompt() => Some(default),
-        (None, Some(editor)) => Some(without_comments(&edit(&editor, &template(changes))?)),
-        (None, None) => {
-            session.output.print("Changes to be committed:");
-            changes.iter().for_each(|change| session.output.print(format_args!("    {change}")));
-            prompt(session.output)
-        }
+    let message = if let Some(message) = message {
+        Some(message.to_owned())
+    } else if !session.output.can_prompt() {
+        Some(default)
+    } else if let Some(editor) = editor() {
+        Some(without_comments(&edit(&editor, &template(changes))?))
+    } else {
+        session.output.print("Changes to be committed:");
+        changes.iter().for_each(|change| session.output.print(format_args!("    {change}")));
+        prompt(session.output)
     };
     message.filter(|message| !message.trim().is_empty()).ok_or_else(|| {
         Error::usage(

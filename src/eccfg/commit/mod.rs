@@ -94,7 +94,7 @@ impl<'a> Submitter<'a> {
         }
     }
 
-    /// The lock on the working copy, which may have been updated during a prompt.
+    /// The lock on the working copy. It is acquired again if a prompt has released it, so the files may have changed.
     pub fn lock(&mut self) -> Result<&WorkingCopyLock, Error> {
         let lock = match self.lock.take() {
             Some(lock) => lock,

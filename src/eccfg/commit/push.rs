@@ -32,6 +32,22 @@ enum Sent {
     Proposed(CreatedProposal),
 }
 
+impl<'a> PushedCommit<'a> {
+    /// Pairs the parts of a draft with their commits, which have no revision numbers yet.
+    fn of_parts(parts: Vec<DraftPart<'a>>, commits: &[UnpushedCommit<'_>]) -> Vec<Self> {
+        let mut pushed = Vec::new();
+        for (part, unpushed) in parts.into_iter().zip(commits) {
+            pushed.push(Self {
+                checkout: part.checkout,
+                commit: unpushed.commit,
+                base: part.before,
+                revision: None,
+            });
+        }
+        pushed
+    }
+}
+
 impl Submitter<'_> {
     /// Commits the draft and pushes it. If the branch has moved, applies its recipe again.
     pub fn push<'a>(
@@ -44,44 +60,49 @@ impl Submitter<'_> {
         let checkouts = draft.recipe.checkouts.clone();
         let names = Vec::from_iter(checkouts.iter().map(|checkout| checkout.subcluster.as_str()));
         let mut retries = Retries::new(names.join(" or "));
-        let mut sent = Vec::new();
+        // An attempt also looks stale if it was applied, its response was lost, and somebody else has committed since.
+        let mut stale_attempts = Vec::new();
         loop {
-            let mut commits = Vec::new();
-            for &DraftPart { checkout, parent, ref after, .. } in &draft.parts {
-                let signer = self.submission.signer.as_mut();
-                let commit = create_commit(self.session, checkout, parent, after, message, signer)?;
-                commits.push(UnpushedCommit { checkout, parent, commit });
-            }
-            let results = match self.send(&commits) {
-                Err(Error::Remote(client::Error::Stale { .. })) => None,
-                Err(error) => return Err(error),
-                Ok(Sent::Committed(results)) => Some(results),
+            let commits = self.create_commits(&draft, message)?;
+            let attempt = PushedCommit::of_parts(draft.parts, &commits);
+            match self.send(&commits) {
+                Ok(Sent::Committed(results)) => return self.record_pushed(attempt, &results),
                 Ok(Sent::Proposed(proposal)) => return Ok(PushOutcome::Proposed(proposal)),
-            };
-            let attempt = draft.parts.into_iter().zip(commits).map(|(part, unpushed)| {
-                let DraftPart { checkout, before: base, .. } = part;
-                PushedCommit { checkout, commit: unpushed.commit, base, revision: None }
-            });
-            let attempt: Vec<PushedCommit<'a>> = attempt.collect();
-            if let Some(results) = results {
-                return self.accept(attempt, &results);
+                Err(Error::Remote(client::Error::Stale { .. })) => {}
+                Err(error) => return Err(error),
             }
+
             // A joint push finds out by itself whether it was applied.
             if attempt.len() == 1 {
-                sent.extend(attempt);
+                stale_attempts.extend(attempt);
             }
             retries.back_off()?;
             let heads = self.fetch_heads(&checkouts)?;
             for (checkout, head) in checkouts.iter().zip(&heads) {
                 if let Some(newest) = *head
-                    && let Some(earlier) = take_applied(checkout, newest, &mut sent)?
+                    && let Some(earlier) = take_applied(checkout, newest, &mut stale_attempts)?
                 {
                     let revision = revision_number(checkout, newest, earlier.commit)?;
-                    return self.accept(vec![earlier], &[PushResult { revision }]);
+                    return self.record_pushed(vec![earlier], &[PushResult { revision }]);
                 }
             }
             draft = draft.recipe.apply(heads)?;
         }
+    }
+
+    /// Creates one commit for each repository that the draft changes.
+    fn create_commits<'a>(
+        &mut self,
+        draft: &DraftChange<'a>,
+        message: &str,
+    ) -> Result<Vec<UnpushedCommit<'a>>, Error> {
+        let mut commits = Vec::new();
+        for &DraftPart { checkout, parent, ref after, .. } in &draft.parts {
+            let signer = self.submission.signer.as_mut();
+            let commit = create_commit(self.session, checkout, parent, after, message, signer)?;
+            commits.push(UnpushedCommit { checkout, parent, commit });
+        }
+        Ok(commits)
     }
 
     /// Whether commits must stay off `boot`, even if they need no approval.
@@ -89,7 +110,9 @@ impl Submitter<'_> {
         self.proposes || self.submission.scheduled_at.is_some()
     }
 
-    fn accept<'a>(
+    /// Records that the server has these commits. Only those on [`BOOT`] have a revision number and become the
+    /// upstream.
+    fn record_pushed<'a>(
         &self,
         mut pushed: Vec<PushedCommit<'a>>,
         results: &[PushResult],
@@ -234,6 +257,7 @@ pub(super) fn with_progress<T>(
     pushed
 }
 
+/// Writes a commit without moving any reference, and signs it if there is a `signer`.
 fn create_commit(
     session: &Session,
     checkout: &Checkout,

@@ -45,7 +45,8 @@ pub struct WaitingChanges {
 }
 
 impl Submitter<'_> {
-    /// Returns whether to push the draft, which is false for a dry run.
+    /// Shows the draft for a dry run or before a question, and asks up to two: whether the rollout options also cover
+    /// the waiting changes, and the command's own. Returns whether to push the draft, which is false for a dry run.
     ///
     /// # Errors
     /// If the user declines, or there is a question and no terminal.
@@ -61,13 +62,15 @@ impl Submitter<'_> {
         if draft.parts.is_empty() || !(is_shown || may_ask) {
             return Ok(!options.dry_run);
         }
+
         let waiting = self.waiting_changes(draft)?;
-        let asks = may_ask && waiting.need_consent();
-        if is_shown || asks {
-            let is_optional = options.yes && !options.dry_run && !asks;
-            self.show(draft, is_optional)?;
+        let asks_about_waiting = may_ask && waiting.need_consent();
+        if is_shown || asks_about_waiting {
+            // `--quiet` must not hide the result of a dry run, or what a question is about.
+            let obeys_quiet = options.yes && !options.dry_run && !asks_about_waiting;
+            self.show(draft, obeys_quiet)?;
             self.validate(draft, request)?;
-            if !(is_optional && session.output.is_quiet) {
+            if !(obeys_quiet && session.output.is_quiet) {
                 waiting.print(session, &options.deploy, &mut self.submission.result);
             }
         }
@@ -75,13 +78,17 @@ impl Submitter<'_> {
             session.output.info("Dry run: nothing was committed.");
             return Ok(false);
         }
-        if asks {
+
+        // Release the lock before each question, so that a user who walks away does not block updates.
+        if asks_about_waiting {
             self.lock = None;
             self.remote.push_options.extend(waiting.confirm(session, &options.deploy)?);
         }
-        if let Some(question) = request.question.filter(|_| !options.yes) {
+        if let Some(question) = request.question
+            && !options.yes
+        {
             self.lock = None;
-            require_confirmation(session, false, question)?;
+            require_confirmation(session, options.yes, question)?;
         }
         Ok(true)
     }
@@ -98,20 +105,21 @@ impl Submitter<'_> {
         Ok(self.session.output.confirm(question) == Some(true))
     }
 
-    fn show(&mut self, draft: &DraftChange<'_>, is_optional: bool) -> Result<(), Error> {
+    fn show(&mut self, draft: &DraftChange<'_>, obeys_quiet: bool) -> Result<(), Error> {
         for part in &draft.parts {
             let changes =
                 FileChanges { checkout: part.checkout, before: &part.before, after: &part.after };
             changes.preview(
                 self.session,
                 &part.checkout.subcluster,
-                is_optional,
+                obeys_quiet,
                 &mut self.submission.result.local,
             )?;
         }
         Ok(())
     }
 
+    /// Prints the draft's diagnostics. Errors end the command only if they are enforced, and without `--force-invalid`.
     fn validate(
         &mut self,
         draft: &DraftChange<'_>,
@@ -134,6 +142,7 @@ impl Submitter<'_> {
         Ok(())
     }
 
+    /// Requests the earlier changes that would go out with the draft, except those that it undoes.
     fn waiting_changes(&mut self, draft: &DraftChange<'_>) -> Result<WaitingChanges, Error> {
         // The status of a subcluster also lists what waits in `global`.
         let own = draft.parts.iter().find(|part| part.checkout.subcluster != GLOBAL);
@@ -195,6 +204,7 @@ impl WaitingChanges {
         self.newest.is_some() && !self.revisions.is_empty()
     }
 
+    /// Lists the waiting changes, and records them in `result`.
     pub fn print(&self, session: &Session, options: &DeployOptions, result: &mut CommitResult) {
         if self.is_frozen && !options.now {
             session.output.note("rollouts are frozen, which holds back a change without --now");

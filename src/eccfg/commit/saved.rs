@@ -13,9 +13,6 @@ use crate::session::Session;
 const MAX_LISTED: usize = 10;
 
 /// Resets the files of all proposals that are still in the working copy, and reports all but `own_proposal`.
-///
-/// # Errors
-/// [`Error::Worktree`] if a file cannot be reset.
 pub fn reset_proposed(
     session: &Session,
     lock: &WorkingCopyLock,
@@ -25,7 +22,8 @@ pub fn reset_proposed(
     for saved in working_copy.editor(lock).reset_proposed()? {
         expire_scan(working_copy);
         if own_proposal != Some(saved.name.as_str()) {
-            report(session, working_copy, &saved, false)?;
+            let is_confirmed = false;
+            report(session, working_copy, &saved, is_confirmed)?;
         }
     }
     Ok(())
@@ -56,6 +54,8 @@ pub fn finish(
     }
 }
 
+/// Lists the files of a proposal that were reset, and warns about those that were not. Unless the server has just
+/// confirmed the proposal, the reset itself is a warning too.
 fn report(
     session: &Session,
     working_copy: &WorkingCopy,

@@ -55,12 +55,15 @@ impl Signer {
     pub fn sign(&mut self, commit: &str) -> Result<String, Error> {
         self.exchange(commit).map_err(|_| {
             let key = self.key.display();
-            Error::refused(format!("commit aborted: ssh-keygen could not sign with {key}"), [
-                "without a terminal, a key that has a passphrase must be in ssh-agent: pass its public key to --signing-key",
-            ])
+            Error::refused(
+                format!("commit aborted: ssh-keygen could not sign with {key}"),
+                ["without a terminal, a key that has a passphrase must be in ssh-agent: pass \
+                     its public key to --signing-key"],
+            )
         })
     }
 
+    /// Sends one commit to [`SCRIPT`], and reads its signature.
     fn exchange(&mut self, commit: &str) -> io::Result<String> {
         let Child { stdin, stdout, .. } = &mut self.process;
         let (input, output) =

@@ -41,6 +41,8 @@ pub fn request_selection(
 }
 
 impl<'a> Undo<'a> {
+    /// Fetches the changes that `selector` names, and computes each repository's newest files without them.
+    ///
     /// # Errors
     /// [`Error::Refused`] if the changes have a half in a subcluster that is not in the working copy.
     pub fn new(
@@ -87,6 +89,7 @@ impl<'a> Undo<'a> {
         conflicts
     }
 
+    /// Whether this undoes the revision.
     pub(super) fn covers(&self, included: &IncludedRevision) -> bool {
         let mut parts = self.parts.iter().map(|part| &part.selected);
         parts
@@ -106,9 +109,12 @@ impl UndonePart<'_> {
         let mut commits = revisions(repository, self.selected.newest.commit.into())?;
         commits.reverse();
         let mut undone = Vec::new();
+        // The numbers come from the server, so neither their count nor their range is relied on.
         for number in self.selected.revisions().take(commits.len()) {
             let number = number as usize;
-            if let Some(&commit) = commits.get(number.wrapping_sub(1)) {
+            if let Some(index) = number.checked_sub(1)
+                && let Some(&commit) = commits.get(index)
+            {
                 undone.push(Revision { number, commit: repository.find_commit(commit)? });
             }
         }
@@ -129,6 +135,7 @@ impl UndonePart<'_> {
     }
 }
 
+/// The error for a change that has a part in another subcluster than those of the working copy.
 fn not_checked_out(part: &SelectedPart, selector: &ChangeSelector) -> Error {
     let name = ecconfigd_client::sanitize(part.subcluster.as_bytes());
     let hint = match (selector, part.revisions().next()) {
