@@ -84,13 +84,18 @@ impl Session {
         if let Some(checkout) = &self.temporary_checkout {
             return Ok(checkout.paths.clone());
         }
-        let checkout = self.user.as_ref().map(|user| &user.checkout);
-        let mut paths = match (&self.options.working_copy, checkout) {
-            (Some(directory), None | Some(Some(_))) => WorkingCopyPaths::discover(directory)?,
-            (None, Some(Some(paths))) => paths.clone(),
-            _ => WorkingCopyPaths::of(&self.layout.working_copy())?,
+        let checkout = self.user.as_ref().and_then(|user| user.checkout.as_ref());
+        // For a user, `--wc` counts only if it names a checkout, and never leads to a node's files.
+        let mut paths = if let Some(directory) = &self.options.working_copy
+            && (self.user.is_none() || checkout.is_some())
+        {
+            WorkingCopyPaths::discover(directory)?
+        } else if let Some(paths) = checkout {
+            paths.clone()
+        } else {
+            WorkingCopyPaths::of(&self.layout.working_copy())?
         };
-        paths.updates_in_place = checkout.is_some_and(Option::is_some);
+        paths.updates_in_place = checkout.is_some();
         Ok(paths)
     }
 

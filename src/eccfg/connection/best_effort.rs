@@ -99,6 +99,7 @@ fn try_request<T: Send + 'static>(
     try_request_as(session, working_copy, known_credentials(session)?, request)
 }
 
+/// Connects, logs in and runs `request`. Any failure or a timeout gives `None`.
 fn try_request_as<T: Send + 'static>(
     session: &Session,
     working_copy: &WorkingCopy,

@@ -58,36 +58,46 @@ impl Session {
     }
 
     fn store_members(&self, working_copy: Option<&WorkingCopy>, list: &str, sender: &PinnedKey) {
-        let store = || -> Result<(), Error> {
-            let origin = match (&self.user, working_copy) {
-                // Only a stored key can vouch for other keys, which then receive the stored token.
-                (Some(user), _) if is_stored_key(&self.layout, sender.key)? => user.server.clone(),
-                // A working copy in another location may belong to another cluster.
-                (None, Some(own)) if is_node_working_copy(self.agent(), own)? => own.origin()?,
-                _ => return Ok(()),
-            };
-            let Some(known) = self.known_members()? else { return Ok(()) };
-            let known = known.for_origin(&origin.with_default_port());
-            let mut trust = TrustStore::load(&self.layout)?;
-            let Some(updated) = known.updated(list, sender, &trust) else { return Ok(()) };
-            let removed = known.removed_by(&updated, sender.key);
-            // Save the trust store first, so that a crash cannot leave a removed member trusted.
-            if let TrustStore::Keys(pins) = &mut trust
-                && pins.extract_if(.., |pin| removed.contains(&pin.key)).count() > 0
-            {
-                trust.save(&self.layout)?;
-            }
-            updated.save(&self.layout)?;
-            for address in known.addresses_of(&removed) {
-                self.output.warn(format_args!(
-                    "no longer trusting the previous key of {address}, which is not in the cluster's member list"
-                ));
-            }
-            Ok(())
-        };
-        if let Err(error) = store() {
+        if let Err(error) = self.try_store_members(working_copy, list, sender) {
             tracing::debug!("cannot store the cluster's members: {error}");
         }
+    }
+
+    /// Replaces the known members with the `list` from `sender`, and stops trusting the keys that it no longer has.
+    fn try_store_members(
+        &self,
+        working_copy: Option<&WorkingCopy>,
+        list: &str,
+        sender: &PinnedKey,
+    ) -> Result<(), Error> {
+        let origin = match (&self.user, working_copy) {
+            // Only a stored key can vouch for other keys, which then receive the stored token.
+            (Some(user), _) if is_stored_key(&self.layout, sender.key)? => user.server.clone(),
+            // A working copy in another location may belong to another cluster.
+            (None, Some(own)) if is_node_working_copy(self.agent(), own)? => own.origin()?,
+            _ => return Ok(()),
+        };
+        let Some(known) = self.known_members()? else { return Ok(()) };
+        let known = known.for_origin(&origin.with_default_port());
+        let mut trust = TrustStore::load(&self.layout)?;
+        let Some(updated) = known.updated(list, sender, &trust) else { return Ok(()) };
+        let removed = known.removed_by(&updated, sender.key);
+
+        // Save the trust store first, so that a crash cannot leave a removed member trusted.
+        if let TrustStore::Keys(pins) = &mut trust {
+            let count_before = pins.len();
+            pins.retain(|pin| !removed.contains(&pin.key));
+            if pins.len() < count_before {
+                trust.save(&self.layout)?;
+            }
+        }
+        updated.save(&self.layout)?;
+        for address in known.addresses_of(&removed) {
+            self.output.warn(format_args!(
+                    "no longer trusting the previous key of {address}, which is not in the cluster's member list"
+                ));
+        }
+        Ok(())
     }
 }
 
@@ -116,12 +126,14 @@ pub fn addresses(
 ) -> Vec<Address> {
     let sources = boot.map_or(&[RepoSource::Auto][..], |boot| &boot.repo);
     let named = sources.iter().filter_map(|source| match source {
-        RepoSource::Auto => origin.filter(|_| !learned.is_origin_removed).cloned(),
+        RepoSource::Auto if learned.is_origin_removed => None,
+        RepoSource::Auto => origin.cloned(),
         RepoSource::Local => Some(local_server()),
         RepoSource::Server(address) => Some(address.clone()),
     });
     let is_new_node = origin.is_none() && sources.contains(&RepoSource::Auto);
-    let installed = boot.filter(|_| is_new_node).and_then(installer_server);
+    let installed = if is_new_node { boot.and_then(installer_server) } else { None };
+
     let mut found: Vec<Address> = Vec::new();
     for address in named.chain(learned.members).chain(installed) {
         let address = address.with_default_port();

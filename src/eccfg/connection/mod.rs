@@ -54,7 +54,8 @@ impl Session {
     ) -> Result<Remote, Error> {
         let servers = self.servers(Some(working_copy))?;
         let request = |remote: &mut Remote| Ok(remote.branch(&checkout.subcluster, BOOT)?);
-        Ok(self.with_failover(&servers, login, request)?.0)
+        let (remote, _) = self.with_failover(&servers, login, request)?;
+        Ok(remote)
     }
 
     /// Connects to one of this node's servers, with or without a working copy. Also returns the heads of all
@@ -88,7 +89,9 @@ impl Session {
 
     /// This node's servers, in the order they are tried.
     pub fn servers(&self, working_copy: Option<&WorkingCopy>) -> Result<Vec<Address>, Error> {
-        working_copy.inspect(|working_copy| self.learn_members_locally(working_copy));
+        if let Some(working_copy) = working_copy {
+            self.learn_members_locally(working_copy);
+        }
         self.stored_servers(working_copy)
     }
 
@@ -102,7 +105,9 @@ impl Session {
             None => working_copy.map(WorkingCopy::origin).transpose()?,
         };
         let mut learned = Learned::default();
-        if let Some((known, origin)) = self.known_members()?.zip(origin.as_ref()) {
+        if let Some(known) = self.known_members()?
+            && let Some(origin) = &origin
+        {
             let known = known.for_origin(&origin.with_default_port());
             learned.members = known.addresses();
             learned.is_origin_removed = known.is_origin_removed(&TrustStore::load(&self.layout)?);
@@ -121,14 +126,15 @@ impl Session {
         login: LoginAs,
         mut request: impl FnMut(&mut Remote) -> Result<T, Error>,
     ) -> Result<(Remote, T), Error> {
-        let mut others = servers;
+        let mut untried = servers;
         let mut failures = Vec::new();
         let mut impaired = Vec::new();
         let mut has_healthy_server = false;
-        while !others.is_empty() {
+        while !untried.is_empty() {
+            // With an impaired server to fall back on, do not wait for another one to restart.
             let options =
                 ConnectOptions { avoids_impaired: true, skips_restarting: !impaired.is_empty() };
-            let mut remote = match connect(self, others, login, options) {
+            let mut remote = match connect(self, untried, login, options) {
                 Ok(remote) => remote,
                 Err(error) if !error.is_server_specific() && impaired.is_empty() => {
                     return Err(error);
@@ -138,9 +144,13 @@ impl Session {
                     break;
                 }
             };
-            let connected = others.iter().position(|server| server == remote.address());
-            others = &others[connected.map_or(others.len(), |position| position + 1)..];
-            remote.set_waits_while_busy(others.is_empty());
+            // `connect` has passed over the servers before the one that responded.
+            untried = match untried.iter().position(|server| server == remote.address()) {
+                Some(connected) => &untried[connected + 1..],
+                None => &[],
+            };
+            // Waiting for a busy server pays only if no other is left.
+            remote.set_waits_while_busy(untried.is_empty());
 
             match run_request(self, &mut remote, &mut request) {
                 Ok(result) => {
@@ -162,6 +172,18 @@ impl Session {
         if has_healthy_server {
             return Err(combined(failures));
         }
+        self.try_impaired(impaired, failures, login, request)
+    }
+
+    /// The last resort of [`Self::with_failover`]: tries the servers that reported a problem, each given with its
+    /// reason. `failures` has the errors of the other servers.
+    fn try_impaired<T>(
+        &self,
+        impaired: Vec<(Address, String)>,
+        mut failures: Vec<Error>,
+        login: LoginAs,
+        mut request: impl FnMut(&mut Remote) -> Result<T, Error>,
+    ) -> Result<(Remote, T), Error> {
         for (server, reason) in impaired {
             self.impairment_warning.print(self.output, &server, &reason);
             let attempt = self.connect_to(&[server], login).and_then(|mut remote| {
@@ -232,6 +254,7 @@ fn run_request<T>(
         result = request(remote);
     }
     session.learn_members(remote);
+    // The command's later requests cannot fail over.
     remote.set_waits_while_busy(true);
     result
 }
@@ -264,8 +287,10 @@ fn ensure_some_server(machine: &Layout) -> Result<(), Error> {
 
 /// Combines the errors from all servers. The first permanent error takes precedence.
 fn combined(mut failures: Vec<Error>) -> Error {
-    let permanent = failures.iter().position(|error| !is_transient(error));
-    if let Some(index) = permanent.or((failures.len() == 1).then_some(0)) {
+    if failures.len() == 1 {
+        return failures.remove(0);
+    }
+    if let Some(index) = failures.iter().position(|error| !is_transient(error)) {
         return failures.swap_remove(index);
     }
     let errors = failures.into_iter().filter_map(|error| match error {

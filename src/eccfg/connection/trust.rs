@@ -33,6 +33,8 @@ pub fn trust_server(
 ) -> Result<(), Error> {
     let mut trust = TrustStore::load(&session.layout)?;
     let machine = session.user.as_ref().map_or(&session.layout, |user| &user.machine);
+
+    // Without a terminal, the error must say that nobody could be asked, not that the user declined.
     let mut unverified = None;
     let mut confirm = |address: &Address, fingerprint| {
         let prompt = format_args!(
@@ -59,20 +61,29 @@ pub fn trust_server(
     let before = trust.clone();
     let accepted = trust.accept(server, verification);
     accepted.map_err(|error| unverified.map_or(error, Into::into))?;
+
+    let is_changed = trust != before;
+    save_trust(session, &trust, is_changed)?;
+    changed.mark_if(is_changed);
+    Ok(())
+}
+
+/// Saves the trust store. If it has changed, first withdraws what relied on the previous keys.
+fn save_trust(session: &Session, trust: &TrustStore, is_changed: bool) -> Result<(), Error> {
     if session.user.is_none() {
         let etc = session.layout.etc();
         std::fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
-    } else if trust != before {
+    } else if is_changed {
         // The new key may belong to another cluster, which must not receive the token.
         StoredLogin::remove(&session.layout)?;
     }
-    if trust != before && KnownMembers::path(&session.layout).exists() {
+    if is_changed && KnownMembers::path(&session.layout).exists() {
+        // The replaced key may have been stolen, and used to send a false member list.
         let mut members = KnownMembers::load(&session.layout);
         members.distrust();
         members.save(&session.layout)?;
     }
     trust.save(&session.layout)?;
-    changed.mark_if(trust != before);
     Ok(())
 }
 
@@ -81,7 +92,8 @@ pub fn trust_server(
 pub fn user_tls(user: &UserContext, credentials: &Credentials) -> Result<ClientConfig, Error> {
     let mut layout = user.layout();
     let mut trust = TrustStore::load(&user.layout())?;
-    if !matches!(credentials.source, PasswordSource::ApiToken { login: Some(_) }) {
+    let is_stored_token = matches!(credentials.source, PasswordSource::ApiToken { login: Some(_) });
+    if !is_stored_token {
         if let Some(text) = variable(FINGERPRINT_VARIABLE) {
             let invalid =
                 |error| Error::usage(Message::new(FINGERPRINT_VARIABLE).because(error), []);
@@ -97,6 +109,7 @@ pub fn user_tls(user: &UserContext, credentials: &Credentials) -> Result<ClientC
     Ok(trust.client_config_with(&KnownMembers::load(&layout))?)
 }
 
+/// Connects to the server to find out whether its certificate is already trusted.
 fn is_trusted(server: &Address, trust: &TrustStore) -> Result<bool, Error> {
     if trust.is_empty() {
         return Ok(false);

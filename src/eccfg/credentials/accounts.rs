@@ -85,7 +85,8 @@ fn add<S: CredentialService>(
     let name = &options.name;
     check_new_name(name).map_err(usage)?;
     // Nobody should type a password for nothing.
-    if (options.if_missing || output.can_prompt() || service.own_account().is_none())
+    let is_root = service.own_account().is_none();
+    if (options.if_missing || output.can_prompt() || is_root)
         && let Some(existing) = service.accounts()?.iter().find(|account| account.name == *name)
     {
         check_existing(existing, &options)?;
@@ -121,6 +122,7 @@ fn check_existing(existing: &AccountStatus, options: &NewAccountOptions) -> Resu
     if !options.if_missing {
         return Err(usage(accounts::Error::Exists(name.clone())));
     }
+    // An option that was not given matches whatever the account has.
     let role = options.role.map_or(existing.role.clone(), |role| role.to_string());
     let wanted = accounts::SubclusterScope::from_list(options.subclusters.clone()).to_list();
     let subclusters = wanted.or(existing.subclusters.clone());
@@ -149,21 +151,18 @@ fn set_role<S: CredentialService>(
     check_name(name).map_err(usage)?;
     let update = service.set_role(name, request)?;
     let role = clean(&update.describe_role());
-    match &update.previous_role {
-        _ if !update.changed => {
-            output.info(format_args!("Account {name} already has the role {role}."))
-        }
-        Some(previous) if update.previous_role != update.role => {
-            output.info(format_args!(
-                "Changed the role of {name} from {} to {role}.",
-                clean(previous)
-            ));
-        }
-        _ if update.subclusters.is_none() => {
-            output.info(format_args!("Account {name} is now {role} of all subclusters."))
-        }
-        _ => output.info(format_args!("Account {name} is now {role}.")),
-    }
+    let summary = if !update.changed {
+        format!("Account {name} already has the role {role}.")
+    } else if let Some(previous) = &update.previous_role
+        && update.previous_role != update.role
+    {
+        format!("Changed the role of {name} from {} to {role}.", clean(previous))
+    } else if update.subclusters.is_none() {
+        format!("Account {name} is now {role} of all subclusters.")
+    } else {
+        format!("Account {name} is now {role}.")
+    };
+    output.info(summary);
     warn_about_missed(output, &update);
     Ok(AccountResult { missed: Some(update.missed.clone()), ..result_of(&update) })
 }
@@ -220,6 +219,7 @@ fn remove<S: CredentialService>(
     })
 }
 
+/// Warns about the members that have not confirmed the change.
 fn warn_about_missed(output: Output, update: &AccountUpdate) {
     if let Err(error) = require_confirmed(
         &format!("account {} has lost access", clean(&update.name)),

@@ -19,9 +19,6 @@ use crate::session::Session;
 
 /// Replaces this process with `ecconfigd` if the command manages credentials, the caller owns a server's files, and has
 /// named no other identity or server. Otherwise, it does nothing.
-///
-/// # Errors
-/// If `ecconfigd` cannot be executed.
 pub fn run_on_host_if_root(
     session: &Session,
     matches: &ArgMatches,
@@ -41,6 +38,7 @@ pub fn run_on_host_if_root(
     if has_identity || options.working_copy.is_some() || !owns_server {
         return Ok(());
     }
+
     let Some(program) = server_program() else { return Ok(()) };
     let Some((action, given)) = group.subcommand() else { return Ok(()) };
     let definition = crate::command();
@@ -50,10 +48,12 @@ pub fn run_on_host_if_root(
     if let Some(root) = &options.root {
         command.arg("--root").arg(root);
     }
-    command
-        .args([host_name, action])
-        .args(definition.into_iter().flat_map(|own| arguments(own, given)));
+    command.args([host_name, action]);
+    if let Some(definition) = definition {
+        command.args(arguments(definition, given));
+    }
     printer.cancel().map_err(Error::file("standard output".as_ref()))?;
+    // `exec` returns only if it fails.
     Err(Error::file(&program)(command.exec()))
 }
 

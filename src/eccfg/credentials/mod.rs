@@ -114,10 +114,12 @@ fn confirm_revocation(
     if !asks {
         return Ok(());
     }
-    let question = match impact.nodes.len() {
-        0 => "Continue?",
-        _ if options.revoke_nodes => "Continue, and revoke the keys of these nodes?",
-        _ => "Continue, and keep the keys of these nodes valid (see --revoke-nodes)?",
+    let question = if impact.nodes.is_empty() {
+        "Continue?"
+    } else if options.revoke_nodes {
+        "Continue, and revoke the keys of these nodes?"
+    } else {
+        "Continue, and keep the keys of these nodes valid (see --revoke-nodes)?"
     };
     if output.confirm(question) != Some(true) {
         return Err(Error::refused(Message::new("canceled").note("nothing was changed"), []));
@@ -139,7 +141,8 @@ fn print_aftermath(output: Output, impact: &RevocationImpact, options: Revocatio
     }
     if !impact.accounts.is_empty() {
         output.info(format_args!(
-            "The accounts {} stay valid. Remove any that you do not know, and reset passwords that were not changed.",
+            "The accounts {} stay valid. Remove any that you do not know, and reset \
+             passwords that were not changed.",
             clean(&impact.accounts.join(", "))
         ));
     }
@@ -182,6 +185,7 @@ fn print_table<T>(
     lines(&rows).iter().for_each(|line| output.print(line.trim_end()));
 }
 
+/// Makes text from the server safe to print.
 fn clean(text: &str) -> String {
     sanitize(text.as_bytes())
 }

@@ -48,6 +48,7 @@ pub fn run_token_command(
     command: TokensCommand,
     printer: &mut Printer,
 ) -> Result<(), Error> {
+    // Creating or revoking an API token takes a password. For join tokens and lists, a token will do.
     let login = match &command {
         TokensCommand::Create(TokenCreateOptions { node: None, .. })
         | TokensCommand::Revoke { node: None, .. } => LoginAs::Password,
@@ -101,7 +102,7 @@ impl CredentialService for RemoteService<'_> {
     fn create_account(
         &mut self,
         request: NewAccountRequest,
-        _: bool,
+        _allows_weak: bool,
     ) -> Result<AccountUpdate, Error> {
         Ok(self.remote.send(Method::POST, "/accounts", &request)?)
     }
@@ -118,7 +119,7 @@ impl CredentialService for RemoteService<'_> {
         &mut self,
         name: &str,
         request: PasswordResetRequest,
-        _: bool,
+        _allows_weak: bool,
     ) -> Result<AccountUpdate, Error> {
         Ok(self.remote.send(Method::PUT, &format!("{}/password", account_url(name)), &request)?)
     }

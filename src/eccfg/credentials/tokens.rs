@@ -55,6 +55,7 @@ fn create<S: CredentialService>(
     options: TokenCreateOptions,
 ) -> Result<NewTokenReport, S::Error> {
     let ServerIdentity { address, fingerprint, key } = service.server()?;
+    // Prefer the key's ID, which stays valid when the certificate is renewed.
     let fingerprint = key.unwrap_or(fingerprint);
     let created = service.create_token(TokenRequest {
         name: options.name.unwrap_or_default(),
@@ -186,7 +187,10 @@ impl<S: CredentialService> CommandReport for TokenReport<'_, S> {
             ));
         }
         if tokens.iter().any(|token| !token.valid) {
-            output.print("An ended token is listed while nodes, join tokens or changes that it has created exist.");
+            output.print(
+                "An ended token is listed while nodes, join tokens or changes that it has \
+                 created exist.",
+            );
         }
         // Not everybody may list them.
         if let Some(for_nodes) = service.join_tokens().ok().filter(|tokens| !tokens.is_empty()) {
@@ -229,6 +233,7 @@ fn name_for(service: &impl CredentialService, token: &TokenStatus) -> String {
     }
 }
 
+/// Revokes the API token with this ID or name. If no account has such a token, `name` may be a node with join tokens.
 fn revoke<S: CredentialService>(
     service: &mut S,
     output: Output,

@@ -34,7 +34,8 @@ pub fn credentials(session: &Session) -> Option<Credentials> {
         let source = PasswordSource::ApiToken { login: None };
         return Some(Credentials::new(UNKNOWN_ACCOUNT, token).with_source(source));
     }
-    let (user, login) = (user?, user?.login.as_ref()?);
+    let user = user?;
+    let login = user.login.as_ref()?;
     let is_wanted = !is_password_given(options) && session.caller().is_account(&login.account);
     is_wanted.then(|| stored_credentials(user, login))
 }

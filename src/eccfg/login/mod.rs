@@ -48,8 +48,20 @@ impl Session {
         if let Some(credentials) = self.known_credentials().filter(is_usable) {
             return Ok(credentials);
         }
+        let credentials = self.find_credentials(login)?;
+        // If the first cell is taken, it has a token that this request cannot use.
+        let cell = if self.login.credentials.get().is_some() {
+            &self.login.retry_credentials
+        } else {
+            &self.login.credentials
+        };
+        Ok(cell.get_or_init(|| credentials))
+    }
+
+    /// Chooses between a token, the caller's password and the node's credentials. May prompt.
+    fn find_credentials(&self, login: LoginAs) -> Result<Credentials, Error> {
         let caller_credentials = || self.caller().credentials(&self.options);
-        let credentials = match (login, api_token::credentials(self)) {
+        Ok(match (login, api_token::credentials(self)) {
             (LoginAs::Caller | LoginAs::Reader, Some(token)) => token,
             (LoginAs::Password, Some(_)) => caller_credentials().map_err(|error| {
                 let why = "a token cannot do this, so use --username and --password-file FILE";
@@ -59,13 +71,7 @@ impl Session {
             (LoginAs::Reader, None) if is_account_given(&self.options) => caller_credentials()?,
             (LoginAs::Reader, None) => self.node_credentials().or_else(|_| caller_credentials())?,
             (LoginAs::Service, _) => self.node_credentials()?,
-        };
-        let cell = if self.login.credentials.get().is_some() {
-            &self.login.retry_credentials
-        } else {
-            &self.login.credentials
-        };
-        Ok(cell.get_or_init(|| credentials))
+        })
     }
 
     /// The node's own credentials: its key, or else the service account's stored password.
@@ -95,9 +101,10 @@ impl Session {
 
     /// The author name for commits, which is the logged-in account.
     pub fn author(&self) -> &str {
-        match (self.known_credentials(), self.login.token_account.get()) {
-            (Some(credentials), Some(account)) if api_token::is_token(credentials) => account,
-            (credentials, _) => credentials.map_or(SERVICE, |credentials| &credentials.name),
+        let Some(credentials) = self.known_credentials() else { return SERVICE };
+        match self.login.token_account.get() {
+            Some(account) if api_token::is_token(credentials) => account,
+            _ => &credentials.name,
         }
     }
 

@@ -27,6 +27,7 @@ pub fn drop_privileges(session: &Session) -> Result<(), Error> {
     if session.user.is_some() {
         return Ok(());
     }
+    // The session caches both results.
     session.caller();
     if session.options.password_file.is_some() {
         session.credentials(LoginAs::Caller)?;
@@ -35,9 +36,6 @@ pub fn drop_privileges(session: &Session) -> Result<(), Error> {
 }
 
 /// Switches from root to the service user for a read-only command, without changing any file's owner.
-///
-/// # Errors
-/// [`Error::Refused`] if the switch fails.
 pub fn drop_privileges_read_only(layout: &Layout) -> Result<(), Error> {
     if !geteuid().is_root() || layout.root() != Path::new("/") {
         return Ok(());
@@ -75,7 +73,7 @@ fn become_service_user(
     // `eccfg bootstrap` replaces this file, and every pull reads it.
     let boot = layout.cluster_boot();
     for tree in [&layout.eccfg(), &boot, &paths.parent().join(".eccfg"), &paths.tree] {
-        // `--wc` can name any directory.
+        // `--wc` can name any directory, and the service user must never own a file that root's scripts run.
         if !environment.starts_with(tree) {
             chown_if_safe(tree, &user).map_err(Error::file(tree))?;
         }

@@ -40,19 +40,29 @@ impl Registration {
         name: Option<&str>,
         replaces_any: bool,
     ) -> Result<Self, Error> {
-        let name =
-            name.map_or_else(|| configured_name(session.agent()), |name| Ok(name.to_owned()))?;
+        let name = match name {
+            Some(name) => name.to_owned(),
+            None => configured_name(session.agent())?,
+        };
         if !is_node_name(&name) {
             return Err(Error::InvalidNodeName(name));
         }
         // Treat a damaged identity as missing.
         let before = NodeIdentity::load(&session.layout).ok().flatten();
-        // A key under another name stays valid: this machine may be a clone, and the original still needs it.
-        let (own, other): (Vec<_>, Vec<_>) =
-            before.into_iter().partition(|before| before.name.eq_ignore_ascii_case(&name));
-        let own = own.first().and_then(|own| own.key.id().ok()).map(|id| id.to_string());
-        let replaces = if replaces_any { Some(ANY_KEY.to_owned()) } else { own };
-        let former_name = other.into_iter().next().map(|other| other.name);
+        let mut replaces = None;
+        let mut former_name = None;
+        if let Some(before) = before {
+            if before.name.eq_ignore_ascii_case(&name) {
+                replaces = before.key.id().ok().map(|id| id.to_string());
+            } else {
+                // A key under another name stays valid: this machine may be a clone, and the original still needs it.
+                former_name = Some(before.name);
+            }
+        }
+        if replaces_any {
+            replaces = Some(ANY_KEY.to_owned());
+        }
+
         session.presented_key = Some(NodeIdentity::prepare(&session.layout, &name)?.key);
         Ok(Self { name, subcluster: None, replaces, former_name })
     }
@@ -94,9 +104,6 @@ impl Registration {
 }
 
 /// Warns if the node has been renamed since it was registered.
-///
-/// # Errors
-/// [`Error::File`] if cluster.boot cannot be read.
 pub fn warn_if_renamed(session: &Session) -> Result<(), Error> {
     let name = configured_name(session.agent())?;
     if let Ok(Some(NodeIdentity { name: known, .. })) = NodeIdentity::load(&session.layout)
@@ -111,9 +118,6 @@ pub fn warn_if_renamed(session: &Session) -> Result<(), Error> {
 }
 
 /// The registration token from the command line, standard input or the environment.
-///
-/// # Errors
-/// [`Error::File`] if standard input cannot be read.
 pub fn token(option: Option<&str>) -> Result<Option<String>, Error> {
     let token = match option {
         Some(STANDARD_INPUT) => {

@@ -50,32 +50,29 @@ impl UserContext {
         requirement: Requirement,
     ) -> Result<Option<Self>, Error> {
         let is_node = is_node(machine);
-        let named = options.server_url.as_deref().map(server_address).transpose()?;
-        let found = match &options.working_copy {
-            Some(directory) => checkout::containing(directory),
-            None => checkout::current(),
-        };
-        let node_tree = WorkingCopyPaths::of(&machine.working_copy()).ok().map(|paths| paths.tree);
-        let found = found.filter(|paths| Some(&paths.tree) != node_tree.as_ref());
-        let found = match found.map(|paths| checkout::ensure_own(&paths, is_node).map(|()| paths)) {
-            Some(Err(_)) if options.working_copy.is_none() && is_node => None,
-            Some(Err(_)) if requirement == Requirement::User => None,
-            found => found.transpose()?,
-        };
+        let mut named = options.server_url.as_deref().map(server_address).transpose()?;
+        let found = find_own_checkout(machine, options, requirement, is_node)?;
         if let Requirement::Node(command) = requirement {
-            return ensure_on_node(command, options, found.as_ref()).map(|()| None);
+            ensure_on_node(command, options, found.as_ref())?;
+            return Ok(None);
         }
+
         let uses_node_files = found.is_none()
             && match requirement {
                 Requirement::User => false,
                 Requirement::Server => options.working_copy.is_some(),
                 _ => is_node || options.working_copy.is_some(),
             };
-        let inherited = variable(SERVER_VARIABLE).filter(|_| named.is_none() && !uses_node_files);
-        let named = named.or(inherited.as_deref().map(server_address).transpose()?);
-        let own = found.as_ref().map(checkout::server_of).transpose()?;
-        let needs_files = requirement == Requirement::WorkingCopy;
-        if let (Some(named), Some(own), true) = (&named, &own, needs_files)
+        if named.is_none()
+            && !uses_node_files
+            && let Some(inherited) = variable(SERVER_VARIABLE)
+        {
+            named = Some(server_address(&inherited)?);
+        }
+        let checkout_server = found.as_ref().map(checkout::server_of).transpose()?;
+        if requirement == Requirement::WorkingCopy
+            && let Some(named) = &named
+            && let Some(own) = &checkout_server
             && named != own
         {
             return Err(Error::usage(
@@ -83,11 +80,16 @@ impl UserContext {
                 [&format!("omit --server, and unset {SERVER_VARIABLE}")],
             ));
         }
+
         let directory = UserDirectory::find(machine);
-        let may_use_login = requirement == Requirement::User || !is_node && !uses_node_files;
-        let stored = || directory.as_ref().filter(|_| may_use_login)?.default_server();
-        let Some(server) = named.or(own.clone()).or_else(stored) else { return Ok(None) };
-        let checkout = found.filter(|_| own.as_ref() == Some(&server));
+        let may_use_login = requirement == Requirement::User || (!is_node && !uses_node_files);
+        let mut server = named.or(checkout_server.clone());
+        if server.is_none() && may_use_login {
+            server = directory.as_ref().and_then(UserDirectory::default_server);
+        }
+        let Some(server) = server else { return Ok(None) };
+
+        let checkout = if checkout_server.as_ref() == Some(&server) { found } else { None };
         if checkout.is_none() && options.working_copy.is_some() && options.server_url.is_some() {
             return Err(Error::usage("--wc does not name a checkout of that server", []));
         }
@@ -96,6 +98,7 @@ impl UserContext {
         Ok(Some(user))
     }
 
+    /// Where the user's files for this server are. Without a configuration directory, none of them exists.
     pub fn layout(&self) -> Layout {
         match &self.directory {
             Some(directory) => directory.layout_for(&self.server),
@@ -123,6 +126,32 @@ impl UserContext {
     }
 }
 
+/// The caller's checkout that contains `--wc` or the current directory. The node's working copy is never one.
+fn find_own_checkout(
+    machine: &Layout,
+    options: &GlobalOptions,
+    requirement: Requirement,
+    is_node: bool,
+) -> Result<Option<WorkingCopyPaths>, Error> {
+    let found = match &options.working_copy {
+        Some(directory) => checkout::containing(directory),
+        None => checkout::current(),
+    };
+    let Some(paths) = found else { return Ok(None) };
+    if WorkingCopyPaths::of(&machine.working_copy()).is_ok_and(|node| node.tree == paths.tree) {
+        return Ok(None);
+    }
+
+    // Somebody else's checkout is ignored if the command can use the node's files, or needs none.
+    let can_do_without =
+        (is_node && options.working_copy.is_none()) || requirement == Requirement::User;
+    match checkout::ensure_own(&paths, is_node) {
+        Ok(()) => Ok(Some(paths)),
+        Err(_) if can_do_without => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// Whether this machine has a node's files. One that cannot be examined counts as present.
 pub fn is_node(machine: &Layout) -> bool {
     [machine.working_copy(), machine.cluster_boot()].iter().any(|path| {
@@ -130,6 +159,7 @@ pub fn is_node(machine: &Layout) -> bool {
     })
 }
 
+/// Rejects a command for nodes in a checkout or with `--server`, where the user expects it to act on something else.
 fn ensure_on_node(
     command: &str,
     options: &GlobalOptions,

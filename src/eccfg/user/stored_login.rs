@@ -17,7 +17,9 @@ use super::{server_address, variable};
 use crate::Error;
 
 /// `eccfg` in the user's configuration directory (XDG Base Directory Specification).
-pub struct UserDirectory(PathBuf);
+pub struct UserDirectory {
+    path: PathBuf,
+}
 
 impl UserDirectory {
     /// `None` without a home directory, or if root has inherited another user's, who could redirect its files.
@@ -26,11 +28,11 @@ impl UserDirectory {
         let base =
             absolute("XDG_CONFIG_HOME").or_else(|| Some(absolute("HOME")?.join(".config")))?;
         let path = machine.root().join(base.strip_prefix("/").ok()?).join("eccfg");
-        files::first_non_root_ancestor(&path).is_none().then_some(Self(path))
+        files::first_non_root_ancestor(&path).is_none().then_some(Self { path })
     }
 
     pub fn layout_for(&self, server: &Address) -> Layout {
-        Layout::personal(self.0.join("servers").join(server.to_string()))
+        Layout::personal(self.path.join("servers").join(server.to_string()))
     }
 
     /// Creates the directory for this server.
@@ -41,11 +43,11 @@ impl UserDirectory {
 
     /// The server of the last login.
     pub fn default_server(&self) -> Option<Address> {
-        server_address(fs::read_to_string(self.0.join("server")).ok()?.trim()).ok()
+        server_address(fs::read_to_string(self.path.join("server")).ok()?.trim()).ok()
     }
 
     pub fn set_default_server(&self, server: Option<&Address>) -> Result<(), Error> {
-        let path = self.0.join("server");
+        let path = self.path.join("server");
         match server {
             Some(server) => write(&path, &format!("{server}\n")),
             None => remove(&path),

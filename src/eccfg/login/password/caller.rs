@@ -50,6 +50,7 @@ impl CallingUser {
     /// [`Error::NoPassword`] if a prompt is needed but impossible.
     pub(crate) fn credentials(&self, options: &GlobalOptions) -> Result<Credentials, Error> {
         let asks_for_password = !is_password_given(options) && io::stdin().is_terminal();
+        // A user who is prompted anyway gets the chance to correct a guessed account.
         let name = match self.account.as_deref() {
             Some(name) if !(self.is_guess && asks_for_password) => name.to_owned(),
             suggestion => prompt_account(suggestion)?,
@@ -65,7 +66,7 @@ impl CallingUser {
         let password = match (given, &options.password_file) {
             (Some(password), _) => password,
             (None, Some(path)) => read_password_file(path)?,
-            (None, None) => prompt(&name)?,
+            (None, None) => prompt_password(&name)?,
         };
         Ok(Credentials::new(name, password))
     }
@@ -85,6 +86,7 @@ pub(crate) fn is_password_given(options: &GlobalOptions) -> bool {
         || env::var_os(PASSWORD_VARIABLE).is_some()
 }
 
+/// Asks for the account. An empty answer accepts the `suggestion`.
 fn prompt_account(suggestion: Option<&str>) -> Result<String, Error> {
     let no_account = || {
         Error::usage(
@@ -106,6 +108,7 @@ fn prompt_account(suggestion: Option<&str>) -> Result<String, Error> {
     }
 }
 
+/// Returns the file's first line, and warns if other users can access the file.
 fn read_password_file(path: &Path) -> Result<String, Error> {
     let failed = |source| Error::File { path: path.to_owned(), source };
     let file = File::open(path).map_err(failed)?;
@@ -127,7 +130,7 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
     }
 }
 
-fn prompt(name: &str) -> Result<String, Error> {
+fn prompt_password(name: &str) -> Result<String, Error> {
     // rpassword opens /dev/tty, which would make a script wait that was started from a terminal.
     if !io::stdin().is_terminal() {
         return Err(Error::NoPassword { account: name.to_owned(), has_terminal: false });
@@ -135,6 +138,7 @@ fn prompt(name: &str) -> Result<String, Error> {
     rpassword::prompt_password(format!("Password for {name}: ")).map_err(|error| {
         Error::NoPassword {
             account: name.to_owned(),
+            // The end of input means that the user pressed Ctrl-D.
             has_terminal: error.kind() == io::ErrorKind::UnexpectedEof,
         }
     })

@@ -53,9 +53,6 @@ pub fn load_service_credentials(layout: &Layout) -> Result<Credentials, Error> {
 }
 
 /// Stores the service account's password in a file that only its owner can read.
-///
-/// # Errors
-/// [`Error::Remote`] or [`Error::File`] if it cannot be written.
 pub fn store_service_password(layout: &Layout, password: &str) -> Result<(), Error> {
     state_directory::create(layout)?;
     let path = password_file(layout);
