@@ -30,7 +30,7 @@ pub fn changed_paths(
     let empty = Oid::hash_object(ObjectType::Blob, b"")?;
     let mut changed = Vec::new();
     for delta in diff.deltas() {
-        let (old, new) = paths(&delta);
+        let (old, new) = old_and_new_path(&delta);
         let mut add = |status, path: &[u8], renamed_from| {
             changed.push(ChangedPath { status, path: path.to_vec(), renamed_from });
         };
@@ -70,10 +70,13 @@ pub fn copied_from(
     let copies = diff
         .deltas()
         .filter(|delta| delta.status() == Delta::Copied && delta.new_file().id() != empty);
-    Ok(copies.map(|delta| paths(&delta)).find(|(_, new)| *new == path).map(|(old, _)| old.to_vec()))
+    Ok(copies
+        .map(|delta| old_and_new_path(&delta))
+        .find(|(_, new)| *new == path)
+        .map(|(old, _)| old.to_vec()))
 }
 
-fn paths<'d>(delta: &DiffDelta<'d>) -> (&'d [u8], &'d [u8]) {
+fn old_and_new_path<'d>(delta: &DiffDelta<'d>) -> (&'d [u8], &'d [u8]) {
     let path = |file: git2::DiffFile<'d>| file.path_bytes().unwrap_or_default();
     (path(delta.old_file()), path(delta.new_file()))
 }
@@ -100,22 +103,27 @@ impl<'r> FollowedPath<'r> {
             return Ok(None);
         }
         let name = self.path.clone();
-        if before.is_none() {
-            let changed = changed_paths(self.repository, commit)?;
-            let renamed = changed.into_iter().find(|changed| changed.path == name);
-            let source = match renamed {
-                Some(ChangedPath { renamed_from: None, .. }) => {
-                    copied_from(self.repository, commit, &name)?
-                }
-                other => other.and_then(|changed| changed.renamed_from),
-            };
-            if let Some(old_name) = source {
-                self.path = old_name;
-            }
+        if before.is_none()
+            && let Some(old_name) = self.source_in(commit)?
+        {
+            self.path = old_name;
         }
         Ok(Some(name))
     }
 
+    /// The file that this one was renamed or copied from, in the commit that added it. A directory has none.
+    fn source_in(&self, commit: &Commit<'_>) -> Result<Option<Vec<u8>>, git2::Error> {
+        let changed = changed_paths(self.repository, commit)?;
+        let Some(added) = changed.into_iter().find(|changed| changed.path == self.path) else {
+            return Ok(None);
+        };
+        match added.renamed_from {
+            Some(old_name) => Ok(Some(old_name)),
+            None => copied_from(self.repository, commit, &self.path),
+        }
+    }
+
+    /// The object ID and file mode at this path. The empty path is the root, which has no mode.
     fn version_in(&self, tree: &Tree<'_>) -> Option<(git2::Oid, i32)> {
         if self.path.is_empty() {
             return Some((tree.id(), 0));

@@ -19,6 +19,8 @@ pub use self::range::{RevisionRange, date_of, is_revision};
 use crate::Error;
 use crate::cli::paths::shell_quoted;
 
+/// The length of git's abbreviated commit IDs. Fewer digits are a revision number.
+const MIN_ID_DIGITS: usize = 7;
 /// In seconds. Tells a day from a time of day, whatever daylight saving time does to their lengths.
 const HALF_A_DAY: i64 = 12 * 60 * 60;
 
@@ -52,17 +54,11 @@ pub struct History<'r> {
 
 impl<'r> History<'r> {
     /// Loads the history of a checkout.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if the repository cannot be read.
     pub fn of(working_copy: &WorkingCopy, checkout: &'r Checkout) -> Result<Self, Error> {
         Self::at_head(&checkout.repository, working_copy.head(checkout)?)
     }
 
     /// Loads the history of a checkout or a git clone in which `head` is checked out.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if the repository cannot be read.
     pub fn at_head(repository: &'r Repository, head: Oid) -> Result<Self, Error> {
         let commits = revisions(repository, repository.refname_to_id(UPSTREAM).unwrap_or(head))?;
         // After concurrent commits, the node may have a local commit on top of its revision.
@@ -93,18 +89,16 @@ impl<'r> History<'r> {
                 Some(period) => Some(self.position_at(period.first)?),
                 None if is_revision(name) => self.position_of(name),
                 None => {
-                    let hint = "use a number, HEAD, a commit ID, or a time such as tuesday or '2026-12-31 14:00'";
+                    let hint = "use a number, HEAD, a commit ID, or a time such as tuesday or \
+                                '2026-12-31 14:00'";
                     return Err(Error::refused(format!("invalid revision {text:?}"), [hint]));
                 }
             },
         };
-        let position = position.map(|position| position.saturating_add(steps));
-        let position = position.filter(|position| *position < self.commits.len());
-        let position = position.ok_or_else(|| Error::NoSuchRevision {
-            name: text.to_owned(),
-            newest: self.commits.len(),
-        })?;
-        self.at(position)
+        match position.map(|position| position.saturating_add(steps)) {
+            Some(position) if position < self.commits.len() => self.at(position),
+            _ => Err(Error::NoSuchRevision { name: text.to_owned(), newest: self.newest() }),
+        }
     }
 
     /// Like [`Self::find`], for a command that shows, undoes or copies one change. A time then means the revision that
@@ -148,7 +142,9 @@ impl<'r> History<'r> {
             Err(Error::BeforeFirstRevision { .. }) => Ok(0),
             position => position.map(|position| self.newest() - position),
         };
-        Ok(number_at(days.first - 1)? + 1..=number_at(days.last)?)
+        let last_before = number_at(days.first - 1)?;
+        let last_within = number_at(days.last)?;
+        Ok(last_before + 1..=last_within)
     }
 
     /// Like [`Self::find`], for the end of a range: a day is included.
@@ -156,16 +152,13 @@ impl<'r> History<'r> {
     /// # Errors
     /// Like [`Self::find`].
     pub fn find_last(&self, text: &str) -> Result<Revision<'r>, Error> {
-        match date_of(text).filter(|_| !text.starts_with('{')) {
-            Some(period) => self.at(self.position_at(period.last)?),
-            None => self.find(text),
+        match date_of(text) {
+            Some(period) if !text.starts_with('{') => self.at(self.position_at(period.last)?),
+            _ => self.find(text),
         }
     }
 
     /// The checked-out revision.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if its commit cannot be read.
     pub fn checked_out(&self) -> Result<Revision<'r>, Error> {
         self.at(self.checked_out)
     }
@@ -176,9 +169,6 @@ impl<'r> History<'r> {
     }
 
     /// The revision with this number, which must exist.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if its commit cannot be read.
     pub fn revision(&self, number: usize) -> Result<Revision<'r>, Error> {
         self.at(self.commits.len() - number)
     }
@@ -189,9 +179,6 @@ impl<'r> History<'r> {
     }
 
     /// The last revision up to `newest` that contains this file or directory.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn last_with(&self, path: &[u8], newest: usize) -> Result<Option<Revision<'r>>, Error> {
         for number in (1..=newest).rev() {
             let revision = self.revision(number)?;
@@ -204,31 +191,25 @@ impl<'r> History<'r> {
 
     /// Finds an earlier file or directory with the same name and different contents that was deleted before
     /// `revision`, and returns the last revision that contains it.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn deleted_before(
         &self,
         path: &[u8],
         revision: &Revision<'r>,
     ) -> Result<Option<Revision<'r>>, Error> {
         let known = revision.version_of(path)?;
-        let mut is_deleted = false;
+        let mut is_missing_in_next = false;
         for number in (1..revision.number).rev() {
             let earlier = self.revision(number)?;
             let version = earlier.version_of(path)?;
-            if is_deleted && version.is_some() && version != known {
+            if is_missing_in_next && version.is_some() && version != known {
                 return Ok(Some(earlier));
             }
-            is_deleted = version.is_none();
+            is_missing_in_next = version.is_none();
         }
         Ok(None)
     }
 
     /// Whether the file has these contents in any revision.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn has_version(&self, path: &[u8], content: Oid) -> Result<bool, Error> {
         let path = Path::new(OsStr::from_bytes(path));
         for commit in &self.commits {
@@ -257,14 +238,15 @@ impl<'r> History<'r> {
         Err(Error::BeforeFirstRevision { time, first })
     }
 
+    /// The index of the revision that is named as `12`, as `r12`, or by the start of its commit ID.
     fn position_of(&self, name: &str) -> Option<usize> {
         let digits = name.strip_prefix('r').unwrap_or(name);
-        let id_digits = name.to_ascii_lowercase();
+        if digits.len() >= MIN_ID_DIGITS {
+            let prefix = name.to_ascii_lowercase();
+            return self.commits.iter().position(|id| id.to_string().starts_with(&prefix));
+        }
         match digits.parse::<usize>() {
-            Ok(number @ 1..) if digits.len() < 7 => self.commits.len().checked_sub(number),
-            _ if digits.len() >= 7 => {
-                self.commits.iter().position(|id| id.to_string().starts_with(&id_digits))
-            }
+            Ok(number @ 1..) => self.commits.len().checked_sub(number),
             _ => None,
         }
     }

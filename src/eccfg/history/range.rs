@@ -17,20 +17,24 @@ pub struct RevisionRange<'t> {
 impl<'t> RevisionRange<'t> {
     /// An omitted start means the first revision, and an omitted end the latest.
     pub fn parse(text: &'t str) -> Self {
-        let (separator, excludes_from) =
-            if text.contains("..") { ("..", true) } else { (":", false) };
+        let single = Self { from: text, to: None, excludes_from: false };
+        let excludes_from = text.contains("..");
+        let separator = if excludes_from { ".." } else { ":" };
         // A date may contain colons: `2026-12-31 10:00:HEAD`. The longest one wins.
         let mut positions = text.rmatch_indices(separator).map(|(position, _)| position);
         let after_date = positions.find(|position| date_of(&text[..*position]).is_some());
-        let position = after_date.or(text.find(separator));
-        let Some(position) = position.filter(|_| date_of(text).is_none()) else {
-            return Self { from: text, to: None, excludes_from: false };
-        };
+        let Some(position) = after_date.or(text.find(separator)) else { return single };
+        if date_of(text).is_some() {
+            return single;
+        }
+
         let (from, to) = text.split_at(position);
         let to = &to[separator.len()..];
+        // git's `3...5` is read as `3..5`.
         let to = to.trim_start_matches('.');
-        let or = |text: &'t str, default| if text.is_empty() { default } else { text };
-        Self { from: or(from, "1"), to: Some(or(to, "HEAD")), excludes_from }
+        let from = if from.is_empty() { "1" } else { from };
+        let to = if to.is_empty() { "HEAD" } else { to };
+        Self { from, to: Some(to), excludes_from }
     }
 
     /// Whether the range means the same in every repository.
@@ -43,12 +47,12 @@ impl<'t> RevisionRange<'t> {
 /// Whether the text has the form of a revision or range. The caller must check that no file has this name.
 pub fn is_revision(text: &str) -> bool {
     let range = RevisionRange::parse(text);
-    text.contains(|c: char| c.is_ascii_alphanumeric())
-        && is_name(range.from)
-        && range.to.is_none_or(is_name)
+    text.contains(|character: char| character.is_ascii_alphanumeric())
+        && is_single_revision(range.from)
+        && range.to.is_none_or(is_single_revision)
 }
 
-fn is_name(text: &str) -> bool {
+fn is_single_revision(text: &str) -> bool {
     let (name, _) = split_steps(text);
     let digits = name.strip_prefix('r').unwrap_or(name);
     ["HEAD", "BASE", "PREV"].contains(&name)
@@ -58,7 +62,8 @@ fn is_name(text: &str) -> bool {
 }
 
 fn is_commit_id(text: &str) -> bool {
-    (7..=40).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+    (super::MIN_ID_DIGITS..=40).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// The time that a revision argument names, with or without Subversion's braces.

@@ -22,6 +22,7 @@ pub fn unpulled(
     let known = failed.chain(record.reverted).flat_map(|release| [release.own, release.global]);
     let mut pulled = BTreeSet::new();
     for newest in known.map(Oid::from).chain([working_copy.head(checkout)?]) {
+        // A release has a commit in each of two repositories. Skip the other one's.
         if checkout.repository.find_commit(newest).is_ok() {
             pulled.extend(revisions(&checkout.repository, newest)?);
         }
