@@ -58,7 +58,12 @@ pub fn print_checkout(
         output.info(format_args!("A    {}", printable(path.as_os_str().as_bytes())));
     };
     for (_, path) in &created.files {
-        parent_directories(path).filter(|parent| directories.insert(*parent)).for_each(print);
+        for parent in parent_directories(path) {
+            let is_new = directories.insert(parent);
+            if is_new {
+                print(parent);
+            }
+        }
         print(path);
         result.record(FileStatus::Added.word(), path);
     }

@@ -16,6 +16,7 @@ use super::{Output, changes};
 /// Maximum number of repaired files that the warning lists.
 const MAX_LISTED: usize = 3;
 
+/// Prints one event, and records the files and revisions that it names in `result`.
 pub fn print_event(
     output: Output,
     layout: &Layout,

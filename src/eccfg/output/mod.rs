@@ -83,6 +83,7 @@ impl Output {
         }
     }
 
+    /// Returns `false` if the reader has closed the pipe.
     fn write(content: &[u8]) -> Result<bool, Error> {
         match io::stdout().write_all(content).and_then(|()| io::stdout().flush()) {
             Ok(()) => Ok(true),
@@ -94,12 +95,13 @@ impl Output {
     /// Prints background information. It goes to standard error so that it does not mix with the result, except on a
     /// terminal, where the pager would scroll it out of sight.
     pub fn note(&self, text: impl ToMessage) {
-        match (self.is_quiet, self.is_terminal) {
-            (true, _) => {}
-            (_, true) => {
-                print::styled_line(text.to_message().render(Label::Note, self.colors.is_enabled))
-            }
-            (_, false) => print::message(Label::Note, text),
+        if self.is_quiet {
+            return;
+        }
+        if self.is_terminal {
+            print::styled_line(text.to_message().render(Label::Note, self.colors.is_enabled));
+        } else {
+            print::message(Label::Note, text);
         }
     }
 

@@ -51,6 +51,7 @@ impl Pager {
     /// Redirects standard output to the pager.
     pub fn show(&mut self) -> io::Result<()> {
         let Some(mut input) = self.input.take() else { return Ok(()) };
+        // This is the line that the script waits for before it starts the pager.
         input.write_all(b"\n")?;
         // Ctrl-C is meant for the pager, which keeps running and still needs the terminal.
         SigSet::from(SIGINT).thread_block()?;

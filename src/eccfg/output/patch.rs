@@ -32,9 +32,6 @@ pub enum PatchFormat {
 impl PatchFormat {
     /// The patch between two sets of files. This writes both trees to the repository: see
     /// [`Checkout::keep_new_objects_in_memory`].
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn between_files(
         self,
         checkout: &Checkout,
@@ -42,20 +39,17 @@ impl PatchFormat {
         after: &TreeFiles,
     ) -> Result<PaintedText, Error> {
         let repository = &checkout.repository;
-        let tree = |files: &TreeFiles, others: &TreeFiles| {
+        let tree_of_differences = |files: &TreeFiles, others: &TreeFiles| {
             let changed = files.iter().filter(|(path, version)| others.get(*path) != Some(version));
             let changed = changed.map(|(path, version)| (path.clone(), *version)).collect();
             repository.find_tree(write_tree(repository, &changed)?)
         };
-        let old = tree(before, after)?;
-        let new = tree(after, before)?;
+        let old = tree_of_differences(before, after)?;
+        let new = tree_of_differences(after, before)?;
         self.between_trees(checkout, Some(&old), Some(&new), b"")
     }
 
     /// The patch between two trees, limited to `path` unless it is empty.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn between_trees(
         self,
         checkout: &Checkout,
@@ -70,43 +64,61 @@ impl PatchFormat {
             options.pathspec(path).disable_pathspec_match(true);
         }
         let repository = &checkout.repository;
-        let mut diff = repository.diff_tree_to_tree(before, after, Some(&mut options))?;
-        if self != Self::Names {
-            diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
-        }
-        let mut patch = PaintedText::default();
-        if self == Self::Names {
-            for delta in diff.deltas() {
-                let status = match delta.status() {
-                    Delta::Added => FileStatus::Added,
-                    Delta::Deleted => FileStatus::Deleted,
-                    _ => FileStatus::Modified,
-                };
-                let path = delta.new_file().path_bytes().unwrap_or_default();
-                let path = checkout.tree_path(path);
-                patch.push(format!("{status}    {}\n", printable(&path)));
+        let compare = |options: &mut DiffOptions| {
+            let mut diff = repository.diff_tree_to_tree(before, after, Some(options))?;
+            if self != Self::Names {
+                diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
             }
-            return Ok(patch);
+            Ok::<_, git2::Error>(diff)
+        };
+
+        let mut diff = compare(&mut options)?;
+        match self {
+            Self::Names => Ok(changed_names(checkout, &diff)),
+            Self::Lines => changed_lines(checkout, &diff),
+            Self::Counts => {
+                if let Some(size) = smallest_excessive_size(repository, &diff)? {
+                    // libgit2 shows the sizes of larger files in place of their lines.
+                    diff = compare(options.max_size(size as i64 - 1))?;
+                }
+                changed_line_counts(&diff)
+            }
         }
-        if self == Self::Lines {
-            return changed_lines(checkout, &diff);
-        }
-        if diff.deltas().len() == 0 {
-            return Ok(patch);
-        }
-        let mut excessive = Vec::new();
-        for delta in diff.deltas() {
-            excessive.extend(excessive_size(repository, &delta)?);
-        }
-        if let Some(smallest) = excessive.into_iter().min() {
-            // libgit2 shows the sizes of larger files in place of their lines.
-            options.max_size(smallest as i64 - 1);
-            diff = repository.diff_tree_to_tree(before, after, Some(&mut options))?;
-            diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
-        }
-        patch.push(&*diff.stats()?.to_buf(DiffStatsFormat::FULL, SUMMARY_WIDTH)?);
-        Ok(patch)
     }
+}
+
+fn changed_names(checkout: &Checkout, diff: &git2::Diff<'_>) -> PaintedText {
+    let mut patch = PaintedText::default();
+    for delta in diff.deltas() {
+        let status = match delta.status() {
+            Delta::Added => FileStatus::Added,
+            Delta::Deleted => FileStatus::Deleted,
+            _ => FileStatus::Modified,
+        };
+        let path = delta.new_file().path_bytes().unwrap_or_default();
+        let path = checkout.tree_path(path);
+        patch.push(format!("{status}    {}\n", printable(&path)));
+    }
+    patch
+}
+
+fn changed_line_counts(diff: &git2::Diff<'_>) -> Result<PaintedText, Error> {
+    let mut patch = PaintedText::default();
+    if diff.deltas().len() > 0 {
+        patch.push(&*diff.stats()?.to_buf(DiffStatsFormat::FULL, SUMMARY_WIDTH)?);
+    }
+    Ok(patch)
+}
+
+fn smallest_excessive_size(
+    repository: &Repository,
+    diff: &git2::Diff<'_>,
+) -> Result<Option<usize>, Error> {
+    let mut sizes = Vec::new();
+    for delta in diff.deltas() {
+        sizes.extend(excessive_size(repository, &delta)?);
+    }
+    Ok(sizes.into_iter().min())
 }
 
 /// The size of a version of this file that is too large to compare, if there is one.
@@ -149,6 +161,7 @@ fn paint_file(mut patch: Patch<'_>, text: &mut PaintedText) -> Result<(), git2::
     patch.print(&mut |_, _, line| {
         let content = line.content();
         match line.origin() {
+            // libgit2's codes for a file header and for "Binary files differ".
             'F' | 'B' => text.paint(Highlight::FileHeader, content),
             'H' => text.paint(Highlight::HunkHeader, content),
             '-' => text.paint(Highlight::Removed, [b"-", content].concat()),
