@@ -43,17 +43,11 @@ impl GitClone {
     }
 
     /// Compares the checked-out commit with the files on disk.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn compare(&self) -> Result<Comparison<'_>, Error> {
         Ok(Comparison::new(&self.subcluster().unwrap_or_default(), &self.parts()?))
     }
 
     /// The checked-out commit and the files on disk, of this clone and then of the one in `global`.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn parts(&self) -> Result<Vec<Part<'_>>, Error> {
         let prefix = if self.subcluster().as_deref() == Some(GLOBAL) { GLOBAL_PREFIX } else { "" };
         let mut parts = vec![self.part(prefix)?];
@@ -73,6 +67,7 @@ impl GitClone {
             .then(|| format!("this clone has no {GLOBAL} directory, so its files are missing"))
     }
 
+    /// Reads the checked-out commit, and applies the changes on disk to it, untracked files included.
     fn part<'r>(&'r self, prefix: &'r str) -> Result<Part<'r>, Error> {
         let repository = &self.repository;
         // A read-only command must not write objects to disk.

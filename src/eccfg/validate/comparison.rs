@@ -85,9 +85,6 @@ impl<'r> Comparison<'r> {
     }
 
     /// Validates the changed files and their effect on other files.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn validate_change(&self) -> Result<Report, Error> {
         // As on the server, a change cannot alter the rules that it is validated by.
         let policy = self.settings.validation.of(&self.subcluster);
@@ -109,7 +106,8 @@ impl<'r> Comparison<'r> {
         known: &[NodeProfile],
         node: Option<&str>,
     ) -> Result<EffectiveDiff, Error> {
-        let version = |files: &FilesByPath<'_>, path| files.get(path).map(|it| (it.id, it.is_link));
+        let version =
+            |files: &FilesByPath<'_>, path| files.get(path).map(|file| (file.id, file.is_link));
         let removed = self.before.keys().filter(|path| !self.after.contains_key(*path));
         let paths = self.after.keys().chain(removed);
         let changed =
@@ -125,28 +123,31 @@ impl<'r> Comparison<'r> {
     }
 
     /// The effective values that differ between two nodes. Each reads the files after the change of its side.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn node_diff(
         sides: [&Self; 2],
         nodes: &[NodeProfile; 2],
         known: &[NodeProfile],
     ) -> Result<EffectiveDiff, Error> {
         let known = [known, nodes].concat();
-        let visible = [0, 1].map(|side| sides[side].visible_files(&nodes[side], &known));
-        let mut different = BTreeSet::new();
-        for (own, other) in [(0, 1), (1, 0)] {
-            for (name, &path) in &visible[own] {
-                let counterpart = visible[other].get(name).map(|&path| sides[other].after[path].id);
-                if counterpart != Some(sides[own].after[path].id) {
-                    different.insert(path.to_owned());
-                }
-            }
-        }
-        let different = Vec::from_iter(different);
         let [first_side, second_side] = sides;
         let [first_node, second_node] = nodes;
+        let first_visible = first_side.visible_files(first_node, &known);
+        let second_visible = second_side.visible_files(second_node, &known);
+
+        // Files correspond by the name that each node finds them under, even if their paths differ.
+        let mut different = BTreeSet::new();
+        for name in first_visible.keys().chain(second_visible.keys()) {
+            let first_path = first_visible.get(name).copied();
+            let second_path = second_visible.get(name).copied();
+            let first_id = first_path.map(|path| first_side.after[path].id);
+            let second_id = second_path.map(|path| second_side.after[path].id);
+            if first_id != second_id {
+                different.extend(first_path);
+                different.extend(second_path);
+            }
+        }
+        let different = Vec::from_iter(different.into_iter().map(str::to_owned));
+
         first_side
             .inspect(|first_files| {
                 second_side.inspect(|second_files| {
@@ -172,6 +173,7 @@ impl<'r> Comparison<'r> {
                 }
             }
         }
+        // The other files can be included by their absolute path. Those in a node's directory are meant for that node.
         for path in unsearched {
             let top = path.split('/').next().unwrap_or(path).to_ascii_lowercase();
             if !known.iter().any(|other| is_same_node(&other.name, &top)) {
@@ -196,16 +198,15 @@ impl<'r> Comparison<'r> {
     }
 
     /// Validates all files after the change as if they were new.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn validate_all(&self) -> Result<Report, Error> {
         let parsed_files = ParsedFiles::of(&[&self.after])?;
         let changed = self.changed_settings()?.and_then(Result::ok);
         let policy = changed.as_ref().unwrap_or(&self.settings).validation.of(&self.subcluster);
         let mut report = validate_all(&self.site(&self.after, &parsed_files)?, policy);
         // A file that a change did not remove or misspell is most likely in `global`.
-        for found in report.diagnostics.iter_mut().filter(|it| !self.has_global && is_missing(it)) {
+        for found in
+            report.diagnostics.iter_mut().filter(|found| !self.has_global && is_missing(found))
+        {
             found.diagnostic.severity = Severity::Note;
         }
         self.with_private_keys(report, &FilesByPath::new(), policy)
@@ -221,11 +222,16 @@ impl<'r> Comparison<'r> {
         for (path, file) in &self.after {
             let old = before.get(path);
             if old.is_none_or(|old| old.id != file.id) && file.size()? <= MAX_KEY_SEARCH {
-                let old = || old?.checked_content();
-                report.diagnostics.extend(new_private_key(path, old, &file.content()?, policy));
+                let old_content = || old?.checked_content();
+                report.diagnostics.extend(new_private_key(
+                    path,
+                    old_content,
+                    &file.content()?,
+                    policy,
+                ));
             }
         }
-        Ok(self.reported(report))
+        Ok(self.for_display(report))
     }
 
     /// The paths of all files that can be validated or, with `changed_only`, only the changed ones.
@@ -234,7 +240,7 @@ impl<'r> Comparison<'r> {
         let files = self.after.iter().map(|(path, file)| (path.as_str(), file.id));
         let wanted = files.filter(move |&(path, id)| !changed_only || !is_same(path, id));
         let removed =
-            self.before.keys().filter(move |it| changed_only && !self.after.contains_key(*it));
+            self.before.keys().filter(move |path| changed_only && !self.after.contains_key(*path));
         let wanted = wanted.map(|(path, _)| path).chain(removed.map(String::as_str));
         let wanted = wanted.filter(|path| Format::of(path).is_some());
         wanted.map(|path| path.strip_prefix(self.hidden_prefix()).unwrap_or(path))
@@ -259,7 +265,7 @@ impl<'r> Comparison<'r> {
 
     /// Converts the report to working copy paths. In a clone without `global`, also notes that a missing file may be
     /// there.
-    fn reported(&self, mut report: Report) -> Report {
+    fn for_display(&self, mut report: Report) -> Report {
         for found in &mut report.diagnostics {
             if let Some(path) = found.file.strip_prefix(self.hidden_prefix()) {
                 found.file = path.to_owned();
@@ -279,6 +285,7 @@ impl<'r> Comparison<'r> {
         if version(&self.before) == version(&self.after) {
             return Ok(None);
         }
+        // A file below that path means that it is a directory.
         let is_below = |path: &String| {
             path.strip_prefix(SETTINGS_FILE).is_some_and(|rest| rest.starts_with('/'))
         };
@@ -291,14 +298,11 @@ impl<'r> Comparison<'r> {
     }
 
     /// The errors in the settings file, if the change edits it and leaves it invalid.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if the file cannot be read.
     pub fn settings_errors(&self) -> Result<Option<Report>, Error> {
         Ok(self
             .changed_settings()?
             .and_then(Result::err)
-            .map(|errors| self.reported(errors.into())))
+            .map(|errors| self.for_display(errors.into())))
     }
 }
 
@@ -328,9 +332,6 @@ pub struct Part<'r> {
 
 impl<'r> Part<'r> {
     /// Each checkout's revision, and the result of these changes. Writes the changed files as blobs.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn of_changes(
         working_copy: &'r WorkingCopy,
         changes: &[LocalChange],
@@ -363,9 +364,6 @@ impl<'r> Part<'r> {
 
 impl File<'_> {
     /// The size of the blob, in bytes.
-    ///
-    /// # Errors
-    /// If the repository is damaged.
     pub fn size(&self) -> Result<usize, git2::Error> {
         Ok(self.repository.odb()?.read_header(self.id)?.0)
     }
@@ -379,9 +377,6 @@ impl File<'_> {
     }
 
     /// Reads the blob.
-    ///
-    /// # Errors
-    /// If the repository is damaged.
     pub fn content(&self) -> Result<Vec<u8>, git2::Error> {
         Ok(self.repository.find_blob(self.id)?.content().to_vec())
     }
@@ -389,9 +384,6 @@ impl File<'_> {
 
 impl<'w> Comparison<'w> {
     /// Compares the checked-out revision with the result of these changes. Writes the changed files as blobs.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a file cannot be read.
     pub fn of_changes(
         working_copy: &'w WorkingCopy,
         changes: &[LocalChange],
@@ -401,9 +393,6 @@ impl<'w> Comparison<'w> {
     }
 
     /// Compares two sets of files for some checkouts. The others stay at their checked-out revisions.
-    ///
-    /// # Errors
-    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn of_files(
         working_copy: &'w WorkingCopy,
         mut differences: Vec<(&Checkout, TreeFiles, TreeFiles)>,
@@ -411,7 +400,9 @@ impl<'w> Comparison<'w> {
         let mut parts = Vec::new();
         for checkout in &working_copy.checkouts {
             let base = Some(working_copy.head(checkout)?);
-            let index = differences.iter().position(|it| it.0.subcluster == checkout.subcluster);
+            let index = differences
+                .iter()
+                .position(|(changed, _, _)| changed.subcluster == checkout.subcluster);
             let (before, after) = match index.map(|index| differences.swap_remove(index)) {
                 Some((_, before, after)) => (before, after),
                 None => (checkout.files(base)?, checkout.files(base)?),

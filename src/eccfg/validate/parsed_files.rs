@@ -21,19 +21,18 @@ const MIN_FILES_PER_THREAD: usize = 100;
 /// the limits of validation allow.
 const MAX_IN_ADVANCE: usize = 512 << 10;
 
-type Contents = HashMap<(Oid, Format), Vec<u8>>;
+/// A blob, and the format that it is parsed as.
+type BlobKey = (Oid, Format);
+type Contents = HashMap<BlobKey, Vec<u8>>;
 
 /// Parse results by blob ID, so that identical files are parsed once.
 #[derive(Default)]
 pub struct ParsedFiles {
-    analysis: RefCell<HashMap<(Oid, Format), Arc<FileAnalysis>>>,
+    analysis: RefCell<HashMap<BlobKey, Arc<FileAnalysis>>>,
 }
 
 impl ParsedFiles {
-    /// Parses the first files that have a known format.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
+    /// Parses the files that have a known format, until their total size exceeds [`MAX_IN_ADVANCE`].
     pub fn of(sides: &[&FilesByPath<'_>]) -> Result<Self, git2::Error> {
         let mut contents = Contents::new();
         let mut size = 0;
@@ -51,27 +50,34 @@ impl ParsedFiles {
     }
 }
 
-fn analyze_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> {
+fn analyze_all(contents: Contents) -> HashMap<BlobKey, Arc<FileAnalysis>> {
     let contents: Vec<_> = contents.into_iter().collect();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let chunk_size = contents.len().div_ceil(cores).max(MIN_FILES_PER_THREAD);
     thread::scope(|scope| {
-        let analyze_chunk = |chunk: &[((Oid, Format), Vec<u8>)]| {
-            let analysis =
-                chunk.iter().map(|(key, content)| (*key, analyze(key.1, content).into()));
-            analysis.collect::<Vec<_>>()
-        };
-        let chunks = contents.chunks(chunk_size);
-        let start = |chunk| {
-            (chunk, thread::Builder::new().spawn_scoped(scope, move || analyze_chunk(chunk)))
-        };
-        let threads: Vec<_> = chunks.map(start).collect();
-        let analysis = threads.into_iter().flat_map(|(chunk, thread)| match thread {
-            Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
-            Err(_) => analyze_chunk(chunk),
-        });
-        analysis.collect()
+        let mut workers = Vec::new();
+        for chunk in contents.chunks(chunk_size) {
+            let worker = thread::Builder::new().spawn_scoped(scope, move || analyze_chunk(chunk));
+            workers.push((chunk, worker));
+        }
+
+        let mut analyses = HashMap::new();
+        for (chunk, worker) in workers {
+            analyses.extend(match worker {
+                Ok(worker) => worker.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                // No thread could be started, so this one does the work.
+                Err(_) => analyze_chunk(chunk),
+            });
+        }
+        analyses
     })
+}
+
+fn analyze_chunk(chunk: &[(BlobKey, Vec<u8>)]) -> Vec<(BlobKey, Arc<FileAnalysis>)> {
+    chunk
+        .iter()
+        .map(|((id, format), content)| ((*id, *format), analyze(*format, content).into()))
+        .collect()
 }
 
 /// One side of a comparison, in the form that validation needs.
@@ -88,9 +94,8 @@ impl validation::Files for ComparisonSide<'_> {
     }
 
     fn secret_key_file(&self, path: &str) -> io::Result<Option<KeyFileSummary>> {
-        let Some((working_copy, file)) = self.working_copy.zip(self.files.get(path)) else {
-            return Ok(None);
-        };
+        let Some(working_copy) = self.working_copy else { return Ok(None) };
+        let Some(file) = self.files.get(path) else { return Ok(None) };
         // A user who may not read the plaintext can still commit, and the server checks the secret.
         let plaintext = working_copy.secrets().cached(file.id).ok().flatten();
         Ok(plaintext.map(|plaintext| KeyFileSummary::of_secret(&plaintext)))
@@ -101,16 +106,16 @@ impl validation::Files for ComparisonSide<'_> {
         let Some(file) = self.files.get(path).filter(|file| !file.is_link) else {
             return Ok(Arc::default());
         };
-        Ok(match self.parsed_files.analysis.borrow_mut().entry((file.id, format)) {
-            Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(new) => {
-                let analysis =
-                    match analyze_oversized(format, file.size().map_err(io::Error::other)?) {
-                        Some(too_large) => too_large,
-                        None => analyze(format, &file.content().map_err(io::Error::other)?),
-                    };
-                new.insert(analysis.into()).clone()
-            }
-        })
+        let mut cache = self.parsed_files.analysis.borrow_mut();
+        let entry = match cache.entry((file.id, format)) {
+            Entry::Occupied(known) => return Ok(known.get().clone()),
+            Entry::Vacant(entry) => entry,
+        };
+        // Check the size first, so that an oversized file is never read.
+        let analysis = match analyze_oversized(format, file.size().map_err(io::Error::other)?) {
+            Some(too_large) => too_large,
+            None => analyze(format, &file.content().map_err(io::Error::other)?),
+        };
+        Ok(entry.insert(analysis.into()).clone())
     }
 }
