@@ -124,6 +124,11 @@ impl WorkingCopy {
         self.is_moving
     }
 
+    /// The checkout of the subcluster that the working copy belongs to. Any second checkout is that of `global`.
+    pub fn own_checkout(&self) -> &Checkout {
+        &self.checkouts[0]
+    }
+
     /// The subcluster name of each checkout.
     pub fn subclusters(&self) -> Vec<&str> {
         self.checkouts.iter().map(|checkout| checkout.subcluster.as_str()).collect()
