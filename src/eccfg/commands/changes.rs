@@ -134,9 +134,7 @@ fn fetch(session: &Session, wanted: Option<&str>) -> Result<Vec<ListedChange>, E
     }
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     if let Some(name) = subcluster {
-        if !subclusters.iter().any(|head| head.name == name) {
-            return Err(super::subcluster::unknown_subcluster(name));
-        }
+        super::subcluster::ensure_exists(&subclusters, name)?;
         path += &format!("&subcluster={}", percent_encode(name));
     }
     let list: ChangeList = remote.get(&path)?;
@@ -180,6 +178,7 @@ fn table(changes: &[ListedChange], width: usize) -> Vec<String> {
     [fitted_lines(rows, &[0, 1, 3, 4], width), below].concat()
 }
 
+/// What the change waits for or why it has ended, with the time if there is one.
 fn details(change: &ListedChange) -> String {
     let reason = &change.wait.reason;
     match (change.wait.state, change.wait.time) {

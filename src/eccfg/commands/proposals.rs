@@ -6,6 +6,7 @@ use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
+use ecconfigd_worktree::GLOBAL;
 use hyper::Method;
 
 use super::rollout::request_status;
@@ -22,6 +23,8 @@ use crate::session::Session;
 
 /// A shorter prefix would let the author search for two patches that both match it.
 const SHORTEST_DIGEST: usize = 32;
+/// The length of the commit IDs that `eccfg log` prints.
+const SHORTEST_COMMIT: usize = 7;
 
 /// Connects, and returns the subclusters to look in: all, or only that of `--subcluster`.
 fn connect(session: &Session, login: LoginAs) -> Result<(Remote, Vec<SubclusterHead>), Error> {
@@ -43,21 +46,16 @@ pub fn approve(
 ) -> Result<Completion, Error> {
     let (mut remote, subclusters) = connect(session, LoginAs::Password)?;
     let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
-    if let Some(end) = shown.cancellation() {
-        let name = sanitize(shown.name.as_bytes());
-        let reason = sanitize(end.reason.as_bytes());
-        return Err(Error::refused(
-            format!("change {name} can no longer be approved\n  {reason}"),
-            [&format!("to see it, run `eccfg changes {name}`")],
-        ));
-    }
+    ensure_open(&shown)?;
     check_is_as_reviewed(&shown, options)?;
+
     let is_interactive = !options.yes && session.output.can_prompt();
     if is_interactive || !session.output.is_quiet {
         show(session.output, &shown)?;
     }
     // Printed even with `--quiet`, because approving an unseen change is dangerous.
     print_warnings(&shown);
+
     let mut push_options = options.deploy.push_options();
     let may_ask = WaitingChanges::may_ask(session, &options.deploy);
     if is_interactive || may_ask || options.dry_run {
@@ -74,43 +72,82 @@ pub fn approve(
         // The server may have closed the idle connection during the prompt.
         (remote, _) = session.connect_to_any(LoginAs::Password)?;
     }
+
     let commit = shown.commit;
     let digest = shown.digest;
     let approval = ApprovalRequest { commit, digest, options: push_options };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
-    let name = sanitize(approved.name.as_bytes());
-    let subcluster = sanitize(approved.subcluster.as_bytes());
-    let approvals = approvals(&approved);
+    report_approval(session, options, &approved, result);
+    wait_if_committed(session, options, approved)
+}
+
+fn ensure_open(proposal: &ProposalStatus) -> Result<(), Error> {
+    if let Some(end) = proposal.cancellation() {
+        let name = sanitize(proposal.name.as_bytes());
+        let reason = sanitize(end.reason.as_bytes());
+        return Err(Error::refused(
+            format!("change {name} can no longer be approved\n  {reason}"),
+            [&format!("to see it, run `eccfg changes {name}`")],
+        ));
+    }
+    Ok(())
+}
+
+/// Prints what the approval has led to, and adds it to `result`.
+fn report_approval(
+    session: &Session,
+    options: &ApproveOptions,
+    approved: &ProposalStatus,
+    result: &mut CommitResult,
+) {
     result.local.changed.mark();
     match approved.revision {
         Some(revision) => record_revision(&approved.subcluster, revision, result),
         None => result.proposals.push(PendingProposal {
-            name: name.clone(),
+            name: sanitize(approved.name.as_bytes()),
             approvals: Some(approved.approved_by.len()),
             required: Some(approved.required),
         }),
     }
-    session.output.info(match approved.revision {
-        Some(revision) => format!("Committed revision {revision} of {subcluster}."),
-        None if approved.schedule.is_some() => format!(
+    session.output.info(approval_message(approved, options));
+    if let Some(revision) = approved.global_revision {
+        session.output.info(format_args!("Committed revision {revision} of global."));
+        record_revision(GLOBAL, revision, result);
+    }
+    approved.warnings.iter().for_each(|warning| print_warning(&warning.message));
+}
+
+fn approval_message(approved: &ProposalStatus, options: &ApproveOptions) -> String {
+    if let Some(revision) = approved.revision {
+        let subcluster = sanitize(approved.subcluster.as_bytes());
+        return format!("Committed revision {revision} of {subcluster}.");
+    }
+    let name = sanitize(approved.name.as_bytes());
+    let approvals = approvals(approved);
+    match &approved.schedule {
+        Some(schedule) => format!(
             "Approved change {name}. Approvals: {approvals}.\nIt stays scheduled for {}.",
-            crate::cli::time::due_time(approved.schedule.as_ref().map_or(0, |it| it.at))
+            crate::cli::time::due_time(schedule.at)
         ),
         None => format!(
             "Approved proposal {name}. Approvals: {approvals}.\n\
              To deploy it, another administrator must run `eccfg approve {name}{}`.",
             options.deploy.to_arguments()
         ),
-    });
-    if let Some(revision) = approved.global_revision {
-        session.output.info(format_args!("Committed revision {revision} of global."));
-        record_revision(ecconfigd_worktree::GLOBAL, revision, result);
     }
-    approved.warnings.iter().for_each(|warning| print_warning(&warning.message));
+}
+
+/// Prints the notice about the rollout, and implements `--wait`, which fails if the change is not committed yet.
+fn wait_if_committed(
+    session: &Session,
+    options: &ApproveOptions,
+    approved: ProposalStatus,
+) -> Result<Completion, Error> {
     let mut messages = ServerMessages::default();
     messages.add_notice(approved.rollout.as_deref().unwrap_or_default());
     messages.print_next_steps(session.output);
     if approved.revision.is_none() && options.wait.wait {
+        let name = sanitize(approved.name.as_bytes());
         return Err(Error::refused(
             Message::new(format!("cannot wait for change {name}: it is not committed yet"))
                 .note("your approval was recorded"),
@@ -118,8 +155,7 @@ pub fn approve(
         ));
     }
     let Some(revision) = approved.revision else { return Ok(Completion::Done) };
-    let global =
-        approved.global_revision.map(|revision| (ecconfigd_worktree::GLOBAL.to_owned(), revision));
+    let global = approved.global_revision.map(|revision| (GLOBAL.to_owned(), revision));
     let revisions = [(approved.subcluster, revision)].into_iter().chain(global).collect();
     let committed = NewRevisions { revisions, is_held_back: messages.is_held_back };
     finish(session, &options.wait, &committed)
@@ -128,12 +164,12 @@ pub fn approve(
 /// Compares the proposal with `--commit` and `--digest`, which name what the user has reviewed earlier.
 fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> Result<(), Error> {
     let differs = |wanted: &Option<String>, actual: &str, shortest| {
-        wanted.as_ref().is_some_and(|it| it.len() < shortest || !actual.starts_with(it))
+        wanted.as_ref().is_some_and(|prefix| prefix.len() < shortest || !actual.starts_with(prefix))
     };
     let commit = proposal.commit.to_string();
     let has_conditions = proposal.schedule.is_some() || !proposal.options.is_empty();
     let is_ambiguous = proposal.base_moved || proposal.global_commit.is_some() || has_conditions;
-    let problem = if differs(&options.commit, &commit, 7) {
+    let problem = if differs(&options.commit, &commit, SHORTEST_COMMIT) {
         Message::new("the proposal does not match --commit")
             .detail(format!("it is now at commit {commit}"))
     } else if differs(
@@ -188,10 +224,11 @@ pub fn find(
     let (only, name) = split_name(wanted);
     let mut found: Vec<(String, ProposalStatus)> = Vec::new();
     let mut denied = None;
-    for subcluster in subclusters
-        .iter()
-        .filter(|head| only.map_or(head.error.is_none(), |only| head.name == only))
-    {
+    let is_searched = |head: &&SubclusterHead| match only {
+        Some(only) => head.name == only,
+        None => head.error.is_none(),
+    };
+    for subcluster in subclusters.iter().filter(is_searched) {
         let path = format!(
             "/subclusters/{}/proposals/{}",
             percent_encode(&subcluster.name),
@@ -208,6 +245,7 @@ pub fn find(
     if let Some(error) = denied.filter(|_| found.is_empty()) {
         return Err(error.into());
     }
+
     // A name can be used again, so one that has ended must not make another ambiguous.
     if found.iter().any(|(_, change)| change.cancellation().is_none()) {
         found.retain(|(_, change)| change.cancellation().is_none());
@@ -244,16 +282,18 @@ fn approvals(proposal: &ProposalStatus) -> String {
 }
 
 pub(super) fn show(output: Output, proposal: &ProposalStatus) -> Result<(), Error> {
-    let [name, subcluster, by] =
-        [&proposal.name, &proposal.target(), &proposal.proposed_by.join(", ")]
-            .map(|text| sanitize(text.as_bytes()));
+    let name = sanitize(proposal.name.as_bytes());
+    let subcluster = sanitize(proposal.target().as_bytes());
+    let by = sanitize(proposal.proposed_by.join(", ").as_bytes());
     let approvals = approvals(proposal);
     let commit = &proposal.commit;
     let patch = proposal.patch.as_deref().unwrap_or_default();
     let message: String = proposal.message.lines().map(|line| format!("    {line}\n")).collect();
     let noun = if proposal.schedule.is_some() { "Change" } else { "Proposal" };
     let mut text = format!("{noun} {name} for {subcluster}, by {by}\n");
-    text.extend(proposal.schedule.as_ref().map(|it| super::scheduled::describe(proposal, it)));
+    text.extend(
+        proposal.schedule.as_ref().map(|schedule| super::scheduled::describe(proposal, schedule)),
+    );
     if let Some(rejected) = &proposal.rejected {
         let time = crate::cli::time::local_time("%a %F %R %Z", rejected.time);
         text += &format!("Closed: {time} ({})\n", rejected.reason);

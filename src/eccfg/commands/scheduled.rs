@@ -13,11 +13,11 @@ const MAX_MENTIONED: usize = 3;
 
 /// Mentions the next changes that will reach a subcluster's nodes. Prints nothing if the server cannot tell.
 pub fn print_upcoming(session: &Session, remote: &mut Remote, subcluster: &str) {
-    let names = [subcluster].into_iter().chain((subcluster != GLOBAL).then_some(GLOBAL));
+    let names = if subcluster == GLOBAL { vec![GLOBAL] } else { vec![subcluster, GLOBAL] };
     let request = |name| -> Result<Vec<ProposalStatus>, client::Error> {
         remote.get(&format!("/subclusters/{}/scheduled", percent_encode(name)))
     };
-    let mut all: Vec<_> = names.flat_map(request).flatten().collect();
+    let mut all: Vec<_> = names.into_iter().flat_map(request).flatten().collect();
     all.sort_by_key(|change| change.schedule.as_ref().map(|schedule| schedule.at));
     let scheduled = all.iter().filter_map(|change| Some((change, change.schedule.as_ref()?)));
     let pending = scheduled.filter(|(_, schedule)| schedule.cancelled.is_none());

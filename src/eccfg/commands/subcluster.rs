@@ -19,6 +19,7 @@ use crate::output::Output;
 use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 
+/// Runs the command. With `create --if-missing`, an existing subcluster is not an error.
 pub fn run(
     session: &Session,
     command: &SubclusterCommand,
@@ -47,97 +48,106 @@ fn execute(
     let (mut remote, subclusters) = session.connect_to_any(login(command))?;
     let is_in_conflict =
         |name: &str| subclusters.iter().any(|head| head.name == name && head.conflict);
-    let mut report = |has_changed: bool, line: String| {
-        printer.set_result(ChangeFlag::new(has_changed));
-        session.output.info(line);
-    };
-    let mut info = |line: String| report(true, line);
-    match command {
-        SubclusterCommand::Clusters => printer.report(session.output, listed(subclusters))?,
+    let output = session.output;
+    let mut has_changed = true;
+    let message = match command {
         SubclusterCommand::Conflict { cluster } => {
             remote.call::<Done>(Method::PUT, &path(cluster, "/conflict"))?;
-            report(
-                !is_in_conflict(cluster),
-                format!("Subcluster {cluster} is in CONFLICT. Pulls and commits will be rejected."),
-            );
+            has_changed = !is_in_conflict(cluster);
+            format!("Subcluster {cluster} is in CONFLICT. Pulls and commits will be rejected.")
         }
         SubclusterCommand::Resolve { cluster } => {
             remote.call::<Done>(Method::DELETE, &path(cluster, "/conflict"))?;
-            report(
-                is_in_conflict(cluster),
-                format!("Subcluster {cluster} is no longer in CONFLICT."),
-            );
+            has_changed = is_in_conflict(cluster);
+            format!("Subcluster {cluster} is no longer in CONFLICT.")
         }
-        SubclusterCommand::Create { cluster, empty: true, .. } => {
-            remote.call::<Done>(Method::PUT, &path(cluster, "/empty"))?;
-            info(format!(
-                "Created subcluster {cluster} without revisions. To import a history, run this in its git clone:\n    \
-                 git push https://{}/config/{cluster} HEAD:refs/heads/boot",
-                remote.address()
-            ));
-        }
-        SubclusterCommand::Create { cluster, no_templates: true, .. } => {
-            remote.call::<Done>(Method::PUT, &path(cluster, "/without-templates"))?;
-            info(format!("Created subcluster {cluster} without files."));
-        }
-        SubclusterCommand::Create { cluster, no_templates: false, .. } => {
-            remote.call::<Done>(Method::PUT, &path(cluster, ""))?;
-            info(format!("Created subcluster {cluster}."));
-        }
-        SubclusterCommand::Delete { cluster, .. }
-            if subclusters.iter().all(|head| head.name != *cluster) =>
-        {
-            return Err(unknown_subcluster(cluster));
+        SubclusterCommand::Create { cluster, empty, no_templates, .. } => {
+            if *empty {
+                create_empty(&mut remote, cluster)?
+            } else if *no_templates {
+                remote.call::<Done>(Method::PUT, &path(cluster, "/without-templates"))?;
+                format!("Created subcluster {cluster} without files.")
+            } else {
+                remote.call::<Done>(Method::PUT, &path(cluster, ""))?;
+                format!("Created subcluster {cluster}.")
+            }
         }
         SubclusterCommand::Delete { yes, cluster } => {
+            ensure_exists(&subclusters, cluster)?;
             if !yes {
                 confirm_deletion(session, &mut remote, cluster)?;
             }
-            let SubclusterDeletion { days_kept: days } =
-                remote.call(Method::DELETE, &path(cluster, ""))?;
-            info(format!(
-                "Deleted subcluster {cluster}. To restore it within {days} days, run `eccfg subcluster \
-                 undelete {cluster}`."
-            ));
+            delete(&mut remote, cluster)?
         }
         SubclusterCommand::Undelete { cluster } => {
             remote.call::<Done>(Method::PUT, &path(cluster, "/undelete"))?;
-            info(format!("Restored subcluster {cluster} with its history."));
+            format!("Restored subcluster {cluster} with its history.")
         }
-        SubclusterCommand::Copy { source, .. }
-            if subclusters.iter().all(|head| head.name != *source) =>
-        {
-            return Err(unknown_subcluster(source));
+        SubclusterCommand::Override(pin) => pin_leader(&mut remote, pin)?,
+        SubclusterCommand::Resume(pin) => resume_elections(&mut remote, pin)?,
+
+        // The other commands have results of their own.
+        SubclusterCommand::Clusters => {
+            printer.report(output, listed(subclusters))?;
+            return Ok(Completion::Done);
         }
         SubclusterCommand::Copy { with_history, submit, source, destination } => {
+            ensure_exists(&subclusters, source)?;
             let copy = SubclusterCopy { session, submit, source, destination };
             let outcome = copy.run(&mut remote, subclusters, *with_history, &mut submission);
             return submission.finish(session, outcome, printer);
         }
         SubclusterCommand::Master { cluster } => {
             let Leader { leader, .. } = remote.get(&path(&or_default(cluster), "/leader"))?;
-            printer.report(session.output, LeaderName { leader })?;
+            printer.report(output, LeaderName { leader })?;
+            return Ok(Completion::Done);
         }
         SubclusterCommand::Slaves { verbose, cluster } => {
             let Followers { followers, behind } =
                 remote.get(&path(&or_default(cluster), "/followers"))?;
             let list = FollowerList { followers, behind };
-            printer.report(session.output, FollowerReport { list, is_verbose: *verbose })?;
+            printer.report(output, FollowerReport { list, is_verbose: *verbose })?;
+            return Ok(Completion::Done);
         }
-        SubclusterCommand::Override(PinOptions { cluster, node }) => {
-            let body = OverrideRequest { node: node.clone() };
-            remote.send::<Done>(Method::PUT, &path(cluster, "/override"), &body)?;
-            info(format!("Pinned {node} as the leader of {cluster}."));
-        }
-        SubclusterCommand::Resume(PinOptions { cluster, node }) => {
-            let body = OverrideRequest { node: node.clone() };
-            remote.send::<Done>(Method::DELETE, &path(cluster, "/override"), &body)?;
-            info(format!(
-                "Resumed elections. {node} is the leader of {cluster} until the next one."
-            ));
-        }
-    }
+    };
+    printer.set_result(ChangeFlag::new(has_changed));
+    output.info(message);
     Ok(Completion::Done)
+}
+
+fn create_empty(remote: &mut Remote, cluster: &str) -> Result<String, Error> {
+    remote.call::<Done>(Method::PUT, &path(cluster, "/empty"))?;
+    Ok(format!(
+        "Created subcluster {cluster} without revisions. To import a history, run this in its git \
+         clone:\n    git push https://{}/config/{cluster} HEAD:refs/heads/boot",
+        remote.address()
+    ))
+}
+
+fn delete(remote: &mut Remote, cluster: &str) -> Result<String, Error> {
+    let SubclusterDeletion { days_kept } = remote.call(Method::DELETE, &path(cluster, ""))?;
+    Ok(format!(
+        "Deleted subcluster {cluster}. To restore it within {days_kept} days, run \
+         `eccfg subcluster undelete {cluster}`."
+    ))
+}
+
+fn pin_leader(remote: &mut Remote, pin: &PinOptions) -> Result<String, Error> {
+    let PinOptions { cluster, node } = pin;
+    let body = OverrideRequest { node: node.clone() };
+    remote.send::<Done>(Method::PUT, &path(cluster, "/override"), &body)?;
+    Ok(format!("Pinned {node} as the leader of {cluster}."))
+}
+
+fn resume_elections(remote: &mut Remote, pin: &PinOptions) -> Result<String, Error> {
+    let PinOptions { cluster, node } = pin;
+    let body = OverrideRequest { node: node.clone() };
+    remote.send::<Done>(Method::DELETE, &path(cluster, "/override"), &body)?;
+    Ok(format!("Resumed elections. {node} is the leader of {cluster} until the next one."))
+}
+
+pub fn ensure_exists(heads: &[SubclusterHead], name: &str) -> Result<(), Error> {
+    if heads.iter().any(|head| head.name == name) { Ok(()) } else { Err(unknown_subcluster(name)) }
 }
 
 pub fn unknown_subcluster(name: &str) -> Error {
