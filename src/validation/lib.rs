@@ -47,7 +47,9 @@ pub use inspect::{
     inspect_nodes, origins_to_blame, profile_of, unaffected_nodes,
 };
 pub use private_key::{MAX_KEY_SEARCH, new_private_key};
-pub use render::{Content, MAX_LISTED, ReportFormat, TextStyle, human, human_styled};
+pub use render::{
+    Content, MAX_LISTED, ReportFormat, TextStyle, human, human_styled, json as report_json,
+};
 pub use report::{FileDiagnostic, Report, counted};
 pub use site::{
     Files, FollowUps, LoadSummary, RestartNeeded, Site, UnusedFile, is_read_only_at_start,

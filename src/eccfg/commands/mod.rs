@@ -1,4 +1,4 @@
-//! One file per command. `eccfg watch` is in `agent`.
+//! One file per command.
 
 pub mod audit;
 mod change;
@@ -58,6 +58,7 @@ pub fn run(
     if matches!(command, EccfgCommand::Log(_) | EccfgCommand::Diff(_) | EccfgCommand::Blame(_)) {
         printer.prepare_pager();
     }
+
     if try_in_clone(session, &command, &files, printer)? {
         return Ok(Completion::Done);
     }
@@ -66,6 +67,7 @@ pub fn run(
         printer.record(|result| doctor::run(session, bundle.as_deref(), result))?;
         return Ok(Completion::Done);
     }
+
     let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
     let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
     ecconfigd_base::files::check_available(&tree).map_err(|error| Error::refused(error, []))?;
@@ -77,8 +79,10 @@ pub fn run(
         EccfgCommand::Takeover(options) => takeover::prepare_switch(session, options)?,
         _ => None,
     };
+
     drop_privileges(session)?;
     warn_about_current_directory(session);
+
     if matches!(command.requirement(), Requirement::WorkingCopy | Requirement::History)
         || matches!(command, EccfgCommand::Diff(_))
     {
@@ -185,7 +189,11 @@ fn dispatch(
             printer.report(output, eval::files(session, &options, None)?)?
         }
         EccfgCommand::Log(options) => log::run(session, options, printer)?,
-        EccfgCommand::Blame(options) => blame::run(session, &options, printer)?,
+        EccfgCommand::Blame(options) => {
+            let report = blame::run(session, &options)?;
+            printer.start_paging()?;
+            printer.report(output, report)?;
+        }
         EccfgCommand::Grep(options) => printer.report(output, grep::run(session, &options)?)?,
         EccfgCommand::Ls(options) => printer.report(output, ls::run(session, &options)?)?,
         EccfgCommand::Restore(options) => {

@@ -17,6 +17,9 @@ use crate::Error;
 
 /// What a command has found out.
 pub trait CommandReport: Sized {
+    /// Whether the keys of the document are sorted before it is printed, which takes a copy of it.
+    const SORTS_KEYS: bool = true;
+
     /// The report for `--format json`.
     fn document(&self) -> Result<impl Serialize, Error>;
 
@@ -80,15 +83,18 @@ impl Printer {
     }
 
     /// Prints a report in the selected format.
-    pub(crate) fn report(
+    pub(crate) fn report<R: CommandReport>(
         &mut self,
         output: Output,
-        mut report: impl CommandReport,
+        mut report: R,
     ) -> Result<(), Error> {
-        if self.wants_json() {
+        if !self.wants_json() {
+            report.print_text(output)?;
+        } else if R::SORTS_KEYS {
             self.print_json(&report.document()?);
         } else {
-            report.print_text(output)?;
+            let document = serde_json::to_string_pretty(&report.document()?);
+            self.print_rendered_json(&document.expect("a document has only strings as keys"));
         }
         report.conclude()
     }

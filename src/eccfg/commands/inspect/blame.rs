@@ -12,13 +12,15 @@ use ecconfigd_base::print::printable;
 use ecconfigd_git::lines::{MAX_LINES, MAX_TEXT, lines_of, read_comparable, undo};
 use ecconfigd_worktree::{WorkingCopy, write_tree};
 use git2::{Commit, ObjectType, Oid, Repository, Signature};
+use serde::Serialize;
 
 use crate::Error;
 use crate::cli::args::BlameOptions;
 use crate::cli::paths::{resolve, shell_quoted};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, changed_paths, decode, format_time};
-use crate::output::printer::Printer;
+use crate::output::Output;
+use crate::output::printer::CommandReport;
 use crate::session::Session;
 
 /// Shown as the author of uncommitted lines.
@@ -26,7 +28,7 @@ const UNCOMMITTED: &str = "(not committed)";
 /// Maximum length of an author's name, which is repeated on every line, in characters.
 const MAX_AUTHOR: usize = 100;
 
-pub fn run(session: &Session, options: &BlameOptions, printer: &mut Printer) -> Result<(), Error> {
+pub fn run(session: &Session, options: &BlameOptions) -> Result<BlameReport, Error> {
     let working_copy = session.working_copy()?;
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
@@ -42,6 +44,7 @@ pub fn run(session: &Session, options: &BlameOptions, printer: &mut Printer) -> 
         Some(revision) => history.find(revision)?.commit.id(),
         None => commit_of_current_file(&working_copy, number, path, &history)?,
     };
+
     let repository = &checkout.repository;
     let hint = format!("to see its history, run `eccfg log {}`", shell_quoted(&tree_path));
     let blob = blob_at(&repository.find_commit(newest)?, path)?.ok_or_else(|| {
@@ -61,43 +64,68 @@ pub fn run(session: &Session, options: &BlameOptions, printer: &mut Printer) -> 
     let blob = read_comparable(repository, blob)?.ok_or_else(too_large)?;
     let (first, last) = line_range(options.lines.as_deref(), lines_of(blob.content()).count())?;
     let commits = blame(repository, path, newest, first..=last)?.ok_or_else(too_large)?;
+
     let mut origins = HashMap::new();
     for &commit in &commits {
         if let Entry::Vacant(entry) = origins.entry(commit) {
             entry.insert(LineOrigin::of(&repository.find_commit(commit)?, &history));
         }
     }
-    let lines =
-        commits.iter().map(|commit| &origins[commit]).zip(lines_of(blob.content()).skip(first - 1));
-    if printer.wants_json() {
-        let entries = (first..).zip(lines).map(|(line, (origin, text))| BlamedLine {
-            author: origin.revision.map(|_| origin.author.as_str()),
-            line,
-            revision: origin.revision,
-            text: String::from_utf8_lossy(text.strip_suffix(b"\n").unwrap_or(text)).into_owned(),
-        });
-        // `print_json` would take a kilobyte for each line. The fields are already in alphabetical order.
-        let document = serde_json::to_string_pretty(&Vec::from_iter(entries));
-        printer.print_rendered_json(&document.expect("numbers and strings are valid JSON"));
-        return Ok(());
+    Ok(BlameReport { content: blob.content().to_vec(), first_line: first, commits, origins })
+}
+
+pub struct BlameReport {
+    /// The whole file.
+    content: Vec<u8>,
+    /// The number of the first line to show, starting at 1.
+    first_line: usize,
+    /// For each line to show, the commit that last changed it.
+    commits: Vec<Oid>,
+    origins: HashMap<Oid, LineOrigin>,
+}
+
+impl BlameReport {
+    /// The origin and the text of each line to show.
+    fn lines(&self) -> impl Iterator<Item = (&LineOrigin, &[u8])> {
+        let origins = self.commits.iter().map(|commit| &self.origins[commit]);
+        origins.zip(lines_of(&self.content).skip(self.first_line - 1))
     }
-    let numbers = origins.values().map(|origin| origin.number().len()).max().unwrap_or(0);
-    let names = origins.values().map(|origin| origin.author.chars().count()).max().unwrap_or(0);
-    let mut shown = Vec::new();
-    for (origin, text) in lines {
-        let origin = format!(
-            "{:>numbers$}  {:<names$}  {:<10}  ",
-            origin.number(),
-            origin.author,
-            origin.date
-        );
-        shown.extend([origin.as_bytes(), text].concat());
+}
+
+impl CommandReport for BlameReport {
+    // Sorting would take a kilobyte for each line. The fields are already in alphabetical order.
+    const SORTS_KEYS: bool = false;
+
+    fn document(&self) -> Result<impl Serialize, Error> {
+        let entries =
+            (self.first_line..).zip(self.lines()).map(|(line, (origin, text))| BlamedLine {
+                author: origin.revision.map(|_| origin.author.as_str()),
+                line,
+                revision: origin.revision,
+                text: String::from_utf8_lossy(text.strip_suffix(b"\n").unwrap_or(text))
+                    .into_owned(),
+            });
+        Ok(Vec::from_iter(entries))
     }
-    if !shown.ends_with(b"\n") && !shown.is_empty() {
-        shown.push(b'\n');
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let number_width =
+            self.origins.values().map(|origin| origin.number().len()).max().unwrap_or(0);
+        let author_width =
+            self.origins.values().map(|origin| origin.author.chars().count()).max().unwrap_or(0);
+        let mut shown = Vec::new();
+        for (origin, text) in self.lines() {
+            let LineOrigin { author, date, .. } = origin;
+            let number = origin.number();
+            let columns = format!("{number:>number_width$}  {author:<author_width$}  {date:<10}  ");
+            shown.extend(columns.as_bytes());
+            shown.extend(text);
+        }
+        if !shown.ends_with(b"\n") && !shown.is_empty() {
+            shown.push(b'\n');
+        }
+        output.print_bytes(&shown)
     }
-    printer.start_paging()?;
-    session.output.print_bytes(&shown)
 }
 
 struct LineOrigin {
@@ -164,6 +192,8 @@ pub(super) fn blame(
     let mut commit = repository.find_commit(newest)?;
     let Some(id) = blob_at(&commit, &path)? else { return Ok(Some(Vec::new())) };
     let Some(mut blob) = read_comparable(repository, id)? else { return Ok(None) };
+
+    // For each line of `blob`, `lines` has its index in `blamed`, or `None` if the line is not wanted.
     let index_of = |number| wanted.contains(&number).then(|| number - wanted.start());
     let mut lines: Vec<_> = (1..=lines_of(blob.content()).count()).map(index_of).collect();
     let mut remaining = lines.iter().flatten().count();
@@ -172,6 +202,7 @@ pub(super) fn blame(
         // Only first-parent commits are revisions.
         let parent = commit.parent(0)?;
         let Some(id) = blob_at(&parent, &path)? else {
+            // The commit has added the file. If that was a rename, look again under the old name.
             let changed = changed_paths(repository, &commit)?;
             let added = changed.into_iter().find(|changed| changed.path == path);
             let Some(old_path) = added.and_then(|added| added.renamed_from) else { break };
@@ -188,6 +219,8 @@ pub(super) fn blame(
         }
         commit = parent;
     }
+
+    // The remaining lines have been there since the file was added.
     for index in lines.into_iter().flatten() {
         blamed[index] = commit.id();
     }

@@ -25,8 +25,8 @@ pub fn run(session: &Session, revision: Option<&str>, file: &Path) -> Result<(),
     };
     let files = checkout.files(Some(commit))?;
     let version = files.get(path).ok_or_else(|| {
-        let revision =
-            revision.map_or("the checked-out revision".to_owned(), |r| format!("revision {r}"));
+        let revision = revision
+            .map_or("the checked-out revision".to_owned(), |name| format!("revision {name}"));
         Error::refused(format!("file {} not found in {revision}", printable(&tree_path)), [])
     })?;
     let blob = checkout.repository.find_blob(version.id)?;

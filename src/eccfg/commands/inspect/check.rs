@@ -5,15 +5,17 @@ use std::env;
 use std::io::stdout;
 use std::path::Path;
 
-use ecconfigd_validation::{MAX_LISTED, Report, ReportFormat, counted};
+use ecconfigd_validation::{MAX_LISTED, Report, ReportFormat, counted, report_json};
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
+use serde::Serialize;
 
 use crate::Error;
 use crate::cli::args::CheckOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::{is_within, resolve};
+use crate::output::Output;
 use crate::output::color::Colors;
-use crate::output::printer::Printer;
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 use crate::validate::{Comparison, GitClone, nodes, validate_file};
 
@@ -47,7 +49,7 @@ pub fn run_in_clone(
     printer: &mut Printer,
 ) -> Result<(), Error> {
     let selection = Selection::new(options, files, b"", |file| clone.locate(file))?;
-    check(session, options, &selection, Some(&clone.compare()?), printer)
+    printer.report(session.output, check(session, options, &selection, Some(&clone.compare()?))?)
 }
 
 /// Checks this node's working copy.
@@ -57,10 +59,11 @@ pub fn run(
     files: &CallerFiles,
     printer: &mut Printer,
 ) -> Result<(), Error> {
+    // Files that are named explicitly can be checked on a machine without a working copy.
     let are_readable = !options.files.is_empty() && files.checked.len() == options.files.len();
     if are_readable && !WorkingCopy::exists_at(&session.paths()?)? {
         let selection = Selection::new(options, files, b"", |_| None)?;
-        return check(session, options, &selection, None, printer);
+        return printer.report(session.output, check(session, options, &selection, None)?);
     }
     let working_copy = session.working_copy()?;
     for checkout in &working_copy.checkouts {
@@ -71,7 +74,7 @@ pub fn run(
     })?;
     let comparison = Comparison::of_changes(&working_copy, &working_copy.changes()?)?;
     let comparison = comparison.for_nodes(nodes::mail_servers(session, &working_copy));
-    check(session, options, &selection, Some(&comparison), printer)
+    printer.report(session.output, check(session, options, &selection, Some(&comparison))?)
 }
 
 /// The files selected on the command line.
@@ -113,13 +116,13 @@ impl<'f> Selection<'f> {
     }
 }
 
-fn check(
+/// Validates the selected files. `comparison` is `None` if there is no working copy.
+fn check<'a>(
     session: &Session,
     options: &CheckOptions,
-    selection: &Selection<'_>,
-    comparison: Option<&Comparison<'_>>,
-    printer: &mut Printer,
-) -> Result<(), Error> {
+    selection: &'a Selection<'a>,
+    comparison: Option<&'a Comparison<'a>>,
+) -> Result<CheckReport<'a>, Error> {
     let changed_only = !options.all && options.files.is_empty();
     let mut report = match comparison {
         Some(comparison) if changed_only => comparison.validate_change()?,
@@ -130,25 +133,59 @@ fn check(
     for (name, content) in &selection.external {
         report.diagnostics.extend(validate_file(name, content).diagnostics);
     }
-    let content = |file: &str| match selection.external.get(file) {
-        Some(content) => Some(content.to_vec()),
-        None => comparison?.content(file),
-    };
     if options.format != ReportFormat::Human && report.diagnostics.len() > MAX_LISTED {
         session.output.warn(format_args!("{} (only {MAX_LISTED} listed)", report.summary()));
     }
-    let text = options.format.show(&report, &content, Colors::text_style(&stdout()));
-    match options.format {
-        ReportFormat::Human => session.output.print_styled(&text)?,
-        ReportFormat::Json => printer.print_rendered_json(&text),
-        _ => session.output.print_bytes(text.as_bytes())?,
+    Ok(CheckReport { report, format: options.format, selection, comparison, changed_only })
+}
+
+struct CheckReport<'a> {
+    report: Report,
+    format: ReportFormat,
+    selection: &'a Selection<'a>,
+    comparison: Option<&'a Comparison<'a>>,
+    changed_only: bool,
+}
+
+impl CheckReport<'_> {
+    /// The contents of a file that a diagnostic refers to.
+    fn content(&self, file: &str) -> Option<Vec<u8>> {
+        match self.selection.external.get(file) {
+            Some(content) => Some(content.to_vec()),
+            None => self.comparison?.content(file),
+        }
     }
-    if report.diagnostics.is_empty() && options.format == ReportFormat::Human {
-        let checked = comparison.into_iter().flat_map(|all| all.checked_files(changed_only));
-        let count = checked.filter(|path| selection.has(path)).count();
-        session.output.info(success_message(count + selection.external.len(), changed_only));
+
+    fn count_checked_files(&self) -> usize {
+        let external = self.selection.external.len();
+        let Some(comparison) = self.comparison else { return external };
+        let checked = comparison.checked_files(self.changed_only);
+        external + checked.filter(|path| self.selection.has(path)).count()
     }
-    if report.has_errors() { Err(Error::InvalidFiles) } else { Ok(()) }
+}
+
+impl CommandReport for CheckReport<'_> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        Ok(report_json(&self.report, &|file| self.content(file)))
+    }
+
+    /// Also prints SARIF and GitHub's format, which only this command has.
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let style = Colors::text_style(&stdout());
+        let text = self.format.show(&self.report, &|file| self.content(file), style);
+        if self.format != ReportFormat::Human {
+            return output.print_bytes(text.as_bytes());
+        }
+        output.print_styled(&text)?;
+        if self.report.diagnostics.is_empty() {
+            output.info(success_message(self.count_checked_files(), self.changed_only));
+        }
+        Ok(())
+    }
+
+    fn conclude(self) -> Result<(), Error> {
+        if self.report.has_errors() { Err(Error::InvalidFiles) } else { Ok(()) }
+    }
 }
 
 fn success_message(count: usize, changed_only: bool) -> String {

@@ -54,6 +54,7 @@ impl CommandReport for PatchReport {
     }
 }
 
+/// Decides whether the arguments name two nodes, two subclusters, or files of the working copy, and compares those.
 pub fn run(session: &Session, options: DiffOptions, printer: &mut Printer) -> Result<(), Error> {
     if options.staged {
         session.output.note("--staged has no effect, because eccfg has no staging area");
@@ -75,14 +76,12 @@ fn diff_working_copy(
     options: DiffOptions,
     printer: &mut Printer,
 ) -> Result<(), Error> {
-    let format = &match options {
-        DiffOptions { effective: true, .. } => {
-            DiffFormat::Effective(EffectiveView::new(session, &options)?)
-        }
-        DiffOptions { stat: true, .. } => DiffFormat::Patch(PatchFormat::Counts),
-        DiffOptions { name_status: true, .. } => DiffFormat::Patch(PatchFormat::Names),
-        _ => DiffFormat::Patch(PatchFormat::Lines),
+    let format = &if options.effective {
+        DiffFormat::Effective(EffectiveView::new(session, &options)?)
+    } else {
+        DiffFormat::Patch(patch_format(&options))
     };
+
     // BASE:HEAD is how Subversion users ask for the server's changes.
     let is_against_server = options.server || options.revision == ["BASE:HEAD"];
     // In Subversion, `-r HEAD` means the server's latest revision. git's HEAD is written without `-r`.
@@ -94,6 +93,7 @@ fn diff_working_copy(
             Message::new("using the latest local revision as HEAD").because(error.to_cause()),
         );
     }
+
     let report = if is_against_server {
         diff_with_server(session, &options.files, format)?
     } else {
@@ -106,9 +106,20 @@ fn diff_working_copy(
     }
 }
 
+pub fn patch_format(options: &DiffOptions) -> PatchFormat {
+    if options.stat {
+        PatchFormat::Counts
+    } else if options.name_status {
+        PatchFormat::Names
+    } else {
+        PatchFormat::Lines
+    }
+}
+
 fn fetch_head(session: &Session) -> Result<Vec<Oid>, Error> {
     let (_lock, working_copy) = session.lock_working_copy()?;
-    let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
+    let mut remote =
+        session.connect(&working_copy, working_copy.own_checkout(), LoginAs::Reader)?;
     Ok(fetch_newest(session.agent(), &mut remote, &working_copy)?)
 }
 
@@ -133,52 +144,68 @@ fn diff_local(
             ["to compare two revisions, run `eccfg diff -r REVISION:REVISION`"],
         ));
     }
+
     let selection = Selection::new(&working_copy, &files)?;
     let mut differences = Vec::new();
     let range = range.as_deref().map(RevisionRange::parse);
     // A number belongs to one repository, but a time applies to global too.
     let covers_all =
         options.change.is_none() && range.as_ref().is_none_or(RevisionRange::is_by_time);
-    for (number, checkout) in working_copy.checkouts.iter().enumerate() {
+    for (index, checkout) in working_copy.checkouts.iter().enumerate() {
         let is_skipped = if covers_all {
-            range.is_some() && !selection.has_files_of(number)
+            range.is_some() && !selection.has_files_of(index)
         } else {
-            number != selection.only_checkout()?
+            index != selection.only_checkout()?
         };
         if is_skipped {
             continue;
         }
         checkout.keep_new_objects_in_memory()?;
-        let history = || History::of(&working_copy, checkout);
-        let files_at =
-            |text| Ok::<_, Error>(checkout.files(Some(history()?.find(text)?.commit.id()))?);
-        let files_after = |text| Ok(checkout.files(Some(history()?.find_last(text)?.commit.id()))?);
-        let on_disk = || local_files(&working_copy, number, format);
-        let (before, after) = match (&options.change, &range) {
-            (Some(change), _) => {
-                let commit = history()?.find_change(change)?.commit;
-                (checkout.files(commit.parent_id(0).ok())?, checkout.files(Some(commit.id()))?)
-            }
-            (None, Some(range)) => {
-                (files_at(range.from)?, range.to.map_or_else(on_disk, files_after)?)
-            }
-            (None, None) => (checkout.files(Some(working_copy.head(checkout)?))?, on_disk()?),
+        let (before, after) = if let Some(change) = &options.change {
+            let commit = History::of(&working_copy, checkout)?.find_change(change)?.commit;
+            (checkout.files(commit.parent_id(0).ok())?, checkout.files(Some(commit.id()))?)
+        } else {
+            files_of_range(&working_copy, index, range.as_ref(), format)?
         };
         differences.push((checkout, before, after));
     }
     selection.patch(differences, format)
 }
 
+/// The files of a checkout at the start and at the end of a range. By default, the start is the checked-out revision
+/// and the end is the files on disk.
+fn files_of_range(
+    working_copy: &WorkingCopy,
+    index: usize,
+    range: Option<&RevisionRange<'_>>,
+    format: &DiffFormat,
+) -> Result<(TreeFiles, TreeFiles), Error> {
+    let checkout = &working_copy.checkouts[index];
+    let start = match range {
+        Some(range) => History::of(working_copy, checkout)?.find(range.from)?.commit.id(),
+        None => working_copy.head(checkout)?,
+    };
+    let before = checkout.files(Some(start))?;
+    let after = match range.and_then(|range| range.to) {
+        Some(to) => {
+            let end = History::of(working_copy, checkout)?.find_last(to)?.commit.id();
+            checkout.files(Some(end))?
+        }
+        None => local_files(working_copy, index, format)?,
+    };
+    Ok((before, after))
+}
+
 /// The files of a checkout. The mail server also reads those that have not been added.
 fn local_files(
     working_copy: &WorkingCopy,
-    number: usize,
+    index: usize,
     format: &DiffFormat,
 ) -> Result<TreeFiles, Error> {
-    let mut files = working_copy.current_files(number)?;
+    let mut files = working_copy.current_files(index)?;
     if matches!(format, DiffFormat::Effective(_)) {
         for change in selected_changes(working_copy, &[])? {
-            if change.checkout == number && change.status == FileStatus::Unknown {
+            if change.checkout == index && change.status == FileStatus::Unknown {
                 files.extend(working_copy.store(&change)?.map(|version| (change.path, version)));
             }
         }
@@ -195,7 +222,8 @@ fn diff_with_server(
     // Fetching writes to the repositories, which requires the lock.
     let (_lock, working_copy) = session.lock_working_copy()?;
     let selection = Selection::new(&working_copy, files)?;
-    let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
+    let mut remote =
+        session.connect(&working_copy, working_copy.own_checkout(), LoginAs::Reader)?;
     let newest = fetch_newest(session.agent(), &mut remote, &working_copy)?;
     let mut differences = Vec::new();
     for (checkout, newest) in working_copy.checkouts.iter().zip(newest) {
@@ -231,15 +259,44 @@ impl<'w> Selection<'w> {
 
     /// The checkout that contains all selected files.
     fn only_checkout(&self) -> Result<usize, Error> {
-        let number = self.working_copy.locate_index(&self.paths[0]).0;
-        if self.paths.iter().all(|path| self.working_copy.locate_index(path).0 == number) {
-            Ok(number)
+        let index = self.working_copy.locate_index(&self.paths[0]).0;
+        if self.paths.iter().all(|path| self.working_copy.locate_index(path).0 == index) {
+            Ok(index)
         } else {
             Err(Error::usage(
                 "cannot mix files from global and the subcluster, which have separate revisions",
                 ["compare the files in global separately"],
             ))
         }
+    }
+
+    /// The error for a selected path that neither side has.
+    fn unknown_path(&self, path: &[u8]) -> Error {
+        let shown = printable(path);
+        if self.working_copy.exists(path) {
+            return Error::refused(
+                format!("{shown} is not under version control on either side of the comparison"),
+                ["to list the untracked files, run `eccfg status --ignored`"],
+            );
+        }
+        let mut message = Message::new(format!(
+            "{shown} not found in the working copy or the compared revisions"
+        ));
+        // A single argument may have been meant as SUBCLUSTER or SUBCLUSTER:REVISION.
+        if let Some((name, revision)) = str::from_utf8(path).ok().and_then(split_subcluster)
+            && self.paths.len() == 1
+        {
+            let own = &self.working_copy.own_checkout().subcluster;
+            message = message
+                .hint(format!("if {name} is a subcluster, run `eccfg diff {own}:HEAD {shown}`"));
+            if revision != "HEAD" {
+                message = message.hint(format!(
+                    "to show that revision, run `eccfg log --patch -r {revision} \
+                     --subcluster {name}`"
+                ));
+            }
+        }
+        Error::Refused(message)
     }
 
     /// The patch between each checkout's two sets of files, limited to the selection.
@@ -252,47 +309,16 @@ impl<'w> Selection<'w> {
             let contains_path = |checkout: &Checkout, files: &TreeFiles| {
                 files.keys().any(|file| is_within(&checkout.tree_path(file), path))
             };
-            let mut all = differences.iter();
-            let is_known = self.working_copy.locate(path).1.is_empty()
-                || all.any(|(checkout, before, after)| {
+            let is_checkout_root = self.working_copy.locate(path).1.is_empty();
+            let is_known = is_checkout_root
+                || differences.iter().any(|(checkout, before, after)| {
                     contains_path(checkout, before) || contains_path(checkout, after)
                 });
-            if !is_known && self.working_copy.exists(path) {
-                return Err(Error::refused(
-                    format!(
-                        "{} is not under version control on either side of the comparison",
-                        printable(path)
-                    ),
-                    ["to list the untracked files, run `eccfg status --ignored`"],
-                ));
-            }
             if !is_known {
-                let own = &self.working_copy.checkouts[0].subcluster;
-                if let Some((name, revision)) = str::from_utf8(path).ok().and_then(split_subcluster)
-                    && self.paths.len() == 1
-                {
-                    let path = printable(path);
-                    let compare =
-                        format!("if {name} is a subcluster, run `eccfg diff {own}:HEAD {path}`");
-                    let message =
-                        format!("{path} not found in the working copy or the compared revisions");
-                    let show = format!(
-                        "to show that revision, run `eccfg log --patch -r {revision} --subcluster {name}`"
-                    );
-                    return Err(match revision {
-                        "HEAD" => Error::refused(message, [&compare]),
-                        _ => Error::refused(message, [&compare, &show]),
-                    });
-                }
-                return Err(Error::refused(
-                    format!(
-                        "{} not found in the working copy or the compared revisions",
-                        printable(path)
-                    ),
-                    [],
-                ));
+                return Err(self.unknown_path(path));
             }
         }
+
         let mut patch = PaintedText::default();
         let mut files = Vec::new();
         for (checkout, before, after) in &mut differences {

@@ -26,9 +26,6 @@ pub struct EffectiveView {
 
 impl EffectiveView {
     /// Requests the list of nodes. Without it, nodes are inferred from the directories.
-    ///
-    /// # Errors
-    /// If the working copy or this node's settings cannot be read.
     pub fn new(session: &Session, options: &DiffOptions) -> Result<Self, Error> {
         let working_copy = session.working_copy()?;
         let nodes = match options.node {
@@ -44,9 +41,6 @@ impl EffectiveView {
     }
 
     /// Compares the effective values.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn compare(&self, comparison: &Comparison<'_>) -> Result<EffectiveDiff, Error> {
         comparison.effective_diff(&self.nodes, self.selected.as_deref())
     }
@@ -91,7 +85,8 @@ pub fn run_in_clone(
         if let Some(change) = &options.change {
             let commit = history.find_change(change)?.commit;
             let parent = commit.parent(0).ok().map(|parent| parent.tree_id());
-            (own.before, own.after) = (read_tree(repository, parent)?, files(&commit)?);
+            own.before = read_tree(repository, parent)?;
+            own.after = files(&commit)?;
         } else {
             let RevisionRange { from, to, .. } = RevisionRange::parse(&range);
             own.before = files(&history.find(from)?.commit)?;
@@ -102,7 +97,9 @@ pub fn run_in_clone(
         // The revisions are those of one repository.
         parts[1..].iter_mut().for_each(|part| part.after = part.before.clone());
     }
-    GitClone::missing_global(&parts).inspect(|warning| session.output.warn(warning));
+    if let Some(warning) = GitClone::missing_global(&parts) {
+        session.output.warn(warning);
+    }
     let view = EffectiveView { nodes: Vec::new(), selected: options.node.clone() };
     view.compare(&Comparison::new(&clone.subcluster().unwrap_or_default(), &parts))
 }
@@ -116,7 +113,8 @@ fn write(diff: &EffectiveDiff, text: &mut PaintedText) {
     for change in &diff.changes {
         text.paint(Highlight::FileHeader, change.line());
         text.push(format!("\n  {}\n", change.extent()));
-        let [before, after] = [&change.before, &change.after].map(origin);
+        let before = origin(&change.before);
+        let after = origin(&change.after);
         text.push(match (&change.before.value, &change.after.value) {
             (_, None) => format!("  was from {before}\n"),
             (Some(_), _) if before != after => format!("  from {after} (was {before})\n"),

@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::Error;
 use crate::cli::args::GrepOptions;
 use crate::cli::paths::resolve;
-use crate::commands::subcluster::unknown_subcluster;
+use crate::commands::subcluster::ensure_exists;
 use crate::login::LoginAs;
 use crate::output::Output;
 use crate::output::printer::CommandReport;
@@ -23,10 +23,8 @@ pub fn run<'a>(
 ) -> Result<impl CommandReport, Error> {
     let url = search_url(session, options)?;
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
-    if let Some(name) = &session.options.subcluster
-        && !subclusters.iter().any(|head| head.name == *name)
-    {
-        return Err(unknown_subcluster(name));
+    if let Some(name) = &session.options.subcluster {
+        ensure_exists(&subclusters, name)?;
     }
     let results: SearchResults = remote.get(&url).map_err(|error| match error.code() {
         ErrorCode::InvalidRequest => Error::Usage(error.to_cause().hints(pattern_hints(options))),

@@ -15,7 +15,7 @@ use crate::session::Session;
 
 pub fn run(session: &Session) -> Result<impl CommandReport, Error> {
     let working_copy = session.working_copy()?;
-    let checkout = &working_copy.checkouts[0];
+    let checkout = working_copy.own_checkout();
     let origin = checkout.origin()?;
     let revisions = revisions(&checkout.repository, server_revision(&working_copy, checkout)?)?;
     let commit: Commit<'_> = checkout.repository.find_commit(revisions[0])?;
@@ -38,7 +38,7 @@ impl CommandReport for InfoReport {
     fn document(&self) -> Result<impl Serialize, Error> {
         Ok(WorkingCopyInfo {
             path: self.working_copy.paths.tree.to_string_lossy().into_owned(),
-            subcluster: self.working_copy.checkouts[0].subcluster.clone(),
+            subcluster: self.working_copy.own_checkout().subcluster.clone(),
             server: self.working_copy.origin()?.to_string(),
             url: self.origin.clone(),
             revision: self.revisions.len(),
@@ -50,7 +50,7 @@ impl CommandReport for InfoReport {
 
     fn print_text(&mut self, output: Output) -> Result<(), Error> {
         let Self { working_copy, origin, revisions, author, time } = self;
-        let checkout = &working_copy.checkouts[0];
+        let checkout = working_copy.own_checkout();
         let print = |name: &str, value: &dyn Display| {
             output.print(format_args!("{name}: {value}"));
         };

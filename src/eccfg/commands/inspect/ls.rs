@@ -16,9 +16,10 @@ use crate::session::Session;
 
 pub fn run(session: &Session, options: &ListOptions) -> Result<impl CommandReport, Error> {
     let working_copy = session.working_copy()?;
-    let scope = working_copy.paths.scope.clone();
-    let directory = options.directory.as_ref();
-    let directory = directory.map_or(Ok(scope), |directory| resolve(&working_copy, directory))?;
+    let directory = match &options.directory {
+        Some(directory) => resolve(&working_copy, directory)?,
+        None => working_copy.paths.scope.clone(),
+    };
     let names: BTreeSet<Vec<u8>> = files(&working_copy, &directory, options.revision.as_deref())?
         .into_iter()
         .filter(|file| is_within(file, &directory))
@@ -27,7 +28,7 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<impl CommandRepor
     if names.is_empty() && !directory.is_empty() {
         let revision = options.revision.as_ref();
         let revision =
-            revision.map_or("the checked-out revision".into(), |r| format!("revision {r}"));
+            revision.map_or("the checked-out revision".into(), |name| format!("revision {name}"));
         return Err(Error::refused(
             format!("{} not found in {revision}", printable(&directory)),
             [],

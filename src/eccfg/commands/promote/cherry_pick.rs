@@ -1,15 +1,17 @@
 //! `eccfg cherry-pick`: commits a change of another subcluster, and pulls the result.
 
+use std::ops::ControlFlow;
+
 use ecconfigd_agent::fetch_newest;
 use ecconfigd_api::output::ChangeFlag;
-use ecconfigd_api::{ChangeSelector, ErrorCode, SelectedSpan, SubclusterRevision};
+use ecconfigd_api::{ChangeSelector, ErrorCode, SelectedSpan};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::Remote;
 use ecconfigd_git::merge::revision::{
     CherryPick, PickSide, origin_of, origin_trailer, with_origin,
 };
-use ecconfigd_worktree::{Checkout, GLOBAL, TreeChange, TreeFiles, revisions};
+use ecconfigd_worktree::{Checkout, GLOBAL, TreeChange, TreeFiles, WorkingCopy, revisions};
 use git2::{Oid, Repository};
 
 use super::{
@@ -67,10 +69,11 @@ impl<'a> PickArguments<'a> {
             _ => (first, None, rest),
         };
         let revision = revision.filter(|revision| !revision.is_empty());
-        if revision.is_some_and(|text| {
+        let is_range_or_list = revision.is_some_and(|text| {
             date_of(text).is_none() && (text.contains([':', ',', '-']) || text.contains(".."))
-        }) || paths.iter().any(|path| path.starts_with(&format!("{source}:")))
-        {
+        });
+        let has_second_revision = paths.iter().any(|path| path.starts_with(&format!("{source}:")));
+        if is_range_or_list || has_second_revision {
             return Err(Error::usage(
                 "cherry-pick applies one revision at a time",
                 [&format!("to copy all files, run `eccfg subcluster copy {source} DESTINATION`")],
@@ -80,6 +83,8 @@ impl<'a> PickArguments<'a> {
     }
 }
 
+/// Merges the change into the target's latest revision and commits the result. Conflicts fail the command, and
+/// `--manual` also writes them to the working copy.
 pub fn run(
     session: &mut Session,
     options: &CherryPickOptions,
@@ -89,38 +94,40 @@ pub fn run(
         PickArguments::parse(&options.revision, &options.paths, options.from.as_deref())?;
     let (mut remote, heads) = session.connect_to_any(LoginAs::Caller)?;
     let own = session.subcluster_or_own(None)?;
+    // A revision of `global` is applied to `global`, unless `--subcluster` names another target.
     if source != GLOBAL || session.options.subcluster.is_some() {
         ensure_same_kind(source, &own)?;
     }
+
     prepare_checkout(session, options.manual)?;
     let is_temporary = session.temporary_checkout.is_some();
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
     let commits = fetch_newest(session.agent(), &mut remote, &working_copy)?;
-    let number = if source == GLOBAL { working_copy.checkouts.len() - 1 } else { 0 };
-    let checkout = &working_copy.checkouts[number];
-    let onto = commits[number];
+    let index = if source == GLOBAL { working_copy.checkouts.len() - 1 } else { 0 };
+    let checkout = &working_copy.checkouts[index];
+    let onto = commits[index];
     let target = checkout.subcluster.as_str();
     let repository = &checkout.repository;
 
     let mut scratch = ScratchRepository::new()?;
     scratch.borrow_commit(checkout, onto)?;
-    let newest = scratch.fetch(session, &mut remote, &heads, (source, "HEAD"))?;
+    let newest = scratch.fetch(session, &mut remote, &heads, source, "HEAD")?;
     let Some(revision) = revision else {
-        return Err(list_revisions(session, scratch.repository(), newest, target));
+        return Err(missing_revision_error(session, scratch.repository(), newest, target));
     };
     let history = History::at_head(scratch.repository(), newest.commit)?;
     let named = FetchedRevision::found(source, history.find_change(revision))?;
     let change = whole_change(&mut remote, named, paths)?;
     let picked = FetchedRevision { number: change.last, commit: change.commit.into(), ..named };
-    let origin = format!("{source}:{}", picked.number);
-    submission.result.from =
-        Some(SubclusterRevision { subcluster: source.to_owned(), revision: picked.number });
+    let origin = picked.to_string();
+    submission.result.from = Some(picked.to_api());
+
     let submit = &options.submit;
     if submit.dry_run {
         checkout.keep_new_objects_in_memory()?;
     }
-    let mut pick = read_changes(&mut remote, &scratch, source, change, (checkout, onto), paths)?;
+    let mut pick = read_changes(&mut remote, &scratch, source, change, checkout, onto, paths)?;
     let commit = scratch.repository().find_commit(picked.commit)?;
     let original = decode(&commit, commit.message_bytes());
     let text = submit.message.as_deref().unwrap_or(&original);
@@ -132,16 +139,14 @@ pub fn run(
         for conflict in &merged.conflicts {
             submission.result.conflicts.push(String::from_utf8_lossy(conflict.path()).into_owned());
         }
-        return Err(conflict(&origin, target, earlier, paths, is_temporary));
+        return Err(conflict_error(&origin, target, earlier, paths, is_temporary));
     }
     if !merged.conflicts.is_empty() {
         ensure_at_newest(&working_copy, &commits)?;
         reencrypt(&mut remote, &mut pick, picked, checkout, &mut submission.result.local.changed)?;
         let [from, to] = pick.trees(repository)?;
-        let subject = text.trim_start().lines().next().unwrap_or_default();
-        let message = format!("{subject} ({})", origin_trailer(source, picked.number));
-        let command = format!("eccfg commit -m {}", shell_quoted(message.as_bytes()));
-        let change = TreeChange { checkout: number, from, to };
+        let command = commit_command(text, picked);
+        let change = TreeChange { checkout: index, from, to };
         return merge_on_disk(
             session,
             &lock,
@@ -153,24 +158,14 @@ pub fn run(
     }
     if merged.files == pick.onto {
         drop(lock);
-        let when = earlier.map(|earlier| format!(" as revision {earlier}")).unwrap_or_default();
-        session.output.info(format_args!(
-            "{origin} is already applied to {target}{when}. Nothing to commit."
-        ));
-        if source == target {
-            session.output.note("to apply it to another subcluster, add `--subcluster NAME`");
-        }
+        print_already_applied(session, picked, target, earlier);
         // An earlier attempt may have committed it and timed out while waiting.
         return finish(session, &submit.wait, &NewRevisions::default());
     }
-    if !(submit.yes && !submit.dry_run && session.output.is_quiet) {
-        let noun = if change.first == change.last { "Revision" } else { "Revisions" };
-        session.output.print(format_args!("{noun} of {source} to apply:"));
-        for number in (change.first..=change.last).rev() {
-            session
-                .output
-                .print(format_args!("    {}", summary(&history.find(&number.to_string())?)));
-        }
+
+    let is_confirmed = submit.yes && !submit.dry_run;
+    if !(is_confirmed && session.output.is_quiet) {
+        print_revisions(session, &history, source, change)?;
     }
     if let Some(earlier) = earlier {
         session
@@ -178,46 +173,127 @@ pub fn run(
             .warn(format_args!("revision {earlier} of {target} was already picked from {origin}"));
     }
     warn_if_stopped(&mut remote, source, change.last)?;
-    let reviewed = pick.onto.clone();
-    let replace = |files: TreeFiles| {
-        let reviewed = &reviewed;
-        move |other: &Checkout, newest: &TreeFiles| {
-            if other.subcluster != target {
-                Ok(newest.clone())
-            } else if newest == reviewed {
-                Ok(files.clone())
-            } else {
-                Err(outdated("cherry-pick", other))
-            }
-        }
+
+    let submitter = Submitter::new(session, submit, remote, lock, submission);
+    let clean = CleanPick { pick, picked, checkout, files: merged.files, text };
+    let committed = match review_and_push(submitter, &working_copy, clean)? {
+        ControlFlow::Continue(committed) => committed,
+        ControlFlow::Break(completion) => return Ok(completion),
     };
-    let mut submitter = Submitter::new(session, submit, remote, lock, submission);
+    pull_result(session, true, &mut submission.result.local)?;
+    finish(session, &submit.wait, &committed)
+}
+
+/// A cherry-pick that has merged without conflicts.
+struct CleanPick<'a> {
+    pick: CherryPick,
+    picked: FetchedRevision<'a>,
+    /// The target.
+    checkout: &'a Checkout,
+    /// The result of the merge. Its new secrets are still encrypted for the source.
+    files: TreeFiles,
+    /// The commit message, without the origin.
+    text: &'a str,
+}
+
+/// Has the user confirm the change, and pushes it. Breaks if the command ends without a commit, as it does after a dry
+/// run or a proposal.
+fn review_and_push(
+    mut submitter: Submitter<'_>,
+    working_copy: &WorkingCopy,
+    clean: CleanPick<'_>,
+) -> Result<ControlFlow<Completion, NewRevisions>, Error> {
+    let CleanPick { mut pick, picked, checkout, files, text } = clean;
+    let target = checkout.subcluster.as_str();
+    let reviewed = pick.onto.clone();
     let checkouts = working_copy.checkouts.iter().collect();
-    let preview = ChangeRecipe { checkouts, undo: None, edit: &replace(merged.files) };
+    let preview =
+        ChangeRecipe { checkouts, undo: None, edit: &replace_files(target, &reviewed, files) };
     let draft = submitter.draft(preview.clone())?;
     let review = ReviewRequest {
-        working_copy: &working_copy,
+        working_copy,
         question: Some(&format!("Commit these changes to {target}?")),
         validation: DraftValidation::Enforce,
     };
     if !submitter.review(&draft, &review)? {
-        return Ok(Completion::Done);
+        return Ok(ControlFlow::Break(Completion::Done));
     }
+
     // Reading a secret is audited, so it waits for the confirmation.
     let changed = &mut submitter.submission.result.local.changed;
     reencrypt(&mut submitter.remote, &mut pick, picked, checkout, changed)?;
     submitter.lock()?;
-    let recipe = ChangeRecipe { edit: &replace(pick.merge(repository)?.files), ..preview };
+    let edit = replace_files(target, &reviewed, pick.merge(&checkout.repository)?.files);
+    let recipe = ChangeRecipe { edit: &edit, ..preview };
     let draft = submitter.draft(recipe)?;
-    submitter.ensure_no_local_conflicts(&session.working_copy()?, &draft, "cherry-pick")?;
-    let message = &with_origin(text, source, picked.number, picked.commit);
+    submitter.ensure_no_local_conflicts(
+        &submitter.session.working_copy()?,
+        &draft,
+        "cherry-pick",
+    )?;
+    let message = &with_origin(text, picked.subcluster, picked.number, picked.commit);
     let pushed = match submitter.push(draft, message)? {
         PushOutcome::Committed(pushed) => pushed,
-        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+        PushOutcome::Proposed(proposal) => {
+            return Ok(ControlFlow::Break(Completion::Proposed(proposal)));
+        }
     };
-    let committed = submitter.report(&pushed);
-    pull_result(session, true, &mut submission.result.local)?;
-    finish(session, &submit.wait, &committed)
+    Ok(ControlFlow::Continue(submitter.report(&pushed)))
+}
+
+/// An edit that replaces all files of `target`. It fails unless they are still the `reviewed` ones, because it would
+/// otherwise undo a concurrent commit.
+fn replace_files(
+    target: &str,
+    reviewed: &TreeFiles,
+    files: TreeFiles,
+) -> impl Fn(&Checkout, &TreeFiles) -> Result<TreeFiles, Error> {
+    move |checkout, newest| {
+        if checkout.subcluster != target {
+            Ok(newest.clone())
+        } else if newest == reviewed {
+            Ok(files.clone())
+        } else {
+            Err(outdated("cherry-pick", checkout))
+        }
+    }
+}
+
+/// The command to run after resolving conflicts. Its message names the origin, so that a repeated pick is noticed.
+fn commit_command(text: &str, picked: FetchedRevision<'_>) -> String {
+    let subject = text.trim_start().lines().next().unwrap_or_default();
+    let message = format!("{subject} ({})", origin_trailer(picked.subcluster, picked.number));
+    format!("eccfg commit -m {}", shell_quoted(message.as_bytes()))
+}
+
+fn print_already_applied(
+    session: &Session,
+    origin: FetchedRevision<'_>,
+    target: &str,
+    earlier: Option<usize>,
+) {
+    let when = earlier.map(|earlier| format!(" as revision {earlier}")).unwrap_or_default();
+    session
+        .output
+        .info(format_args!("{origin} is already applied to {target}{when}. Nothing to commit."));
+    if origin.subcluster == target {
+        session.output.note("to apply it to another subcluster, add `--subcluster NAME`");
+    }
+}
+
+fn print_revisions(
+    session: &Session,
+    history: &History<'_>,
+    source: &str,
+    change: SelectedSpan,
+) -> Result<(), Error> {
+    let noun = if change.first == change.last { "Revision" } else { "Revisions" };
+    session.output.print(format_args!("{noun} of {source} to apply:"));
+    for number in (change.first..=change.last).rev() {
+        let revision = history.find(&number.to_string())?;
+        session.output.print(format_args!("    {}", summary(&revision)));
+    }
+    Ok(())
 }
 
 /// The revisions that were committed together with `named`. Their half in `global` needs no copy.
@@ -244,14 +320,16 @@ fn read_changes(
     scratch: &ScratchRepository,
     source: &str,
     change: SelectedSpan,
-    (checkout, onto): (&Checkout, Oid),
+    checkout: &Checkout,
+    onto: Oid,
     paths: &[String],
 ) -> Result<CherryPick, Error> {
     let target = checkout.subcluster.as_str();
     let selected = Vec::from_iter(paths.iter().map(|path| repository_path(path.as_bytes())));
     let is_selected = |file: &[u8]| {
         let plain = ecconfigd_base::secret_path::decrypted(file);
-        selected.is_empty() || selected.iter().any(|it| is_within(file, it) || plain == Some(it))
+        selected.is_empty()
+            || selected.iter().any(|path| is_within(file, path) || plain == Some(path))
     };
     let locate = |side| match side {
         PickSide::Source(commit) => (source, commit),
@@ -325,8 +403,8 @@ fn find_earlier_pick(
     Ok(None)
 }
 
-/// Prints the latest revisions of the source, and returns the error that asks for one.
-fn list_revisions(
+/// The error that asks for a revision, and lists the latest ones of the source.
+fn missing_revision_error(
     session: &Session,
     repository: &Repository,
     newest: FetchedRevision<'_>,
@@ -335,7 +413,7 @@ fn list_revisions(
     let FetchedRevision { subcluster: source, number, commit } = newest;
     let lines = History::at_head(repository, commit).and_then(|history| {
         let numbers = (1..=history.newest()).rev().take(MAX_LISTED);
-        numbers.map(|it| Ok(format!("\n  {}", summary(&history.revision(it)?)))).collect()
+        numbers.map(|number| Ok(format!("\n  {}", summary(&history.revision(number)?)))).collect()
     });
     let lines: String = match lines {
         Ok(lines) => lines,
@@ -354,7 +432,7 @@ fn list_revisions(
     )
 }
 
-fn conflict(
+fn conflict_error(
     origin: &str,
     target: &str,
     earlier: Option<usize>,
@@ -364,7 +442,7 @@ fn conflict(
     let earlier =
         earlier.map(|number| format!("revision {number} of {target} was already picked from it"));
     let paths: String =
-        paths.iter().map(|it| format!(" {}", shell_quoted(it.as_bytes()))).collect();
+        paths.iter().map(|path| format!(" {}", shell_quoted(path.as_bytes()))).collect();
     let manual = format!("`eccfg cherry-pick --manual {origin}{paths}`");
     let manual = if is_temporary {
         format!("to resolve them manually, run `eccfg checkout {target}`, and there {manual}")

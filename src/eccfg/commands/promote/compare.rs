@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt;
 
-use ecconfigd_api::SubclusterRevision;
 use ecconfigd_api::output::{AffectedFile, FilesDiff, SubclustersDiff};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
@@ -13,6 +12,7 @@ use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_validation::profile_of;
 use ecconfigd_worktree::{GLOBAL, TreeFiles};
+use serde::Serialize;
 
 use super::{
     FetchedRevision, FileChanges, ScratchRepository, common_secrets, ensure_same_kind,
@@ -22,11 +22,13 @@ use crate::Error;
 use crate::cli::args::DiffOptions;
 use crate::cli::paths::is_within;
 use crate::cli::selection::{SubclusterPair, is_known_path};
+use crate::commands::inspect::diff::patch_format;
 use crate::commands::inspect::effective_diff::EffectiveView;
 use crate::commands::inspect::node_diff::{ComparedNodes, ensure_only_names_select};
 use crate::login::LoginAs;
-use crate::output::patch::PatchFormat;
-use crate::output::printer::Printer;
+use crate::output::Output;
+use crate::output::color::PaintedText;
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 use crate::validate::nodes::profiles;
 use crate::validate::{Comparison, Part};
@@ -53,7 +55,7 @@ fn compare_nodes(
     let rows = remote.nodes(None)?.rows;
     let known = profiles(rows.clone());
     let mut scratch = ScratchRepository::new()?;
-    let mut fetch = |(name, revision): (&str, &str)| -> Result<_, Error> {
+    let mut fetch = |name: &str, revision: &str| -> Result<_, Error> {
         let profile = profile_of(name, &known, &[], &mut Vec::new()).map_err(|error| {
             Error::refused(
                 error,
@@ -62,11 +64,12 @@ fn compare_nodes(
         })?;
         let row =
             rows.iter().find(|row| row.node == profile.name).expect("each profile is from a row");
-        Ok((profile, scratch.fetch(session, remote, heads, (&row.subcluster, revision))?))
+        Ok((profile, scratch.fetch(session, remote, heads, &row.subcluster, revision)?))
     };
-    let (first, from) = fetch(pair.sides[0])?;
-    let (second, to) = fetch(pair.sides[1])?;
-    let global = scratch.fetch(session, remote, heads, (GLOBAL, "HEAD"))?;
+    let [(from_name, from_revision), (to_name, to_revision)] = pair.sides;
+    let (first, from) = fetch(from_name, from_revision)?;
+    let (second, to) = fetch(to_name, to_revision)?;
+    let global = scratch.fetch(session, remote, heads, GLOBAL, "HEAD")?;
 
     let part = |prefix, revision: FetchedRevision<'_>| -> Result<Part<'_>, Error> {
         Ok(Part {
@@ -79,8 +82,7 @@ fn compare_nodes(
     };
     let before = Comparison::new(from.subcluster, &[part("", from)?, part("global/", global)?]);
     let after = Comparison::new(to.subcluster, &[part("", to)?, part("global/", global)?]);
-    let mut revisions =
-        Vec::from([from, to, global].map(|side| format!("{}:{}", side.subcluster, side.number)));
+    let mut revisions = Vec::from([from, to, global].map(|side| side.to_string()));
     revisions.dedup();
     let nodes = ComparedNodes {
         profiles: [first, second],
@@ -92,55 +94,30 @@ fn compare_nodes(
     nodes.print(session, options, pair, printer)
 }
 
+/// Compares two subclusters. With `--effective`, two names that are not subclusters are compared as nodes.
 pub fn run(
     session: &Session,
     options: &DiffOptions,
     pair: &SubclusterPair<'_>,
     printer: &mut Printer,
 ) -> Result<(), Error> {
-    let [from, to] = pair.sides;
+    let [(from_name, from_revision), (to_name, to_revision)] = pair.sides;
     ensure_only_names_select(session, options, pair)?;
-    ensure_same_kind(from.0, to.0)?;
+    ensure_same_kind(from_name, to_name)?;
     // A node's key gives access only to its own subcluster.
     let (mut remote, heads) = session.connect_to_any(LoginAs::Caller)?;
-    let is_subcluster = |name: &str| heads.iter().any(|head| head.name == name);
-    if options.effective {
-        match [from.0, to.0].map(|name| (name, is_subcluster(name))) {
-            [(_, true), (_, true)] => {}
-            [(_, false), (_, false)] => {
-                return compare_nodes(session, options, pair, &mut remote, &heads, printer);
-            }
-            [(subcluster, true), (other, false)] | [(other, false), (subcluster, true)] => {
-                return Err(Error::refused(
-                    format!(
-                        "cannot compare subcluster {subcluster} with {other:?}, which is not a subcluster"
-                    ),
-                    [
-                        "to list the subclusters, run `eccfg subcluster clusters`",
-                        &format!(
-                            "to select two directories instead, write ./{subcluster} ./{other}"
-                        ),
-                    ],
-                ));
-            }
-        }
+    if options.effective && are_node_names(&heads, from_name, to_name)? {
+        return compare_nodes(session, options, pair, &mut remote, &heads, printer);
     }
+
     let remote = &mut remote;
     let mut scratch = ScratchRepository::new()?;
-    let from = scratch.fetch(session, remote, &heads, from)?;
-    let to = scratch.fetch(session, remote, &heads, to)?;
+    let from = scratch.fetch(session, remote, &heads, from_name, from_revision)?;
+    let to = scratch.fetch(session, remote, &heads, to_name, to_revision)?;
     let mut before = scratch.files(from)?;
     let mut after = scratch.files(to)?;
-    let paths =
-        Vec::from_iter(pair.paths.iter().map(|it| repository_path(it.as_os_str().as_bytes())));
-    for path in &paths {
-        if !before.keys().chain(after.keys()).any(|file| is_within(file, path)) {
-            let path = printable(path);
-            let one = from.subcluster;
-            let other = to.subcluster;
-            return Err(Error::refused(format!("{path} not found in {one} or {other}"), []));
-        }
-    }
+    let paths = selected_paths(pair, &before, &after)?;
+
     let mut nodes = profiles(remote.nodes(Some(to.subcluster))?.rows);
     nodes.extend(profiles(remote.nodes(Some(from.subcluster))?.rows));
     let mut omitted = Vec::new();
@@ -156,85 +133,145 @@ pub fn run(
         after.retain(|file, _| is_selected(file));
         after.extend(before.clone().into_iter().filter(|(file, _)| !is_selected(file)));
     }
-    let uncompared = match_secrets(remote, [from, to], &before, &mut after)?;
+    let uncompared_secrets = match_secrets(remote, [from, to], &before, &mut after)?;
+    let scope = ComparedScope { from, to, omitted };
+
     if options.effective {
-        let global = scratch.fetch(session, remote, &heads, (GLOBAL, "HEAD"))?;
-        let repository = scratch.repository();
-        let files = scratch.files(global)?;
-        let base = Some(global.commit);
-        let global =
-            Part { repository, prefix: "global/", base, before: files.clone(), after: files };
-        let parts = match to.subcluster {
-            GLOBAL => vec![Part { before, after, ..global }],
-            _ => vec![
-                Part { repository, prefix: "", base: Some(from.commit), before, after },
-                global,
-            ],
-        };
+        let global = scratch.fetch(session, remote, &heads, GLOBAL, "HEAD")?;
+        let parts = parts_with_global(&scratch, from, global, before, after)?;
         // Each subcluster has other nodes, so by default none of them is evaluated in particular.
-        nodes.retain(|node| options.node.as_ref().is_some_and(|it| is_same_node(it, &node.name)));
+        nodes.retain(|node| {
+            options.node.as_ref().is_some_and(|wanted| is_same_node(wanted, &node.name))
+        });
         let diff = EffectiveView::of_nodes(nodes, options)
             .compare(&Comparison::new(to.subcluster, &parts))?;
         printer.start_paging()?;
-        print_notes(session, from, to, &omitted, false);
+        scope.note_changes(session.output);
+        scope.note_omitted(session.output);
         return printer.report(session.output, diff);
     }
 
     let changes = FileChanges { checkout: &scratch.checkout, before: &before, after: &after };
-    let patch = changes.patch(match options {
-        DiffOptions { stat: true, .. } => PatchFormat::Counts,
-        DiffOptions { name_status: true, .. } => PatchFormat::Names,
-        _ => PatchFormat::Lines,
-    })?;
-    if printer.wants_json() {
-        let files = changes
-            .list()
-            .into_iter()
-            .map(|(status, path)| AffectedFile::new(status.word(), &path));
-        let directories = omitted.iter().map(|path| String::from_utf8_lossy(path).into_owned());
-        printer.print_json(&SubclustersDiff {
-            diff: FilesDiff {
-                files: files.collect(),
-                patch: String::from_utf8_lossy(&patch).into_owned(),
-            },
-            from: SubclusterRevision {
-                subcluster: from.subcluster.to_owned(),
-                revision: from.number,
-            },
-            to: SubclusterRevision { subcluster: to.subcluster.to_owned(), revision: to.number },
-            omitted_directories: directories.collect(),
-            uncompared_secrets: uncompared,
-        });
-        return Ok(());
-    }
+    let patch = changes.patch(patch_format(options))?;
     printer.start_paging()?;
-    print_notes(session, from, to, &omitted, patch.is_empty());
-    session.output.print_painted(&patch)
+    printer.report(session.output, SubclustersReport { scope, changes, patch, uncompared_secrets })
 }
 
-/// Says what was compared, and which directories were not.
-fn print_notes(
-    session: &Session,
+/// Whether neither name is a subcluster. Fails if only one of them is.
+fn are_node_names(heads: &[SubclusterHead], from: &str, to: &str) -> Result<bool, Error> {
+    let is_subcluster = |name: &str| heads.iter().any(|head| head.name == name);
+    if is_subcluster(from) == is_subcluster(to) {
+        return Ok(!is_subcluster(from));
+    }
+    let (subcluster, other) = if is_subcluster(from) { (from, to) } else { (to, from) };
+    Err(Error::refused(
+        format!("cannot compare subcluster {subcluster} with {other:?}, which is not a subcluster"),
+        [
+            "to list the subclusters, run `eccfg subcluster clusters`",
+            &format!("to select two directories instead, write ./{subcluster} ./{other}"),
+        ],
+    ))
+}
+
+/// The paths on the command line. Each must exist on one side, or a typo would look like "no differences".
+fn selected_paths(
+    pair: &SubclusterPair<'_>,
+    before: &TreeFiles,
+    after: &TreeFiles,
+) -> Result<Vec<Vec<u8>>, Error> {
+    let [(from, _), (to, _)] = pair.sides;
+    let mut paths = Vec::new();
+    for argument in pair.paths {
+        let path = repository_path(argument.as_os_str().as_bytes());
+        if !before.keys().chain(after.keys()).any(|file| is_within(file, &path)) {
+            let path = printable(&path);
+            return Err(Error::refused(format!("{path} not found in {from} or {to}"), []));
+        }
+        paths.push(path);
+    }
+    Ok(paths)
+}
+
+/// The files to evaluate. Both sides get the same `global`, unless two of its own revisions are compared.
+fn parts_with_global<'r>(
+    scratch: &'r ScratchRepository,
     from: FetchedRevision<'_>,
-    to: FetchedRevision<'_>,
-    omitted: &[Vec<u8>],
-    is_empty: bool,
-) {
-    let old = format!("{}:{}", from.subcluster, from.number);
-    let new = format!("{}:{}", to.subcluster, to.number);
-    session.output.note(if is_empty {
-        format!("no differences between {old} and {new}")
-    } else {
-        format!("showing the changes from {old} to {new}")
-    });
-    if !omitted.is_empty() {
-        session.output.note(
+    global: FetchedRevision<'_>,
+    before: TreeFiles,
+    after: TreeFiles,
+) -> Result<Vec<Part<'r>>, Error> {
+    let repository = scratch.repository();
+    let files = scratch.files(global)?;
+    let base = Some(global.commit);
+    let shared = Part { repository, prefix: "global/", base, before: files.clone(), after: files };
+    if from.subcluster == GLOBAL {
+        return Ok(vec![Part { before, after, ..shared }]);
+    }
+    Ok(vec![Part { repository, prefix: "", base: Some(from.commit), before, after }, shared])
+}
+
+/// What was compared, and what was not.
+struct ComparedScope<'a> {
+    from: FetchedRevision<'a>,
+    to: FetchedRevision<'a>,
+    /// The directories of nodes that only one side has.
+    omitted: Vec<Vec<u8>>,
+}
+
+impl ComparedScope<'_> {
+    fn note_changes(&self, output: Output) {
+        output.note(format!("showing the changes from {} to {}", self.from, self.to));
+    }
+
+    fn note_omitted(&self, output: Output) {
+        let Self { from, to, omitted } = self;
+        if omitted.is_empty() {
+            return;
+        }
+        output.note(
             Message::new(format!(
                 "skipped the directories of nodes that only one side has: {}",
                 printable_truncated_list(omitted, MAX_LISTED)
             ))
-            .hint(format!("to include them, run `eccfg diff {old} {new} .`")),
+            .hint(format!("to include them, run `eccfg diff {from} {to} .`")),
         );
+    }
+}
+
+struct SubclustersReport<'a> {
+    scope: ComparedScope<'a>,
+    changes: FileChanges<'a>,
+    patch: PaintedText,
+    uncompared_secrets: Vec<String>,
+}
+
+impl CommandReport for SubclustersReport<'_> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        let ComparedScope { from, to, omitted } = &self.scope;
+        let changed = self.changes.list();
+        let files = changed.iter().map(|(status, path)| AffectedFile::new(status.word(), path));
+        let directories = omitted.iter().map(|path| String::from_utf8_lossy(path).into_owned());
+        Ok(SubclustersDiff {
+            diff: FilesDiff {
+                files: files.collect(),
+                patch: String::from_utf8_lossy(&self.patch).into_owned(),
+            },
+            from: from.to_api(),
+            to: to.to_api(),
+            omitted_directories: directories.collect(),
+            uncompared_secrets: self.uncompared_secrets.clone(),
+        })
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let scope = &self.scope;
+        if self.patch.is_empty() {
+            output.note(format!("no differences between {} and {}", scope.from, scope.to));
+        } else {
+            scope.note_changes(output);
+        }
+        scope.note_omitted(output);
+        output.print_painted(&self.patch)
     }
 }
 

@@ -57,6 +57,8 @@ impl SubclusterCopy<'_> {
         self.overwrite(remote, heads, submission)
     }
 
+    /// Creates the destination with the history of the source. Without `--with-history`, the user has to confirm
+    /// that, because the name may be a typo.
     fn create(
         &self,
         remote: &mut Remote,
@@ -66,7 +68,7 @@ impl SubclusterCopy<'_> {
     ) -> Result<Completion, Error> {
         let Self { session, submit, source, destination } = *self;
         if submit.dry_run {
-            print(session, remote, heads, [source, destination], &mut result.local)?;
+            preview_copy(session, remote, heads, source, destination, &mut result.local)?;
             session.output.info(format_args!("Dry run: subcluster {destination} was not created."));
             return Ok(Completion::Done);
         }
@@ -90,6 +92,7 @@ impl SubclusterCopy<'_> {
             );
             require_confirmation(session, submit.yes, question)?;
         }
+
         let path = format!("/subclusters/{}/copy", percent_encode(source));
         let request = CopyRequest { to: destination.to_owned(), history: true };
         let created: SubclusterHead = remote.send(Method::POST, &path, &request)?;
@@ -103,6 +106,8 @@ impl SubclusterCopy<'_> {
         Ok(Completion::Done)
     }
 
+    /// Commits the files of the source to the existing destination. After a race with another commit, it tries again
+    /// only if there was no review, because the change may no longer be the one that the user saw.
     fn overwrite(
         &self,
         remote: &mut Remote,
@@ -111,12 +116,16 @@ impl SubclusterCopy<'_> {
     ) -> Result<Completion, Error> {
         let Self { session, submit, source, destination } = *self;
         remote.push_options = submit.deploy.push_options();
-        let may_include = WaitingChanges::may_ask(session, &submit.deploy) && submit.at.is_none();
+        let may_ask_about_waiting =
+            WaitingChanges::may_ask(session, &submit.deploy) && submit.at.is_none();
         let is_reviewed =
-            submit.dry_run || may_include || !submit.yes && session.output.can_prompt();
-        if is_reviewed && !self.review(remote, &heads, may_include, &mut submission.result)? {
+            submit.dry_run || may_ask_about_waiting || (!submit.yes && session.output.can_prompt());
+        if is_reviewed
+            && !self.review(remote, &heads, may_ask_about_waiting, &mut submission.result)?
+        {
             return Ok(Completion::Done);
         }
+
         schedule::prepare(remote, submission.scheduled_at);
         let mut attempts = 1;
         let response = loop {
@@ -140,11 +149,11 @@ impl SubclusterCopy<'_> {
         &self,
         remote: &mut Remote,
         heads: &[SubclusterHead],
-        may_include: bool,
+        may_ask_about_waiting: bool,
         result: &mut CommitResult,
     ) -> Result<bool, Error> {
         let Self { session, submit, source, destination } = *self;
-        if !print(session, remote, heads, [source, destination], &mut result.local)? {
+        if !preview_copy(session, remote, heads, source, destination, &mut result.local)? {
             self.report_unchanged();
             return Ok(false);
         }
@@ -154,7 +163,7 @@ impl SubclusterCopy<'_> {
             session.output.info("Dry run: nothing was copied.");
             return Ok(false);
         }
-        if may_include && waiting.need_consent() {
+        if may_ask_about_waiting && waiting.need_consent() {
             remote.push_options.extend(waiting.confirm(session, &submit.deploy)?);
         }
         let question = format_args!(
@@ -166,6 +175,7 @@ impl SubclusterCopy<'_> {
         Ok(true)
     }
 
+    /// Asks the server to copy the revision in `heads`, provided that the destination has not changed since.
     fn commit(
         &self,
         remote: &mut Remote,
@@ -192,6 +202,7 @@ impl SubclusterCopy<'_> {
         Ok(remote.send(Method::POST, &path, &request)?)
     }
 
+    /// Prints whether the server has committed anything and waits if requested, or returns the proposal it created.
     fn report(
         &self,
         remote: &mut Remote,
@@ -246,20 +257,21 @@ fn revision_of(heads: &[SubclusterHead], name: &str) -> u64 {
 
 /// Prints the changes that copying the files of `source` over those of `destination` makes, at the revisions in
 /// `heads`. Returns whether there are any.
-fn print(
+fn preview_copy(
     session: &Session,
     remote: &mut Remote,
     heads: &[SubclusterHead],
-    [source, destination]: [&str; 2],
+    source: &str,
+    destination: &str,
     result: &mut FilesResult,
 ) -> Result<bool, Error> {
     let mut scratch = ScratchRepository::new()?;
-    let from = scratch.fetch(session, remote, heads, (source, "HEAD"))?;
+    let from = scratch.fetch(session, remote, heads, source, "HEAD")?;
     let mut copied = scratch.files(from)?;
     let mut before = TreeFiles::new();
     let mut replaced = Vec::new();
     if heads.iter().any(|head| head.name == destination && head.commit.is_some()) {
-        let onto = scratch.fetch(session, remote, heads, (destination, "HEAD"))?;
+        let onto = scratch.fetch(session, remote, heads, destination, "HEAD")?;
         before = scratch.files(onto)?;
         if !common_secrets(&copied, &before).is_empty() {
             let same = same_secrets(remote, [(source, from.commit), (destination, onto.commit)])?;
@@ -273,6 +285,7 @@ fn print(
             version.id = scratch.repository().blob(b"")?;
         }
     }
+
     let mut after = before.clone();
     after.retain(|path, _| blocking_file(&copied, path).is_none());
     after.extend(copied);

@@ -6,11 +6,12 @@ pub mod compare;
 mod copy;
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 
 use ecconfigd_api::output::{AffectedFile, FilesResult};
-use ecconfigd_api::{SecretComparison, SecretComparisonRequest};
+use ecconfigd_api::{SecretComparison, SecretComparisonRequest, SubclusterRevision};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
@@ -41,6 +42,10 @@ struct FetchedRevision<'a> {
 }
 
 impl<'a> FetchedRevision<'a> {
+    fn to_api(self) -> SubclusterRevision {
+        SubclusterRevision { subcluster: self.subcluster.to_owned(), revision: self.number }
+    }
+
     /// Converts the result of a search in the subcluster's history, whose own hint is meant for a working copy.
     fn found(subcluster: &'a str, result: Result<Revision<'_>, Error>) -> Result<Self, Error> {
         match result {
@@ -56,6 +61,13 @@ impl<'a> FetchedRevision<'a> {
             )),
             Err(error) => Err(error),
         }
+    }
+}
+
+/// The form that the command line accepts, such as `staging:12`.
+impl fmt::Display for FetchedRevision<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}:{}", self.subcluster, self.number)
     }
 }
 
@@ -94,7 +106,8 @@ impl ScratchRepository {
         session: &Session,
         remote: &mut Remote,
         heads: &[SubclusterHead],
-        (subcluster, revision): (&'a str, &str),
+        subcluster: &'a str,
+        revision: &str,
     ) -> Result<FetchedRevision<'a>, Error> {
         let head = heads.iter().find(|head| head.name == subcluster);
         let head = head.ok_or_else(|| unknown_subcluster(subcluster))?;
@@ -121,7 +134,7 @@ impl ScratchRepository {
     }
 }
 
-/// A stop does not travel with the files, so the user has to know that they are the ones that have stopped.
+/// Warns if a stopped rollout holds back this revision in `source`. The stop will not apply to a copy of the files.
 fn warn_if_stopped(remote: &mut Remote, source: &str, revision: u64) -> Result<(), Error> {
     if request_status(remote, source)?.holds_back(revision) {
         // Also with `--quiet`, which is how a job would promote them.
@@ -197,19 +210,28 @@ impl FileChanges<'_> {
 
     /// The patch, with one line in place of each ciphertext.
     fn patch(&self, format: PatchFormat) -> Result<PaintedText, Error> {
-        let [mut before, mut after] = [self.before.clone(), self.after.clone()];
-        let sides = [(&mut before, self.after, "old"), (&mut after, self.before, "new")];
-        for (files, others, age) in sides {
-            for (path, version) in files.iter_mut() {
-                if let Some(name) = secret_name(path)
-                    && others.get(path).is_none_or(|other| other.id != version.id)
-                {
-                    let text = format!("({age} secret {name}, not shown)\n");
-                    version.id = self.checkout.repository.blob(text.as_bytes())?;
-                }
+        let before = self.mask_secrets(self.before, self.after, "old")?;
+        let after = self.mask_secrets(self.after, self.before, "new")?;
+        format.between_files(self.checkout, &before, &after)
+    }
+
+    /// Replaces each secret that differs from `other_side` with a line such as `(old secret NAME, not shown)`.
+    fn mask_secrets(
+        &self,
+        files: &TreeFiles,
+        other_side: &TreeFiles,
+        age: &str,
+    ) -> Result<TreeFiles, Error> {
+        let mut masked = files.clone();
+        for (path, version) in &mut masked {
+            if let Some(name) = secret_name(path)
+                && other_side.get(path).is_none_or(|other| other.id != version.id)
+            {
+                let text = format!("({age} secret {name}, not shown)\n");
+                version.id = self.checkout.repository.blob(text.as_bytes())?;
             }
         }
-        format.between_files(self.checkout, &before, &after)
+        Ok(masked)
     }
 
     /// Prints the patch and then the list of files, which stays in sight. With `is_optional`, `--quiet` omits both.

@@ -92,7 +92,7 @@ impl Request<'_> {
         let changes = if self.is_committed() { Vec::new() } else { working_copy.changes()? };
         let parts = Part::of_changes(&working_copy, &changes)?;
         self.inspect(
-            &working_copy.checkouts[0].subcluster,
+            &working_copy.own_checkout().subcluster,
             parts,
             self.nodes(session, &working_copy)?,
         )
@@ -122,6 +122,7 @@ impl Request<'_> {
             let selected = self.options.node.clone();
             return Ok(QueriedNodes { known: known.unwrap_or_default(), selected, warnings });
         }
+
         let own = own_profile(session.agent())?;
         let selected = self.options.node.clone().or((!self.is_for_all).then(|| own.name.clone()));
         let is_own = |name: &str| name.eq_ignore_ascii_case(&own.name);
@@ -133,7 +134,10 @@ impl Request<'_> {
         }
         if let Some(mut known) = reported(session, working_copy) {
             // The `environment` file may have changed since the last report.
-            known.iter_mut().filter(|it| is_own(&it.name)).for_each(|it| it.clone_from(&own));
+            known
+                .iter_mut()
+                .filter(|node| is_own(&node.name))
+                .for_each(|node| node.clone_from(&own));
             return Ok(QueriedNodes { known, selected, warnings: Vec::new() });
         }
         // If this node were the only known one, files that only the others read would seem unused.
@@ -143,30 +147,26 @@ impl Request<'_> {
         Ok(QueriedNodes { known, selected, warnings: vec![NO_REPORTS.to_owned()] })
     }
 
-    fn inspect(
-        &self,
-        subcluster: &str,
-        mut parts: Vec<Part<'_>>,
-        mut nodes: QueriedNodes,
-    ) -> Result<Inspection, Error> {
+    /// Gives each part the files of its requested revision. If only one part has a request, the other drops its local
+    /// changes too.
+    fn select_revisions<'r>(&self, parts: &mut [Part<'r>]) -> Result<Vec<Versions<'r>>, Error> {
         let InspectionOptions { revision, global_revision, .. } = self.options;
         if global_revision.is_some() {
-            match parts.iter().position(|part| !part.prefix.is_empty()) {
-                None => {
-                    return Err(Error::usage(
-                        "cannot use --global-revision without a clone of global in global/",
-                        [],
-                    ));
-                }
-                Some(0) if revision.is_some() => {
-                    return Err(Error::usage(
-                        "--revision and --global-revision both select a revision of global here",
-                        ["omit one of them"],
-                    ));
-                }
-                Some(_) => {}
+            let Some(global) = parts.iter().position(|part| !part.prefix.is_empty()) else {
+                return Err(Error::usage(
+                    "cannot use --global-revision without a clone of global in global/",
+                    [],
+                ));
+            };
+            // `--revision` always applies to the first part.
+            if global == 0 && revision.is_some() {
+                return Err(Error::usage(
+                    "--revision and --global-revision both select a revision of global here",
+                    ["omit one of them"],
+                ));
             }
         }
+
         // A number belongs to one repository, but a time applies to global too.
         let time = revision.as_ref().filter(|text| date_of(text).is_some());
         let global_revision = global_revision.as_ref().or(time);
@@ -177,6 +177,17 @@ impl Request<'_> {
             let wanted = wanted.map(String::as_str).or(self.is_committed().then_some("BASE"));
             versions.push(Versions::select(part, wanted)?);
         }
+        Ok(versions)
+    }
+
+    /// Evaluates the query, and adds the revisions, authors and warnings to the result.
+    fn inspect(
+        &self,
+        subcluster: &str,
+        mut parts: Vec<Part<'_>>,
+        mut nodes: QueriedNodes,
+    ) -> Result<Inspection, Error> {
+        let versions = self.select_revisions(&mut parts)?;
         let run = |files: &dyn Files| {
             inspect(files, &nodes.known, nodes.selected.as_deref(), &self.query)
         };

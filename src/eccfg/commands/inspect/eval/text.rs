@@ -42,7 +42,7 @@ pub fn lines(inspection: &Inspection) -> Vec<String> {
 
 fn search_path(directories: &[String]) -> Vec<String> {
     let prefix = format!("{WORKING_COPY}/");
-    let short = directories.iter().map(|it| it.strip_prefix(&prefix).unwrap_or(it));
+    let short = directories.iter().map(|path| path.strip_prefix(&prefix).unwrap_or(path));
     wrapped("Search path: ", &Vec::from_iter(short).join(", "))
 }
 
@@ -66,13 +66,14 @@ fn names(names: &[String]) -> String {
 fn values(found: &Evaluation, inspection: &Inspection) -> Vec<String> {
     let mut lines = match found.option {
         Some(_) => {
-            let blocks: Vec<_> = found.values.iter().map(|it| details(it, inspection)).collect();
+            let blocks: Vec<_> =
+                found.values.iter().map(|value| details(value, inspection)).collect();
             blocks.join(&String::new())
         }
         None if found.values.is_empty() => vec!["No options are set for this scope.".to_owned()],
         None => option_list(&found.values, inspection),
     };
-    lines.extend(found.notes.iter().flat_map(|it| note(&Label::Note.line(""), it)));
+    lines.extend(found.notes.iter().flat_map(|remark| note("", remark)));
     lines
 }
 
@@ -83,6 +84,7 @@ fn assignment(value: &EffectiveValue) -> String {
     }
 }
 
+/// The block about one value: where it is set, who changed it, and what it overrides.
 fn details(value: &EffectiveValue, inspection: &Inspection) -> Vec<String> {
     let mut lines = hanging("", 4, &assignment(value));
     let mut add = |label: &str, text: &str| lines.extend(wrapped(&format!("  {label:<12}"), text));
@@ -92,7 +94,9 @@ fn details(value: &EffectiveValue, inspection: &Inspection) -> Vec<String> {
     match &value.origin {
         Some(origin) => {
             add("Set in:", &place(origin));
-            last_change(origin, inspection).inspect(|text| add("Changed:", text));
+            if let Some(text) = last_change(origin, inspection) {
+                add("Changed:", &text);
+            }
         }
         None if value.value.is_some() => add("Set in:", "no file; this is the default"),
         None => {}
@@ -105,11 +109,13 @@ fn details(value: &EffectiveValue, inspection: &Inspection) -> Vec<String> {
     if let Some(more @ 1..) = overridden.len().checked_sub(MAX_OVERRIDDEN) {
         add("", &format!("and {more} more"));
     }
-    value.sharing.as_ref().inspect(|sharing| add("Limit:", &sharing.text));
+    if let Some(sharing) = &value.sharing {
+        add("Limit:", &sharing.text);
+    }
     if value.needs_restart {
         add("Restart:", "a change needs a restart of the mail server");
     }
-    lines.extend(value.notes.iter().flat_map(|it| note(&Label::Note.line(""), it)));
+    lines.extend(value.notes.iter().flat_map(|remark| note("", remark)));
     lines
 }
 
@@ -130,13 +136,15 @@ fn is_uncommitted(origin: &ValueOrigin, inspection: &Inspection) -> bool {
     origin.author.is_none() && inspection.uncommitted.contains(&origin.file)
 }
 
-fn note(label: &str, note: &EvaluationNote) -> Vec<String> {
+fn note(indent: &str, note: &EvaluationNote) -> Vec<String> {
+    let label = &format!("{indent}{}", Label::Note.line(""));
     match &note.nodes[..] {
         [] => wrapped(label, &note.text),
         nodes => wrapped(label, &format!("{} (on {})", note.text, names(nodes))),
     }
 }
 
+/// One `option = value` per line, with its location in a second column, or below it if the value is too long.
 fn option_list(values: &[EffectiveValue], inspection: &Inspection) -> Vec<String> {
     let widths = values.iter().map(|value| assignment(value).chars().count() + 2);
     let column = widths.filter(|&width| width <= MAX_LOCATION_COLUMN).max().unwrap_or(4);
@@ -161,7 +169,7 @@ fn option_list(values: &[EffectiveValue], inspection: &Inspection) -> Vec<String
             lines.extend(wrapped(&" ".repeat(column), &source));
         }
         for remark in &value.notes {
-            lines.extend(note(&format!("  {}", Label::Note.line("")), remark));
+            lines.extend(note("  ", remark));
         }
     }
     lines
@@ -189,7 +197,7 @@ fn unused_files(files: &[UnusedPath], inspection: &Inspection) -> Vec<String> {
 }
 
 fn annotated(path: &str, remark: Option<String>, inspection: &Inspection) -> String {
-    let is_edited = inspection.uncommitted.iter().any(|it| it == path);
+    let is_edited = inspection.uncommitted.iter().any(|edited| edited == path);
     let remarks =
         Vec::from_iter(remark.into_iter().chain(is_edited.then(|| "not committed".into())));
     if remarks.is_empty() { path.to_owned() } else { format!("{path} ({})", remarks.join(", ")) }

@@ -11,7 +11,9 @@ use crate::history::{History, decode};
 use crate::validate::Part;
 
 /// The history of one repository of a working copy or clone. A shallow or empty clone has no revision numbers.
-pub struct Versions<'r>(Option<History<'r>>);
+pub struct Versions<'r> {
+    history: Option<History<'r>>,
+}
 
 impl<'r> Versions<'r> {
     /// The part's history, if it is complete.
@@ -32,9 +34,10 @@ impl<'r> Versions<'r> {
         if let Some(wanted) = wanted {
             let commit = history.as_ref().ok_or_else(Self::missing)?.find(wanted)?.commit;
             part.before = read_tree(part.repository, Some(commit.tree_id()))?;
-            (part.base, part.after) = (Some(commit.id()), part.before.clone());
+            part.after = part.before.clone();
+            part.base = Some(commit.id());
         }
-        Ok(Self(history))
+        Ok(Self { history })
     }
 
     /// Adds the part's revision, its uncommitted files, and the authors of the values that it sets.
@@ -45,55 +48,82 @@ impl<'r> Versions<'r> {
         let changed =
             changed.map(|path| format!("{}{}", part.prefix, String::from_utf8_lossy(path)));
         inspection.uncommitted.extend(changed);
-        let Some((history, base)) = self.0.as_ref().zip(part.base) else { return Ok(()) };
+
+        let Some(history) = &self.history else { return Ok(()) };
+        let Some(base) = part.base else { return Ok(()) };
         let number = history.number_of(base).map(|number| number as u64);
         match part.prefix {
             "" => inspection.revision = number,
             _ => inspection.global_revision = number,
         }
-        let own_path = |origin: &ValueOrigin| {
-            let path = origin.file.strip_prefix(part.prefix)?;
-            part.after.contains_key(path.as_bytes()).then(|| path.to_owned())
-        };
-        let mut edited = None;
-        let mut add = |origin: &mut ValueOrigin, is_wanted: bool| -> Result<(), Error> {
-            let Some(path) = own_path(origin) else { return Ok(()) };
-            let newest = match (is_changed(path.as_bytes()), edited) {
-                (false, _) if !is_wanted => return Ok(()),
-                (false, _) => base,
-                (true, Some(commit)) => commit,
-                (true, None) => {
-                    let tree = write_tree(part.repository, &part.after)?;
-                    *edited.insert(uncommitted(part.repository, tree, base)?)
-                }
-            };
-            add_author(origin, (part, history), &path, newest)
-        };
-        origins_to_blame(inspection).try_for_each(|origin| add(origin, true))?;
+
+        let mut authors = AuthorSearch { part, history, base, edited: None };
+        for origin in origins_to_blame(inspection) {
+            if let Some(path) = path_in(part, origin) {
+                authors.add_author(origin, &path)?;
+            }
+        }
         // A list of all options has no authors, but must tell uncommitted lines from the others in their file.
         if let InspectionResult::Values(found) = &mut inspection.result {
-            let origins = found.values.iter_mut().filter_map(|value| value.origin.as_mut());
-            origins.filter(|it| it.author.is_none()).try_for_each(|origin| add(origin, false))?;
+            for origin in found.values.iter_mut().filter_map(|value| value.origin.as_mut()) {
+                if origin.author.is_none()
+                    && let Some(path) = path_in(part, origin)
+                    && is_changed(path.as_bytes())
+                {
+                    authors.add_author(origin, &path)?;
+                }
+            }
         }
         Ok(())
     }
 }
 
-/// Sets the author of the last change to the statement unless it is uncommitted, and its revision if it has one.
-fn add_author(
-    origin: &mut ValueOrigin,
-    (part, history): (&Part<'_>, &History<'_>),
-    path: &str,
-    newest: Oid,
-) -> Result<(), Error> {
-    let lines = origin.line as usize..=origin.last_line as usize;
-    let commits = blame(part.repository, path.as_bytes(), newest, lines)?.into_iter().flatten();
-    let is_uncommitted = |id: Oid| id == newest && Some(id) != part.base;
-    let age = |&id: &Oid| (is_uncommitted(id), history.number_of(id).unwrap_or(usize::MAX));
-    if let Some(id) = commits.max_by_key(age).filter(|&id| !is_uncommitted(id)) {
-        let commit = part.repository.find_commit(id)?;
-        origin.revision = history.number_of(id).map(|number| number as u64);
-        origin.author = Some(decode(&commit, commit.author().name_bytes()));
+/// The path of the statement's file in this part's repository, if the file belongs to it.
+fn path_in(part: &Part<'_>, origin: &ValueOrigin) -> Option<String> {
+    let path = origin.file.strip_prefix(part.prefix)?;
+    part.after.contains_key(path.as_bytes()).then(|| path.to_owned())
+}
+
+/// Finds out who last changed statements in one repository.
+struct AuthorSearch<'a> {
+    part: &'a Part<'a>,
+    history: &'a History<'a>,
+    /// The commit that the files are based on.
+    base: Oid,
+    /// An in-memory commit with the local changes, once one was needed.
+    edited: Option<Oid>,
+}
+
+impl AuthorSearch<'_> {
+    /// A commit that has the current contents of the file.
+    fn commit_with(&mut self, path: &[u8]) -> Result<Oid, Error> {
+        let part = self.part;
+        if part.before.get(path) == part.after.get(path) {
+            return Ok(self.base);
+        }
+        if let Some(commit) = self.edited {
+            return Ok(commit);
+        }
+        let tree = write_tree(part.repository, &part.after)?;
+        let commit = uncommitted(part.repository, tree, self.base)?;
+        self.edited = Some(commit);
+        Ok(commit)
     }
-    Ok(())
+
+    /// Sets the author of the last change to the statement unless it is uncommitted, and its revision if it has one.
+    fn add_author(&mut self, origin: &mut ValueOrigin, path: &str) -> Result<(), Error> {
+        let Self { part, history, .. } = *self;
+        let newest = self.commit_with(path.as_bytes())?;
+        let lines = origin.line as usize..=origin.last_line as usize;
+        let commits = blame(part.repository, path.as_bytes(), newest, lines)?.into_iter().flatten();
+        let is_uncommitted = |id: Oid| id == newest && Some(id) != part.base;
+        // Uncommitted lines are the most recent, followed by unpushed commits, which have no number.
+        let recency = |&id: &Oid| (is_uncommitted(id), history.number_of(id).unwrap_or(usize::MAX));
+        if let Some(id) = commits.max_by_key(recency).filter(|&id| !is_uncommitted(id)) {
+            let commit = part.repository.find_commit(id)?;
+            origin.revision = history.number_of(id).map(|number| number as u64);
+            origin.author = Some(decode(&commit, commit.author().name_bytes()));
+        }
+        Ok(())
+    }
 }

@@ -7,6 +7,7 @@ use ecconfigd_agent::checked_out_settings;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
+use serde::Serialize;
 
 use self::revision_text::{RevisionText, SEPARATOR};
 use self::selection::{SelectedRevision, select};
@@ -16,9 +17,11 @@ use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{only_revision, split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
 use crate::history::{History, RevisionRange, date_of};
-use crate::output::printer::Printer;
+use crate::output::Output;
+use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
 
+/// Prints the report itself instead of returning it, because the report borrows the working copy.
 pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) -> Result<(), Error> {
     if printer.wants_json() && (options.patch || options.stat) {
         return Err(Error::usage(
@@ -27,41 +30,15 @@ pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) ->
         ));
     }
     let working_copy = session.working_copy()?;
-    if let Some(range) = take_revisions(&working_copy, &mut options.files) {
-        // As in git, a single revision means that revision and all earlier ones.
-        let is_range = range.contains(':') || range.contains("..") || date_of(&range).is_some();
-        let range = if is_range { range } else { format!("{range}:1") };
-        options.revision = only_revision(options.revision, Some(range))?;
-    }
-    if let [file] = &options.files[..]
-        && let Some((revision, path)) = split_revision(file)
-        && !resolve(&working_copy, file).is_ok_and(|path| working_copy.exists(&path))
-    {
-        return Err(Error::usage(
-            "log does not take REVISION:FILE or FILE@REVISION",
-            [&format!(
-                "to print the file at that revision, run `eccfg cat -r {revision} {}`",
-                path.display()
-            )],
-        ));
-    }
-    let files = options.files.iter();
-    let files = files.map(|file| versioned_path(&working_copy, resolve(&working_copy, file)?));
-    let mut paths: Vec<Vec<u8>> = files.collect::<Result<_, _>>()?;
-    if paths.is_empty() {
-        paths.push(working_copy.paths.scope.clone());
-    }
-    let (number, _) = working_copy.locate_index(&paths[0]);
-    if paths.iter().any(|path| working_copy.locate_index(path).0 != number) {
-        return Err(Error::usage(
-            "cannot mix files from global and the subcluster, which have separate revisions",
-            ["show the log of the files in global separately"],
-        ));
-    }
-    let checkout = &working_copy.checkouts[number];
+    take_revision_argument(&working_copy, &mut options)?;
+    ensure_no_file_revision(&working_copy, &options)?;
+    let paths = selected_paths(&working_copy, &options)?;
+    let checkout = only_checkout(&working_copy, &paths)?;
     let history = History::of(&working_copy, checkout)?;
     let in_checkout: Vec<&[u8]> = paths.iter().map(|path| working_copy.locate(path).1).collect();
     let selected = select(&history, checkout, &options, &in_checkout)?;
+
+    // The commits do not record who pushed or approved them, so that comes from the server.
     let commits =
         selected.iter().map(|revision| Ok(history.revision(revision.number)?.commit.id()));
     let commits = commits.collect::<Result<_, Error>>()?;
@@ -70,13 +47,13 @@ pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) ->
     let options = &options;
     let text = RevisionText {
         checkout,
-        session,
         options,
         pushed_by: &at_server.pushed_by.unwrap_or_default(),
         approved_by: &at_server.approved_by,
         forced: &at_server.forced.unwrap_or_default(),
         settings: &checked_out_settings(&working_copy),
     };
+
     let place = if session.user.is_some() { "checkout" } else { "node" };
     let newest = at_server.revision.filter(|_| !names_revisions(options));
     let unpulled =
@@ -86,14 +63,66 @@ pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) ->
         notes.for_each(|note| session.output.note(note));
         return Err(Error::refused(problem, []));
     }
-    if printer.wants_json() {
-        let revisions = selected.iter().map(|revision| text.document(&history, revision));
-        printer.print_json(&revisions.collect::<Result<Vec<_>, Error>>()?);
-        return Ok(());
-    }
+
     printer.start_paging()?;
-    notes.for_each(|note| session.output.note(note));
-    print(&text, &history, &selected)
+    printer.report(session.output, LogReport { text, history, selected, notes: notes.collect() })
+}
+
+/// Moves a revision or range from the file arguments to `--revision`.
+fn take_revision_argument(
+    working_copy: &WorkingCopy,
+    options: &mut LogOptions,
+) -> Result<(), Error> {
+    if let Some(range) = take_revisions(working_copy, &mut options.files) {
+        // As in git, a single revision means that revision and all earlier ones.
+        let is_range = range.contains(':') || range.contains("..") || date_of(&range).is_some();
+        let range = if is_range { range } else { format!("{range}:1") };
+        options.revision = only_revision(options.revision.take(), Some(range))?;
+    }
+    Ok(())
+}
+
+/// Rejects `REVISION:FILE` and `FILE@REVISION`, unless a file has that very name.
+fn ensure_no_file_revision(working_copy: &WorkingCopy, options: &LogOptions) -> Result<(), Error> {
+    if let [file] = &options.files[..]
+        && let Some((revision, path)) = split_revision(file)
+        && !resolve(working_copy, file).is_ok_and(|path| working_copy.exists(&path))
+    {
+        return Err(Error::usage(
+            "log does not take REVISION:FILE or FILE@REVISION",
+            [&format!(
+                "to print the file at that revision, run `eccfg cat -r {revision} {}`",
+                path.display()
+            )],
+        ));
+    }
+    Ok(())
+}
+
+/// The named paths, or else the directory that the command is limited to. The list is never empty.
+fn selected_paths(working_copy: &WorkingCopy, options: &LogOptions) -> Result<Vec<Vec<u8>>, Error> {
+    let files = options.files.iter();
+    let files = files.map(|file| versioned_path(working_copy, resolve(working_copy, file)?));
+    let mut paths: Vec<Vec<u8>> = files.collect::<Result<_, _>>()?;
+    if paths.is_empty() {
+        paths.push(working_copy.paths.scope.clone());
+    }
+    Ok(paths)
+}
+
+/// The checkout that contains all of the paths.
+fn only_checkout<'w>(
+    working_copy: &'w WorkingCopy,
+    paths: &[Vec<u8>],
+) -> Result<&'w Checkout, Error> {
+    let (index, _) = working_copy.locate_index(&paths[0]);
+    if paths.iter().any(|path| working_copy.locate_index(path).0 != index) {
+        return Err(Error::usage(
+            "cannot mix files from global and the subcluster, which have separate revisions",
+            ["show the log of the files in global separately"],
+        ));
+    }
+    Ok(&working_copy.checkouts[index])
 }
 
 /// Whether `-r` selects particular revisions. A time may also match unpulled ones, and those of `global`.
@@ -140,28 +169,47 @@ fn global_revisions_note(
     Ok(has_matches.then_some(note))
 }
 
-fn print(
-    text: &RevisionText<'_>,
-    history: &History<'_>,
-    selected: &[SelectedRevision],
-) -> Result<(), Error> {
-    let RevisionText { checkout, session, options, .. } = text;
-    for revision in selected {
-        if !session.output.print_part(&text.text(history, revision)?)? {
-            return Ok(());
+struct LogReport<'a> {
+    text: RevisionText<'a>,
+    history: History<'a>,
+    selected: Vec<SelectedRevision>,
+    /// Point to matching revisions that are not listed.
+    notes: Vec<Message>,
+}
+
+impl CommandReport for LogReport<'_> {
+    fn document(&self) -> Result<impl Serialize, Error> {
+        let revisions =
+            self.selected.iter().map(|revision| self.text.document(&self.history, revision));
+        revisions.collect::<Result<Vec<_>, Error>>()
+    }
+
+    fn print_text(&mut self, output: Output) -> Result<(), Error> {
+        let Self { text, history, selected, notes } = &*self;
+        let RevisionText { checkout, options, .. } = text;
+        for note in notes {
+            output.note(note);
         }
-    }
-    if !options.oneline {
-        session.output.print(SEPARATOR);
-    }
-    if checkout.repository.is_shallow() && selected.iter().any(|revision| revision.number == 1) {
-        session.output.note(
-            "this node has only part of the history, and its revision numbers count from the start of that \
+
+        // Each revision is printed once it is formatted, so that `eccfg log | head` skips the rest of the history.
+        for revision in selected {
+            let is_still_read = output.print_part(&text.text(history, revision)?)?;
+            if !is_still_read {
+                return Ok(());
+            }
+        }
+        if !options.oneline {
+            output.print(SEPARATOR);
+        }
+        if checkout.repository.is_shallow() && selected.iter().any(|revision| revision.number == 1)
+        {
+            output.note("this node has only part of the history, and its revision numbers count from the start of that \
              part\n\
              the server has older revisions",
         );
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// A note about unpulled revisions, if the server is ahead of this node.

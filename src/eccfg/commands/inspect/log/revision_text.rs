@@ -19,7 +19,6 @@ use crate::cli::args::LogOptions;
 use crate::history::{ChangedPath, History, changed_paths, decode, format_time};
 use crate::output::color::{Highlight, PaintedText};
 use crate::output::patch::PatchFormat;
-use crate::session::Session;
 
 /// Separates revisions, as in Subversion.
 pub const SEPARATOR: &str =
@@ -28,7 +27,6 @@ pub const SEPARATOR: &str =
 /// Formats the revisions of a checkout according to the options.
 pub struct RevisionText<'a> {
     pub checkout: &'a Checkout,
-    pub session: &'a Session,
     pub options: &'a LogOptions,
     /// The account that pushed each commit, if it is not the author.
     pub pushed_by: &'a BTreeMap<Id, String>,
@@ -40,6 +38,7 @@ pub struct RevisionText<'a> {
 }
 
 impl RevisionText<'_> {
+    /// The entry of one revision: a line with `--oneline`, or else a block, and then any requested patch.
     pub fn text(
         &self,
         history: &History<'_>,
@@ -55,13 +54,15 @@ impl RevisionText<'_> {
         let time = format_time(commit.time());
         let message = decode(&commit, commit.message_bytes());
         let mut lines = message.trim_end().lines().map(|line| printable(line.as_bytes()));
+
         let mut text = PaintedText::default();
         if self.options.oneline {
             let date = time.split(' ').next().unwrap_or_default();
             text.paint(Highlight::Revision, format!("r{number} {id:.7}"));
             let subject = lines.next().map(|line| line.to_string()).unwrap_or_default();
+            // Name the source of a cherry-pick, unless the subject already does.
             let origin = origin_of(&message).filter(|_| origin_of(&subject).is_none());
-            let origin = origin.map(|it| format!(" (from {})", printable(it.as_bytes())));
+            let origin = origin.map(|origin| format!(" (from {})", printable(origin.as_bytes())));
             text.push(format!(" {date} {author}: {subject}{}\n", origin.unwrap_or_default()));
             if self.options.verbose {
                 text.push(self.changed_files(&commit)?);
@@ -80,6 +81,7 @@ impl RevisionText<'_> {
             text.push(format!("Changed paths:\n{}\n", self.changed_files(&commit)?));
             lines.for_each(|line| text.push(format!("{line}\n")));
         }
+
         if self.options.patch || self.options.stat {
             text.push("\n");
             text.append(self.patch(&commit, &revision.paths)?);

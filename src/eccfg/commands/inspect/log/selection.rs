@@ -30,6 +30,7 @@ pub fn select(
     let mut selected = Vec::new();
     // Renames are followed from the latest revision, even if it is outside the range.
     for number in (span.oldest..=history.newest()).rev() {
+        // An ascending list starts with the oldest matches, which are found last.
         if selected.len() == limit && !span.is_ascending {
             break;
         }
@@ -61,6 +62,8 @@ struct Span {
 }
 
 impl Span {
+    /// Resolves the argument of `-r`. `3:7` ascends, `7:3` descends, and `3..7` descends and omits revision 3.
+    /// Either end may be a date, which can cover several revisions.
     fn new(history: &History<'_>, range: Option<&str>) -> Result<Self, Error> {
         let Some(range) = range.map(RevisionRange::parse) else {
             return Ok(Self { oldest: 1, newest: history.newest(), is_ascending: false });
