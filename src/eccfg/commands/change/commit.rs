@@ -7,8 +7,8 @@ use ecconfigd_agent::{
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_worktree::{
-    Checkout, FileEdits, FileStatus, FileVersion, LocalChange, SecretCache, TreeFiles,
-    TreeValidator, WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
+    Checkout, FileEdits, FileStatus, LocalChange, SecretCache, TreeFiles, TreeValidator,
+    WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
@@ -21,6 +21,7 @@ use crate::commands::secret::ensure_no_edited_plaintext;
 use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::follow_up::EarlierChange;
 use crate::commit::message::message_or_prompt;
+use crate::commit::next_step::ServerMessages;
 use crate::commit::review::{DraftValidation, ReviewRequest, validate_and_print};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{NewRevisions, PushOutcome, PushedCommit, Submitter, finish, revisions_of};
@@ -45,34 +46,25 @@ pub fn run(
         drop(lock);
         return finish(session, &options.submit.wait, &NewRevisions::default());
     }
+
     let shown_diagnostics = validate_changes(session, options, &working_copy, &changes)?;
-    let default = match &options.after {
-        Some(earlier) if changes.is_empty() => format!("Undo change {earlier}"),
-        _ => default_message(&working_copy, &changes),
-    };
-    let summary = summary(&working_copy, &changes);
     let heads = working_copy.heads()?;
     let edits = store_edits(&working_copy, &changes)?;
     let mut lock = Some(lock);
-    let message = match &options.submit.message {
-        None if options.submit.dry_run => default,
-        None if session.output.can_prompt() => {
-            // Do not block updates while the user is typing.
-            lock = None;
-            message_or_prompt(session, None, default, &summary)?
-        }
-        message => message_or_prompt(session, message.as_deref(), default, &summary)?,
-    };
-    let first = edits.first().map_or(&working_copy.checkouts[0], |local| local.checkout);
+    let message = choose_message(session, options, &working_copy, &changes, &mut lock)?;
+
+    let first = edits.first().map_or(working_copy.own_checkout(), |local| local.checkout);
     let remote = session.connect(&working_copy, first, LoginAs::Caller)?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     submitter.proposes = options.propose;
     submitter.messages.shown_diagnostics = shown_diagnostics;
-    let earlier = options.after.as_deref().map(|name| {
-        let named = named_paths(options, &working_copy)?;
-        EarlierChange::fetch(&mut submitter, &working_copy, name, named)
-    });
-    let earlier = earlier.transpose()?;
+    let earlier = match &options.after {
+        Some(name) => {
+            let named = named_paths(options, &working_copy)?;
+            Some(EarlierChange::fetch(&mut submitter, &working_copy, name, named)?)
+        }
+        None => None,
+    };
     let edit = |checkout: &Checkout, newest: &TreeFiles| {
         let local = edits_of(&edits, checkout);
         if let Some(earlier) = &earlier
@@ -80,10 +72,14 @@ pub fn run(
         {
             return Ok(files);
         }
-        local.map_or_else(|| Ok(newest.clone()), |local| apply_edits(session, local, newest))
+        match local {
+            Some(local) => apply_edits(session, local, newest),
+            None => Ok(newest.clone()),
+        }
     };
     let checkouts = edits.iter().map(|local| local.checkout).collect();
     let recipe = ChangeRecipe { checkouts, undo: None, edit: &edit };
+
     let stopped = replace_stopped::find(&mut submitter, &working_copy);
     if earlier.is_none()
         && let Some(undo) = &stopped
@@ -99,11 +95,14 @@ pub fn run(
         }
         None => replace_stopped::draft(&mut submitter, &working_copy, recipe)?,
     };
+
+    // `validate_changes` has already validated the edits.
     let validation = DraftValidation::Skip;
     let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
     if !submitter.review(&draft, &review)? {
         return Ok(Completion::Done);
     }
+    // A prompt releases the lock, so a pull may have replaced the files that the edits are based on.
     submitter.lock()?;
     let current = session.working_copy()?;
     ensure_not_updated(&heads, &current)?;
@@ -112,11 +111,52 @@ pub fn run(
         PushOutcome::Committed(pushed) => pushed,
         PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
     };
+
     record_commits(&mut submitter, &current, &edits, &pushed)?;
-    update_plaintexts(session, submitter.lock()?, &current);
-    let mut messages = std::mem::take(&mut submitter.messages);
+    if let Err(error) = update_plaintexts(session, submitter.lock()?, &current) {
+        // The commit has succeeded, and the next pull tries again.
+        session.output.warn(error);
+    }
+    let messages = std::mem::take(&mut submitter.messages);
+    // This releases the lock, which a pull needs.
     drop(submitter);
-    let revisions = revisions_of(&pushed);
+    conclude(session, options, &current, &pushed, messages, submission)
+}
+
+/// The message from `--message`, from a prompt, or else the default. Releases `lock` before a prompt.
+fn choose_message(
+    session: &Session,
+    options: &CommitOptions,
+    working_copy: &WorkingCopy,
+    changes: &[LocalChange],
+    lock: &mut Option<WorkingCopyLock>,
+) -> Result<String, Error> {
+    let default = match &options.after {
+        Some(earlier) if changes.is_empty() => format!("Undo change {earlier}"),
+        _ => default_message(working_copy, changes),
+    };
+    let summary = summary(working_copy, changes);
+    let given = options.submit.message.as_deref();
+    if given.is_none() && options.submit.dry_run {
+        return Ok(default);
+    }
+    if given.is_none() && session.output.can_prompt() {
+        // Do not block updates while the user is typing.
+        *lock = None;
+    }
+    message_or_prompt(session, given, default, &summary)
+}
+
+/// Says how the pushed commits reach the nodes, and waits for that with `--wait`.
+fn conclude(
+    session: &Session,
+    options: &CommitOptions,
+    working_copy: &WorkingCopy,
+    pushed: &[PushedCommit<'_>],
+    mut messages: ServerMessages,
+    submission: &mut CommitSubmission,
+) -> Result<Completion, Error> {
+    let revisions = revisions_of(pushed);
     let has_committed = !revisions.is_empty();
     let is_in_rollout = messages.print_next_steps(session.output);
     if has_committed && !is_in_rollout {
@@ -125,16 +165,19 @@ pub fn run(
             "{nodes} will apply the change on their next pull (see `eccfg nodes`)."
         ));
     }
+
     let awaits_this_node =
-        options.submit.wait.wait && is_node_working_copy(session.agent(), &current)?;
+        options.submit.wait.wait && is_node_working_copy(session.agent(), working_copy)?;
     if awaits_this_node
         && !is_in_rollout
         && is_reload_enabled(session.agent())?
         && reload_command(session.agent())?.is_some()
     {
+        // A commit does not reload the mail server, so the wait would last until this node's next pull.
         let host = CommandHost::new(session, &mut submission.result.local);
         pull(host.agent(), UpdateMode::default())?;
-    } else if has_committed && let Err(error) = print_reload_hint(session, &current, is_in_rollout)
+    } else if has_committed
+        && let Err(error) = print_reload_hint(session, working_copy, is_in_rollout)
     {
         // The commit has succeeded, so this must not change the exit code.
         tracing::debug!("cannot check the commit on this node: {error}");
@@ -324,14 +367,17 @@ fn apply_edits(
     newest: &TreeFiles,
 ) -> Result<TreeFiles, Error> {
     let LocalEdits { checkout, base, edits } = local;
-    let overlapping_path = |(path, edited): (&Vec<u8>, &Option<FileVersion>)| {
+    let mut overlapping = Vec::new();
+    for (path, edited) in edits {
         let current = newest.get(path);
         let is_changed_by_others = current != edited.as_ref() && current != base.get(path);
+        // A file and a directory cannot have the same name, unless these edits delete the one that is in the way.
         let stays = |other: &[u8]| !matches!(edits.get(other), Some(None));
         let is_blocked = edited.is_some() && blocking_file(newest, path).is_some_and(stays);
-        (is_changed_by_others || is_blocked).then(|| checkout.tree_path(path))
-    };
-    let overlapping: Vec<Vec<u8>> = edits.iter().filter_map(overlapping_path).collect();
+        if is_changed_by_others || is_blocked {
+            overlapping.push(checkout.tree_path(path));
+        }
+    }
     if !overlapping.is_empty() {
         let retry = only_on_node(
             session,
@@ -368,6 +414,7 @@ pub fn changes_to_commit(
     if !named.is_empty() {
         changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
     }
+
     // Naming a new or entirely deleted directory selects everything in it.
     let tracked = working_copy.tracked_files()?;
     let is_new_or_deleted = |directory: &&Vec<u8>| {
@@ -378,6 +425,7 @@ pub fn changes_to_commit(
         let path = working_copy.path_of(change);
         is_named(change) || directories.iter().any(|directory| is_within(&path, directory))
     };
+
     let mut prompter = Prompter { session, working_copy, last: None, undecided: Vec::new() };
     let mut accepted = Vec::new();
     for change in changes {
@@ -394,11 +442,11 @@ pub fn changes_to_commit(
             accepted.push(change);
         }
     }
-    if prompter.undecided.is_empty() {
-        Ok(working_copy.secrets().ensure_no_plaintext(&accepted).map(|()| accepted)?)
-    } else {
-        Err(Error::Undecided(prompter.undecided))
+    if !prompter.undecided.is_empty() {
+        return Err(Error::Undecided(prompter.undecided));
     }
+    working_copy.secrets().ensure_no_plaintext(&accepted)?;
+    Ok(accepted)
 }
 
 fn named_paths(options: &CommitOptions, working_copy: &WorkingCopy) -> Result<Vec<Vec<u8>>, Error> {
@@ -443,24 +491,26 @@ impl Prompter<'_> {
 }
 
 /// Brings the plaintexts up to date after a commit in this working copy, which may include ciphertexts from elsewhere.
-/// A failure is a warning, because the commit has succeeded and the next pull tries again.
-fn update_plaintexts(session: &Session, lock: &WorkingCopyLock, working_copy: &WorkingCopy) {
-    let update = || -> Result<(), Error> {
-        let editor = working_copy.editor(lock);
-        let needed = secrets::needed_now(session.agent(), working_copy)?;
-        if !needed.is_empty() {
-            let checkout = &working_copy.checkouts[0];
-            let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-            secrets::fetch(session.agent(), &mut remote, lock, working_copy, &needed)?;
-        }
-        match is_node_working_copy(session.agent(), working_copy)? {
-            _ if !SecretCache::of(&working_copy.paths).exists() => {}
-            true => drop(editor.sync_secrets()?),
-            false => editor.discard_committed_secrets()?,
-        }
-        Ok(())
-    };
-    if let Err(error) = update() {
-        session.output.warn(error);
+fn update_plaintexts(
+    session: &Session,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+) -> Result<(), Error> {
+    let editor = working_copy.editor(lock);
+    let needed = secrets::needed_now(session.agent(), working_copy)?;
+    if !needed.is_empty() {
+        let checkout = working_copy.own_checkout();
+        let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
+        secrets::fetch(session.agent(), &mut remote, lock, working_copy, &needed)?;
     }
+    let is_on_node = is_node_working_copy(session.agent(), working_copy)?;
+    if !SecretCache::of(&working_copy.paths).exists() {
+        return Ok(());
+    }
+    if is_on_node {
+        editor.sync_secrets()?;
+    } else {
+        editor.discard_committed_secrets()?;
+    }
+    Ok(())
 }

@@ -2,7 +2,7 @@
 
 use ecconfigd_base::print::printable;
 use ecconfigd_momentum::is_subversion_metadata;
-use ecconfigd_worktree::{Checkout, FileVersion, TreeFiles, blocking_file};
+use ecconfigd_worktree::{Checkout, TreeFiles, blocking_file};
 
 use crate::Error;
 use crate::cli::args::CopyDirectoryOptions;
@@ -45,35 +45,16 @@ pub fn run(
             [],
         ));
     }
-    for (inner, outer) in [(from, to), (to, from)] {
-        if is_within(inner, outer) {
-            return Err(Error::usage(
-                format!(
-                    "cannot copy between nested directories: {} is inside {}",
-                    printable(inner),
-                    printable(outer)
-                ),
-                [],
-            ));
-        }
-    }
-    let action = if extra == ExtraFiles::Delete { "Clone" } else { "Overlay" };
-    let default = format!("{action} {} to {}", printable(&source), printable(&destination));
+    ensure_not_nested(from, to)?;
+
     let remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     let edit = |_: &Checkout, files: &TreeFiles| copy_directory(files, from, to, extra);
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
+
     let mut existing = draft.parts.iter().flat_map(|part| part.before.keys());
     let is_replaced = existing.any(|path| is_within(path, to));
-    let loss = match extra {
-        ExtraFiles::Delete => " and delete its extra files",
-        ExtraFiles::Keep => "",
-    };
-    let question = format!(
-        "{} already exists. Copy {} over it{loss}?",
-        printable(&destination),
-        printable(&source)
-    );
+    let question = overwrite_question(&source, &destination, extra);
     // The original asks nothing, and scripts rely on that.
     let asks = is_replaced && !options.submit.yes && session.output.can_prompt();
     let review = ReviewRequest {
@@ -84,6 +65,9 @@ pub fn run(
     if !submitter.review(&draft, &review)? {
         return Ok(Completion::Done);
     }
+
+    let action = if extra == ExtraFiles::Delete { "Clone" } else { "Overlay" };
+    let default = format!("{action} {} to {}", printable(&source), printable(&destination));
     let message = options.submit.message.as_deref().unwrap_or(&default);
     let pushed = match submitter.push(draft, message)? {
         PushOutcome::Committed(pushed) => pushed,
@@ -104,6 +88,30 @@ pub fn run(
     finish(session, &options.submit.wait, &committed)
 }
 
+fn ensure_not_nested(from: &[u8], to: &[u8]) -> Result<(), Error> {
+    for (inner, outer) in [(from, to), (to, from)] {
+        if is_within(inner, outer) {
+            return Err(Error::usage(
+                format!(
+                    "cannot copy between nested directories: {} is inside {}",
+                    printable(inner),
+                    printable(outer)
+                ),
+                [],
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn overwrite_question(source: &[u8], destination: &[u8], extra: ExtraFiles) -> String {
+    let loss = match extra {
+        ExtraFiles::Delete => " and delete its extra files",
+        ExtraFiles::Keep => "",
+    };
+    format!("{} already exists. Copy {} over it{loss}?", printable(destination), printable(source))
+}
+
 /// Returns `files` with the directory `from` copied to `to`.
 fn copy_directory(
     files: &TreeFiles,
@@ -113,18 +121,21 @@ fn copy_directory(
 ) -> Result<TreeFiles, Error> {
     let from_prefix = [from, b"/"].concat();
     let to_prefix = [to, b"/"].concat();
-    let copy = |(path, version): (&Vec<u8>, &FileVersion)| {
-        let rest =
-            path.strip_prefix(&from_prefix[..]).filter(|rest| !is_subversion_metadata(rest))?;
-        Some(([&to_prefix[..], rest].concat(), *version))
-    };
-    let copies: TreeFiles = files.iter().filter_map(copy).collect();
+    let mut copies = TreeFiles::new();
+    for (path, version) in files {
+        if let Some(rest) = path.strip_prefix(&from_prefix[..])
+            && !is_subversion_metadata(rest)
+        {
+            copies.insert([&to_prefix[..], rest].concat(), *version);
+        }
+    }
     if copies.is_empty() {
         return Err(Error::refused(
             format!("directory {} not found in the latest revision", printable(from)),
             [],
         ));
     }
+
     let mut result = files.clone();
     result.retain(|path, _| extra == ExtraFiles::Keep || !path.starts_with(&to_prefix));
     for (path, version) in copies {

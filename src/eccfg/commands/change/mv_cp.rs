@@ -17,20 +17,17 @@ use crate::output::changes::print_file;
 use crate::session::Session;
 
 /// A validated move or copy. The paths are relative to the root of the working copy.
-pub struct Transfer {
-    pub from: Vec<u8>,
+struct Transfer {
+    from: Vec<u8>,
     /// The destination, which does not exist yet.
-    pub to: Vec<u8>,
+    to: Vec<u8>,
     /// The tracked files in the source.
-    pub tracked: Vec<Vec<u8>>,
+    tracked: Vec<Vec<u8>>,
 }
 
 impl Transfer {
-    pub fn check(
-        working_copy: &WorkingCopy,
-        source: &Path,
-        destination: &Path,
-    ) -> Result<Self, Error> {
+    /// As with `mv`, a destination that is an existing directory receives the source under its own name.
+    fn check(working_copy: &WorkingCopy, source: &Path, destination: &Path) -> Result<Self, Error> {
         let from = resolve(working_copy, source)?;
         let mut to = resolve(working_copy, destination)?;
         let on_disk = |path: &[u8]| working_copy.paths.tree.join(OsStr::from_bytes(path));
@@ -38,6 +35,7 @@ impl Transfer {
             let name = from.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
             to = if to.is_empty() { name.to_vec() } else { [&to[..], b"/", name].concat() };
         }
+
         let refuse = |path: &[u8], reason: &str, hint: Option<&str>| {
             Err(Error::Refused(Message::new(format!("{} {reason}", printable(path))).hints(hint)))
         };
@@ -75,6 +73,7 @@ impl Transfer {
         if working_copy.exists(&to) {
             return refuse(&to, "already exists", None);
         }
+
         let mut tracked = working_copy.tracked_files()?;
         let added =
             working_copy.changes()?.into_iter().filter(|change| change.status == FileStatus::Added);

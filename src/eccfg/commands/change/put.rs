@@ -97,20 +97,7 @@ fn put_running(
         ));
     }
     let heads = session.working_copy()?.heads()?;
-    let command = match (&options.running_command, session.agent().variable(VARIABLE)?) {
-        (Some(command), _) => command.clone(),
-        (None, Some(command)) => command,
-        (None, None) => console_command(session.agent(), RUNNING_REQUEST)?,
-    };
-    let output = ShellCommand::new(session.agent(), "running configuration", &command)
-        .run(has_printed_configuration);
-    let not_saved = |reason: String| {
-        Error::refused(format!("cannot save the running configuration: {reason}"), [])
-    };
-    let content = output.map_err(|failure| not_saved(failure.to_string()))?.stdout;
-    if content.is_empty() {
-        return Err(not_saved(format!("`{command}` printed nothing")));
-    }
+    let content = read_running(session, options)?;
     let login = if session.is_unattended() { LoginAs::Service } else { LoginAs::Caller };
     // A node with a key can write only to the directory of its registered name.
     let name = match session.credentials(login)? {
@@ -126,9 +113,10 @@ fn put_running(
     {
         tracing::debug!("cannot compare the running configuration: {error}");
     }
+
     let content = RedactedFile::configuration(&content, &load_redactor(session.agent())?);
     let Some(message) = &options.submit.message else {
-        let checkout = &working_copy.checkouts[0];
+        let checkout = working_copy.own_checkout();
         let mut remote = session.connect(&working_copy, checkout, login)?;
         match remote.save_file(&checkout.subcluster, &path, &content)? {
             SaveResult::Unchanged => session.output.info("Nothing to commit"),
@@ -138,15 +126,19 @@ fn put_running(
         }
         return Ok(Completion::Done);
     };
+
+    // `save_file` takes no message, so this commit is created here and pushed.
     let (lock, working_copy) = session.lock_working_copy()?;
-    let checkout = &working_copy.checkouts[0];
+    let checkout = working_copy.own_checkout();
     let remote = session.connect(&working_copy, checkout, login)?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     submitter.branch = RUNNING;
     let edit = |checkout: &Checkout, files: &TreeFiles| {
         let mut files = files.clone();
         // An imported history may store the running configuration in a file named after the node.
-        parent_directories(path.as_bytes()).for_each(|node| _ = files.remove(node));
+        for directory in parent_directories(path.as_bytes()) {
+            files.remove(directory);
+        }
         with_file(checkout, &files, path.as_bytes(), content.as_bytes())
     };
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
@@ -158,6 +150,26 @@ fn put_running(
     Ok(Completion::Done)
 }
 
+/// Runs the command that prints the mail server's running configuration, and returns its output.
+fn read_running(session: &Session, options: &PutOptions) -> Result<Vec<u8>, Error> {
+    let command = match (&options.running_command, session.agent().variable(VARIABLE)?) {
+        (Some(command), _) => command.clone(),
+        (None, Some(command)) => command,
+        (None, None) => console_command(session.agent(), RUNNING_REQUEST)?,
+    };
+    let output = ShellCommand::new(session.agent(), "running configuration", &command)
+        .run(has_printed_configuration);
+    let not_saved = |reason: String| {
+        Error::refused(format!("cannot save the running configuration: {reason}"), [])
+    };
+    let content = output.map_err(|failure| not_saved(failure.to_string()))?.stdout;
+    if content.is_empty() {
+        return Err(not_saved(format!("`{command}` printed nothing")));
+    }
+    Ok(content)
+}
+
+/// Returns `files` with this content at `path`. An existing file keeps its mode, but a link becomes a regular file.
 fn with_file(
     checkout: &Checkout,
     files: &TreeFiles,

@@ -30,12 +30,13 @@ pub fn find<'a>(submitter: &mut Submitter<'_>, working_copy: &'a WorkingCopy) ->
     })
 }
 
+/// Returns `None` if there is no stop, if a stopped revision is checked out, or if the undo has conflicts.
 fn try_find<'a>(
     submitter: &mut Submitter<'_>,
     working_copy: &'a WorkingCopy,
 ) -> Result<Option<Undo<'a>>, Error> {
     let Submitter { session, remote, .. } = submitter;
-    let subcluster = &working_copy.checkouts[0].subcluster;
+    let subcluster = &working_copy.own_checkout().subcluster;
     let Some(stop) = request_status(remote, subcluster)?.stop else { return Ok(None) };
     let selector = ChangeSelector::Stop(stop.change.to_string());
     let undo = Undo::new(session, remote, working_copy, subcluster, selector)?;
@@ -110,7 +111,7 @@ fn revert<'a>(
 /// A pull does not help with edits that overlap stopped changes, because it does not get those.
 fn with_hint(submitter: &mut Submitter<'_>, working_copy: &WorkingCopy, error: Error) -> Error {
     let Error::Refused(message) = error else { return error };
-    let subcluster = &working_copy.checkouts[0].subcluster;
+    let subcluster = &working_copy.own_checkout().subcluster;
     if let Ok(status) = request_status(&mut submitter.remote, subcluster)
         && let Some(command) = revert_command(&status, Some(subcluster))
     {

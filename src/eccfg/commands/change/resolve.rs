@@ -32,10 +32,13 @@ pub fn run(
         changes.iter().try_for_each(|change| ensure_no_markers(&working_copy, change))?;
     }
     for change in changes {
-        match side(options) {
-            _ if options.revert => working_copy.editor(&lock).revert(&change)?,
-            Some(side) => working_copy.editor(&lock).resolve_with(&change, side)?,
-            None => working_copy.editor(&lock).resolve(&change)?,
+        let editor = working_copy.editor(&lock);
+        if options.revert {
+            editor.revert(&change)?;
+        } else if let Some(side) = side(options) {
+            editor.resolve_with(&change, side)?;
+        } else {
+            editor.resolve(&change)?;
         }
         let path = working_copy.path_of(&change);
         session.output.info(format_args!("Resolved conflict in {}", printable(&path)));

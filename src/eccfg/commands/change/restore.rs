@@ -72,8 +72,8 @@ fn restore_version(
     revision: Option<&str>,
     result: &mut FilesResult,
 ) -> Result<(), Error> {
-    let (number, path) = working_copy.locate_index(tree_path);
-    let checkout = &working_copy.checkouts[number];
+    let (index, path) = working_copy.locate_index(tree_path);
+    let checkout = &working_copy.checkouts[index];
     let history = History::of(working_copy, checkout)?;
     let last = history.last_with(path, history.newest())?.ok_or_else(|| {
         Error::refused(
@@ -103,16 +103,18 @@ fn restore_version(
             )],
         ));
     }
+
     ensure_no_unsaved_changes(working_copy, &history, tree_path)?;
-    let current = working_copy.current_files(number)?;
+    let current = working_copy.current_files(index)?;
     files.retain(|file, version| current.get(file) != Some(version));
     for (file, version) in &files {
-        working_copy.editor(lock).write_version(number, file, *version)?;
+        working_copy.editor(lock).write_version(index, file, *version)?;
         let status =
             if current.contains_key(file) { FileStatus::Modified } else { FileStatus::Added };
         let path = checkout.tree_path(file);
         print_file(session.output, status, &path, result);
     }
+
     session.output.info(if files.is_empty() {
         format!("{} already matches revision {found}.", printable(tree_path))
     } else {
@@ -141,12 +143,10 @@ fn ensure_no_unsaved_changes(
 ) -> Result<(), Error> {
     for change in working_copy.changes()?.into_iter().chain(working_copy.ignored_files()?) {
         let changed = working_copy.path_of(&change);
-        let is_lost = is_within(&changed, path)
-            && match working_copy.store(&change)? {
-                Some(version) => !history.has_version(&change.path, version.id)?,
-                None => false,
-            };
-        if is_lost {
+        if is_within(&changed, path)
+            && let Some(version) = working_copy.store(&change)?
+            && !history.has_version(&change.path, version.id)?
+        {
             return Err(Error::refused(
                 format!("{} has uncommitted changes", printable(&changed)),
                 ["commit or revert them first"],

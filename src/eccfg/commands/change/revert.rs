@@ -18,6 +18,7 @@ use crate::session::Session;
 
 pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
+    // A secret may be named by its plaintext, but only its encrypted file is under version control.
     let mut files = files.to_vec();
     let mut has_secret = false;
     for file in &mut files {
@@ -34,6 +35,7 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
     ensure_tracked(&working_copy, files)?;
     // Untracked files in a directory have no earlier version to revert to.
     changes.retain(|change| change.status != FileStatus::Unknown);
+
     let plaintexts =
         if has_secret { working_copy.editor(&lock).sync_secrets()? } else { Vec::new() };
     for path in &plaintexts {

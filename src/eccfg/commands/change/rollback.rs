@@ -87,6 +87,8 @@ pub fn prepare_checkout(session: &mut Session, is_manual: bool) -> Result<(), Er
     Ok(())
 }
 
+/// Commits the undo on top of the latest revisions, and pulls it. Conflicts fail the command, and `--manual` also
+/// writes them to the working copy.
 fn run(
     session: &Session,
     request: &UndoRequest<'_>,
@@ -109,6 +111,7 @@ fn run(
         UndoTarget::Stop(id) => ChangeSelector::Stop(id.to_owned()),
     };
     let undo = Undo::new(session, &mut remote, &working_copy, &checkout.subcluster, selector)?;
+
     if !undo.conflicts().is_empty() {
         if !request.is_manual {
             return Err(report_conflicts(session, &undo, index != 0));
@@ -125,6 +128,7 @@ fn run(
             &mut submission.result.local,
         );
     }
+
     let mut submitter = Submitter::new(session, request.submit, remote, lock, submission);
     let draft = submitter.draft(ChangeRecipe::undoing(&working_copy, &undo))?;
     if undo.parts.iter().any(|part| part.selected.kept.is_some()) {
@@ -135,7 +139,7 @@ fn run(
     }
     if !draft.parts.is_empty() {
         submitter.ensure_no_local_conflicts(&working_copy, &draft, "undo")?;
-        describe(session, &mut submitter.remote, &working_copy, &undo, request)?;
+        list_and_check_revisions(session, &mut submitter.remote, &working_copy, &undo, request)?;
     }
     let review = ReviewRequest {
         working_copy: &working_copy,
@@ -146,6 +150,7 @@ fn run(
     if !submitter.review(&draft, &review)? {
         return Ok(Completion::Done);
     }
+
     let default = undo.selector.undo_message();
     let message = request.submit.message.as_deref().unwrap_or(&default);
     let pushed = match submitter.push(draft, message)? {
@@ -182,7 +187,7 @@ pub fn pull_result(
 ///
 /// # Errors
 /// [`Error::Refused`] if `--yes` would confirm revisions that the user may not know about.
-fn describe(
+fn list_and_check_revisions(
     session: &Session,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
@@ -190,6 +195,7 @@ fn describe(
     request: &UndoRequest<'_>,
 ) -> Result<(), Error> {
     let is_confirmed = request.submit.yes && !request.submit.dry_run;
+    // Unlike a number or the ID of a stop, HEAD and "everything after" may include commits that have just arrived.
     let is_named = match request.target {
         UndoTarget::Revision(text) => text.trim_start_matches('r').parse::<u64>().is_ok(),
         UndoTarget::After(_) => false,

@@ -74,7 +74,7 @@ pub fn restore(
     })?;
     let files = saved.files_directory(&working_copy.paths);
     let note = format!("the proposed files are in {}", files.display());
-    let current = &working_copy.checkouts[0].subcluster;
+    let current = &working_copy.own_checkout().subcluster;
     if saved.subcluster != *current {
         let own = &saved.subcluster;
         let message =

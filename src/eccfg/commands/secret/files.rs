@@ -81,7 +81,7 @@ pub fn encrypt(recipient: &Recipient, path: &[u8], plaintext: &[u8]) -> Result<S
     recipient.encrypt(plaintext).map_err(failed)
 }
 
-/// `source` is the content from `--from`.
+/// Encrypts a file and schedules it for the next commit. `source` is the content from `--from`.
 pub(super) fn add(
     session: &Session,
     file: &Path,
@@ -95,7 +95,10 @@ pub(super) fn add(
     };
     let path = without_suffix(path);
     let is_in_place = source.is_none();
-    let plaintext = source.map_or_else(|| read_plaintext(&working_copy, &path), Ok)?;
+    let plaintext = match source {
+        Some(content) => content,
+        None => read_plaintext(&working_copy, &path)?,
+    };
     let existing = find(&working_copy, &path)?;
     let is_unedited = is_in_place
         && existing.as_ref().is_some_and(|secret| secret.plaintext == PlaintextState::Current);
@@ -104,6 +107,7 @@ pub(super) fn add(
         return Err(Error::usage(format!("{} is a directory", file.display()), ["name a file"]));
     }
     let was_committed = checkout.files(Some(working_copy.head(checkout)?))?.contains_key(name);
+
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let recipient = current_recipient(&mut remote, &checkout.subcluster, &mut result.changed)?;
     let reused = match &existing {
@@ -118,20 +122,14 @@ pub(super) fn add(
         None => encrypt(&recipient, &path, &plaintext)?.into_bytes(),
     };
     let needs_commit =
-        write(session, (&lock, &working_copy), &path, &ciphertext, &plaintext, result)?;
+        write(session, &lock, &working_copy, &path, &ciphertext, &plaintext, result)?;
     if is_fresh {
         let blob = Oid::hash_object(ObjectType::Blob, &ciphertext)?;
         SecretCache::of(&working_copy.paths).mark_recipient(blob, &recipient.to_string())?;
     }
+
     if is_unedited {
-        session.output.warn(
-            Message::new(format!("the contents of {} have not changed", printable(&path)))
-                .note(format!(
-                    "if you edited the file, an update has moved your version to {}",
-                    SecretCache::of(&working_copy.paths).displaced().display()
-                ))
-                .hint("to read the contents from another file, add `--from SOURCE`"),
-        );
+        warn_unedited(session, &working_copy, &path);
     }
     if was_committed {
         session.output.warn(
@@ -147,6 +145,17 @@ pub(super) fn add(
         session.output.info(COMMIT_HINT);
     }
     Ok(())
+}
+
+fn warn_unedited(session: &Session, working_copy: &WorkingCopy, path: &[u8]) {
+    session.output.warn(
+        Message::new(format!("the contents of {} have not changed", printable(path)))
+            .note(format!(
+                "if you edited the file, an update has moved your version to {}",
+                SecretCache::of(&working_copy.paths).displaced().display()
+            ))
+            .hint("to read the contents from another file, add `--from SOURCE`"),
+    );
 }
 
 /// The uncommitted or committed version of a secret, if it has this plaintext. Encrypting it again would give another
@@ -195,7 +204,8 @@ fn read_plaintext(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<u8>, Er
 /// Schedules a secret, and prints its status. Returns whether it differs from the committed one.
 fn write(
     session: &Session,
-    (lock, working_copy): (&WorkingCopyLock, &WorkingCopy),
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
     path: &[u8],
     ciphertext: &[u8],
     plaintext: &[u8],
@@ -211,10 +221,12 @@ fn write(
     let after = state()?;
     let status = after.and_then(|(_, status)| status);
     let file = secret_path::encrypted(path);
-    match status {
-        _ if after == before => session.output.info(UNCHANGED),
-        Some(status) => print_file(session.output, status, &file, result),
-        None => print_reverted(session.output, &file, result),
+    if after == before {
+        session.output.info(UNCHANGED);
+    } else if let Some(status) = status {
+        print_file(session.output, status, &file, result);
+    } else {
+        print_reverted(session.output, &file, result);
     }
     Ok(status.is_some())
 }
@@ -275,8 +287,9 @@ pub(super) fn edit(
             ));
         }
     }
+
     let ciphertext = encrypt(&recipient, &path, &after)?;
-    write(session, (&lock, &working_copy), &path, ciphertext.as_bytes(), &after, result)?;
+    write(session, &lock, &working_copy, &path, ciphertext.as_bytes(), &after, result)?;
     session.output.info(COMMIT_HINT);
     Ok(())
 }
@@ -322,7 +335,7 @@ fn revision_with(
     Ok(None)
 }
 
-/// `None` if the subcluster has no key.
+/// Has the server decrypt a committed secret. Returns `None` if the subcluster has no key.
 fn fetch_from(
     remote: &mut Remote,
     checkout: &Checkout,
@@ -356,7 +369,9 @@ pub(super) fn show(session: &Session, revision: Option<&str>, file: &Path) -> Re
     let working_copy = session.working_copy()?;
     let path = without_suffix(resolve(&working_copy, file)?);
     let (checkout, name) = working_copy.locate(&path);
-    if revision.is_none() && find(&working_copy, &path)?.is_some_and(|it| it.status.is_some()) {
+    if revision.is_none()
+        && find(&working_copy, &path)?.is_some_and(|secret| secret.status.is_some())
+    {
         let path = printable(&path);
         session.output.warn(format_args!("{path} has uncommitted changes, which are not shown"));
     }

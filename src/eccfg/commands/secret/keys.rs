@@ -137,6 +137,7 @@ fn table(keys: &[SecretKeyStatus], width: usize) -> Vec<String> {
     lines
 }
 
+/// Creates a new key, and commits all secrets encrypted to it. The old key stays until it is destroyed.
 pub(super) fn rotate(
     session: &Session,
     options: &RotateKeyOptions,
@@ -145,16 +146,7 @@ pub(super) fn rotate(
     let (lock, working_copy) = session.lock_working_copy()?;
     let checkout = options.owner.checkout(&working_copy);
     let subcluster = &checkout.subcluster;
-    // An uncommitted secret uses the old key, and would conflict with its re-encrypted version.
-    let is_uncommitted = |secret: &LocalSecret| {
-        secret.status.is_some() && working_copy.checkouts[secret.checkout].subcluster == *subcluster
-    };
-    if let Some(secret) = working_copy.secrets().list()?.into_iter().find(is_uncommitted) {
-        return Err(Error::refused(
-            format!("cannot rotate the key: {} has uncommitted changes", printable(&secret.path)),
-            ["commit or revert the secret first"],
-        ));
-    }
+    ensure_secrets_committed(&working_copy, subcluster)?;
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let Some(old) = remote.secret_keys(subcluster)?.into_iter().next() else {
         return Err(Error::refused(
@@ -162,6 +154,7 @@ pub(super) fn rotate(
             ["to store the first secret, run `eccfg secret add FILE`"],
         ));
     };
+
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     // The key is created only after the review, which never shows a ciphertext.
     let placeholder = checkout.repository.blob(b"")?;
@@ -172,6 +165,7 @@ pub(super) fn rotate(
     if !submitter.review(&draft, &review)? {
         return Ok(Completion::Done);
     }
+
     let new = submitter.remote.create_secret_key(subcluster, Some(&old.recipient))?;
     submitter.submission.result.local.changed.mark();
     submitter.submission.result.recipient = Some(new.recipient.clone());
@@ -183,6 +177,7 @@ pub(super) fn rotate(
         Ok(with_secrets(files, |blob| blobs.get(&blob).copied().unwrap_or(blob)))
     };
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
+
     let default = format!("Re-encrypt the secrets with key {}", short(&new));
     let message = options.submit.message.as_deref().unwrap_or(&default);
     let pushed = match submitter.push(draft, message)? {
@@ -196,6 +191,20 @@ pub(super) fn rotate(
         short(&old)
     ));
     finish(session, &options.submit.wait, &committed)
+}
+
+/// An uncommitted secret uses the old key, and would conflict with its re-encrypted version.
+fn ensure_secrets_committed(working_copy: &WorkingCopy, subcluster: &str) -> Result<(), Error> {
+    let is_uncommitted = |secret: &LocalSecret| {
+        secret.status.is_some() && working_copy.checkouts[secret.checkout].subcluster == subcluster
+    };
+    if let Some(secret) = working_copy.secrets().list()?.into_iter().find(is_uncommitted) {
+        return Err(Error::refused(
+            format!("cannot rotate the key: {} has uncommitted changes", printable(&secret.path)),
+            ["commit or revert the secret first"],
+        ));
+    }
+    Ok(())
 }
 
 /// Replaces the blob of each secret.
@@ -251,12 +260,13 @@ pub(super) fn destroy(
     };
     let name = short(key);
     // Do not ask the user to confirm what the server is going to reject.
-    let is_in_use = key.needed_by.is_some() || keys.first() == Some(key);
-    if is_in_use && !is_confirmed {
-        let reason = key.needed_by.as_deref().filter(|_| keys.first() != Some(key));
-        let reason = reason.map_or("it is the current key".into(), |needed_by| {
+    let is_current = keys.first() == Some(key);
+    if (is_current || key.needed_by.is_some()) && !is_confirmed {
+        let reason = if !is_current && let Some(needed_by) = &key.needed_by {
             format!("it is needed by {}", sanitize(needed_by.as_bytes()))
-        });
+        } else {
+            "it is the current key".to_owned()
+        };
         return Err(Error::refused(format!("cannot destroy key {name}: {reason}"), []));
     }
     let question =
