@@ -48,6 +48,7 @@ pub fn run(
         (None, Some(outdated)) => outdated.origin()?,
         (server, _) => server.as_deref().unwrap_or("localhost").parse()?,
     };
+
     if options.if_missing
         && outdated.is_none()
         && let Some(existing) = WorkingCopy::open(&paths)?
@@ -60,6 +61,7 @@ pub fn run(
         result.node = Some(describe_node(session, &subcluster));
         return Ok(());
     }
+
     ensure_no_working_copy(&paths)?;
     let chosen = options.clustername.as_deref();
     trust_server(
@@ -70,19 +72,32 @@ pub fn run(
         &mut result.local.changed,
     )?;
     let registration = prepare_registration(session, &session.paths()?, &options.enrollment)?;
-    let mut enrollment = Enrollment::begin(session, server, chosen, registration)?;
-    let lock = WorkingCopyLock::acquire(&paths)?;
+    let enrollment = Enrollment::begin(session, server, chosen, registration)?;
+    set_up_node(session, options, &paths, &subcluster, enrollment, result)
+}
+
+/// Checks out the files and registers the node, with the working copy locked throughout.
+fn set_up_node(
+    session: &Session,
+    options: &BootstrapOptions,
+    paths: &WorkingCopyPaths,
+    subcluster: &str,
+    mut enrollment: Enrollment<'_>,
+    result: &mut BootstrapResult,
+) -> Result<(), Error> {
+    let lock = WorkingCopyLock::acquire(paths)?;
     let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
-    ensure_no_working_copy(&paths)?;
+    ensure_no_working_copy(paths)?;
     // Only the checked-out commits tell local edits from files that have changed on the server.
-    let outdated = outdated_working_copy(&paths)?;
+    let outdated = outdated_working_copy(paths)?;
     let is_first = outdated.is_none();
     let mut working_copy = match outdated {
         Some(outdated) => outdated,
-        None => WorkingCopy::create(&lock, &paths, &subcluster, &origin)?,
+        None => WorkingCopy::create(&lock, paths, subcluster, &origin)?,
     };
     lock::recover(session.agent(), &lock, &mut working_copy)?;
+
     let node_name = options.enrollment.node_name.as_deref();
     let (plan, assignment) = plan_first_checkout(
         session,
@@ -91,17 +106,14 @@ pub fn run(
         node_name,
         &mut result.local,
     )
-    .map_err(|error| explain_unknown_subcluster(error, &mut enrollment.remote, &subcluster))?;
+    .map_err(|error| explain_unknown_subcluster(error, &mut enrollment.remote, subcluster))?;
     // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
-        let file = session.layout.cluster_boot();
-        cluster_boot_file::set(&file, "cluster_name", &subcluster)?;
-        if let Some(name) = &options.enrollment.node_name {
-            cluster_boot_file::set(&file, "node_name", name)?;
-        }
+        write_cluster_boot(session, subcluster, node_name)?;
     }
     enrollment.store_password()?;
-    let plan = with_secrets(session, &mut enrollment, (&lock, &working_copy), plan)?;
+    let plan = with_secrets(session, &mut enrollment, &lock, &working_copy, plan)?;
+
     let had_files = paths.tree.exists();
     let created = working_copy.updater(&lock).apply(plan, Validators::default())?;
     if !is_first {
@@ -112,19 +124,14 @@ pub fn run(
     }
     result.local.changed.mark();
     changes::print_checkout(session.output, &paths.tree, &created, &mut result.local);
-    let is_valid = check_files(session, &working_copy);
-    let current = checked_out(&working_copy)?;
-    let assigned = assignment.as_ref().map(|assignment| (&*subcluster, assignment));
-    let mut state = AgentState::with(AgentMemory::bootstrapped(current, assigned));
-    state.has_rollouts =
-        assignment.is_some_and(|assignment| assignment.kind != AssignmentKind::Newest);
-    // A revert does not check its files again.
-    state.memory.last_stable.take_if(|_| !is_valid);
+
+    let mut state = initial_state(session, &working_copy, subcluster, assignment)?;
     // A mail server may be running with the previous files.
     state.memory.reload_pending |= !is_first;
     state.store(&paths.state)?;
+
     enrollment.register();
-    result.node = Some(describe_node(session, &subcluster));
+    result.node = Some(describe_node(session, subcluster));
     send_report(session.agent(), &mut enrollment.remote, &working_copy, enrollment.has_token);
     // Edits often follow a bootstrap, so the next report must scan for them again.
     AgentState::update_if_possible(&paths.state, |record| record.clean_scan = None);
@@ -136,6 +143,39 @@ pub fn run(
     }
 }
 
+fn write_cluster_boot(
+    session: &Session,
+    subcluster: &str,
+    node_name: Option<&str>,
+) -> Result<(), Error> {
+    let file = session.layout.cluster_boot();
+    cluster_boot_file::set(&file, "cluster_name", subcluster)?;
+    if let Some(name) = node_name {
+        cluster_boot_file::set(&file, "node_name", name)?;
+    }
+    Ok(())
+}
+
+/// Checks the new files, and returns the state with which the agent starts.
+fn initial_state(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    subcluster: &str,
+    assignment: Option<Assignment>,
+) -> Result<AgentState, Error> {
+    let is_valid = check_files(session, working_copy);
+    let current = checked_out(working_copy)?;
+    let assigned = assignment.as_ref().map(|assignment| (subcluster, assignment));
+    let mut state = AgentState::with(AgentMemory::bootstrapped(current, assigned));
+    state.has_rollouts =
+        assignment.is_some_and(|assignment| assignment.kind != AssignmentKind::Newest);
+    // A revert does not check its files again, so invalid ones must not become its target.
+    if !is_valid {
+        state.memory.last_stable = None;
+    }
+    Ok(state)
+}
+
 /// Fails unless an existing working copy is the one that this command would have created. Any member of its cluster
 /// counts as the same server.
 fn ensure_is_as_requested(
@@ -145,22 +185,22 @@ fn ensure_is_as_requested(
     subcluster: &str,
     server: &Address,
 ) -> Result<(), Error> {
-    let own = &existing.checkouts[0].subcluster;
+    let own = &existing.own_checkout().subcluster;
     let origin = existing.origin()?;
     let is_requested = |other: &Address| other.with_default_port() == server.with_default_port();
     let node = known_name(session.agent())?.unwrap_or_default();
-    let difference = match &options.enrollment.node_name {
-        _ if own != subcluster => format!("subcluster {own}, not {subcluster}"),
-        _ if !is_requested(&origin)
-            && !session.servers(Some(existing))?.iter().any(is_requested) =>
-        {
-            format!("server {origin}, not {server}")
-        }
+    let difference = if own != subcluster {
+        format!("subcluster {own}, not {subcluster}")
+    } else if !is_requested(&origin) && !session.servers(Some(existing))?.iter().any(is_requested) {
+        format!("server {origin}, not {server}")
+    } else if let Some(name) = &options.enrollment.node_name
+        && !name.eq_ignore_ascii_case(&node)
         // A standalone node has no cluster.boot, so only its key has the name.
-        Some(name) if !name.eq_ignore_ascii_case(&node) && !is_registered_as(session, name) => {
-            format!("node {node}, not {name}")
-        }
-        _ => return Ok(()),
+        && !is_registered_as(session, name)
+    {
+        format!("node {node}, not {name}")
+    } else {
+        return Ok(());
     };
     Err(Error::refused(
         Message::new(format!(
@@ -186,7 +226,8 @@ fn describe_node(session: &Session, subcluster: &str) -> BootstrappedNode {
 fn with_secrets(
     session: &Session,
     enrollment: &mut Enrollment<'_>,
-    (lock, working_copy): (&WorkingCopyLock, &WorkingCopy),
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
     plan: UpdatePlan,
 ) -> Result<UpdatePlan, Error> {
     let commits = plan.targets();
@@ -206,7 +247,8 @@ fn with_secrets(
                 "if it replaces a machine of the same name, first run `eccfg nodes revoke NAME` on another node",
             ],
         )),
-        fetched => fetched.and_then(|()| Ok(working_copy.plan(&commits, MergeStrategy::Abort)?)),
+        Err(error) => Err(error),
+        Ok(()) => Ok(working_copy.plan(&commits, MergeStrategy::Abort)?),
     }
 }
 
@@ -260,7 +302,7 @@ fn outdated_working_copy(paths: &WorkingCopyPaths) -> Result<Option<WorkingCopy>
 
 /// The subcluster of a working copy that is set up again. Its local edits belong to that one.
 fn kept_subcluster(outdated: &WorkingCopy, options: &BootstrapOptions) -> Result<String, Error> {
-    let own = &outdated.checkouts[0].subcluster;
+    let own = &outdated.own_checkout().subcluster;
     match &options.clustername {
         Some(requested) if requested != own => Err(Error::refused(
             Message::new(format!(
@@ -274,6 +316,7 @@ fn kept_subcluster(outdated: &WorkingCopy, options: &BootstrapOptions) -> Result
     }
 }
 
+/// Fails if there is a working copy, except one whose state is in another format, which is set up again.
 fn ensure_no_working_copy(paths: &WorkingCopyPaths) -> Result<(), Error> {
     match WorkingCopy::open(paths)? {
         None if paths.tree.join(SVN).exists() => Err(Error::refused(
@@ -311,13 +354,13 @@ fn plan_first_checkout(
     result: &mut FilesResult,
 ) -> Result<(UpdatePlan, Option<Assignment>), Error> {
     let names = working_copy.subclusters();
-    let heads = match node_name
-        .map(str::to_owned)
-        .or(known_name(session.agent())?)
-        .filter(|_| is_node_working_copy(session.agent(), working_copy).unwrap_or(false))
+    let node = node_name.map(str::to_owned).or(known_name(session.agent())?);
+    let heads = if let Some(node) = node
+        && is_node_working_copy(session.agent(), working_copy).unwrap_or(false)
     {
-        Some(node) => remote.subclusters_for(&names, &node)?,
-        None => remote.subclusters(&names)?,
+        remote.subclusters_for(&names, &node)?
+    } else {
+        remote.subclusters(&names)?
     };
     let release = head_release(working_copy, remote.address(), &heads)?;
     let assignment = heads.into_iter().find_map(|head| head.assignment);

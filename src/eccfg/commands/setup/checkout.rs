@@ -68,7 +68,7 @@ pub fn create_temporary_if_needed(session: &Session) -> Result<Option<TemporaryC
     let own = session.working_copy_for_names().ok();
     let wanted = session.options.subcluster.as_deref();
     let is_available = match &own {
-        Some(own) => wanted.is_none_or(|name| name == own.checkouts[0].subcluster),
+        Some(own) => wanted.is_none_or(|name| name == own.own_checkout().subcluster),
         None => wanted.is_none() && session.user.is_none(),
     };
     if is_available {
@@ -97,7 +97,8 @@ fn create(
     // Another eccfg may have been first.
     ensure_free(paths)?;
     // The login belongs to this address even if another member has responded.
-    let server: Address = session.user.as_ref().map_or(remote.address(), |it| &it.server).clone();
+    let server: Address =
+        session.user.as_ref().map_or(remote.address(), |user| &user.server).clone();
     let mut working_copy = WorkingCopy::create(&lock, paths, name, &format!("https://{server}"))?;
     checkout::mark(paths, &server)?;
     working_copy.updater(&lock).recover()?;
@@ -164,8 +165,9 @@ fn existing<'a>(name: Option<&'a str>, heads: &[SubclusterHead]) -> Result<&'a s
 
 /// The argument may be a server, as it is for git and Subversion.
 fn not_logged_in(argument: Option<&str>) -> Error {
-    let server =
-        argument.filter(|it| it.contains(['.', ':'])).and_then(|it| server_address(it).ok());
+    let server = argument
+        .filter(|text| text.contains(['.', ':']))
+        .and_then(|text| server_address(text).ok());
     let host = server.map_or("HOST".to_owned(), |server| server.to_string());
     Error::refused(
         "not logged in to a server",

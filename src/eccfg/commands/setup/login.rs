@@ -27,12 +27,14 @@ pub fn log_in(
     let Some(user) = &session.user else {
         return Err(Error::usage("no server was given", ["run `eccfg login HOST`"]));
     };
-    let (server, Some(directory)) = (&user.server, &user.directory) else {
+    let server = &user.server;
+    let Some(directory) = &user.directory else {
         return Err(Error::refused(
             "cannot store a login: HOME is not set, or belongs to another user",
             ["to work without one, set ECCFG_SERVER, ECCFG_TOKEN and ECCFG_FINGERPRINT"],
         ));
     };
+
     let VerificationOptions { fingerprint, ca_file } = &options.verification;
     let inherited = || variable(FINGERPRINT_VARIABLE).filter(|_| ca_file.is_none());
     let fingerprint = fingerprint.clone().or_else(inherited);
@@ -46,6 +48,7 @@ pub fn log_in(
         error @ Error::NoPassword { .. } => with_own_hints(error),
         error => error,
     })?;
+
     let account = session.author();
     let request = TokenRequest { name: token_name(), login: true, ..TokenRequest::default() };
     let created = remote.tokens().create(&request)?;
@@ -61,6 +64,7 @@ pub fn log_in(
             tracing::debug!("cannot revoke the previous token: {error}");
         }
     }
+
     let status = created.status;
     result.changed.mark();
     result.login = Some(NewLogin {

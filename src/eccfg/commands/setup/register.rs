@@ -15,13 +15,16 @@ use crate::session::Session;
 pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterResult, Error> {
     let working_copy = session.working_copy()?;
     if options.if_missing {
-        let name =
-            options.node_name.clone().map_or_else(|| configured_name(session.agent()), Ok)?;
+        let name = match &options.node_name {
+            Some(name) => name.clone(),
+            None => configured_name(session.agent())?,
+        };
         if is_registered_as(session, &name) {
             session.output.info(format_args!("This node is already registered as {name}."));
             return Ok(RegisterResult { changed: false, node: name });
         }
     }
+
     let token = token(options.token.as_deref())?;
     let mut registration =
         Registration::prepare(session, options.node_name.as_deref(), options.replace)?;
@@ -29,6 +32,7 @@ pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterR
         session.log_in_as(Credentials::for_token(&registration.name, token));
     }
     let servers = session.servers(Some(&working_copy))?;
+    // A name that is taken counts as success here, so that the connection is kept for replacing its key.
     let mut name_conflict = None;
     let registered = session.with_failover(&servers, LoginAs::Caller, |remote| match registration
         .submit(session, remote)
@@ -53,6 +57,7 @@ pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterR
         }
         registration.submit_replacing(session, &mut remote)?;
     }
+
     // The reports of the previous key are gone, and the next poll may be minutes away.
     send_report(session.agent(), &mut remote, &working_copy, false);
     session.output.info(format_args!("This node is registered as {}.", registration.name));

@@ -30,17 +30,20 @@ pub fn run(
     let trust = TrustStore::load(&session.layout)?;
     let members = KnownMembers::load(&session.layout);
     let checked = connect(session, options, files, changed).and_then(|mut remote| {
+        // No member list has the tag 0, so the server sends its own.
         remote.track_members(0);
         if !has_common_history(session, &mut remote, &working_copy)? && !options.allow_unrelated {
-            return Err(unrelated(&working_copy.checkouts[0].subcluster, remote.address()));
+            return Err(unrelated(&working_copy.own_checkout().subcluster, remote.address()));
         }
         Ok(remote)
     });
     if checked.is_err() {
+        // Connecting may have trusted the new server. A rejected one must not stay trusted.
         trust.save(&session.layout)?;
         members.save(&session.layout)?;
     }
     let mut remote = checked?;
+
     let server = remote.address().clone();
     let lock = WorkingCopyLock::acquire(&working_copy.paths)?;
     changed.mark_if(working_copy.origin()? != server);
@@ -56,6 +59,7 @@ pub fn run(
         ));
     }
     drop(lock);
+
     session.learn_members(&mut remote);
     session
         .output
@@ -76,7 +80,7 @@ fn has_common_history(
     working_copy: &WorkingCopy,
 ) -> Result<bool, Error> {
     let server = remote.address().clone();
-    let checkout = &working_copy.checkouts[0];
+    let checkout = working_copy.own_checkout();
     let subcluster = &checkout.subcluster;
     let newest = remote.branch(subcluster, BOOT).map_err(|error| match error {
         client::Error::UnknownNode(_) => Error::refused(

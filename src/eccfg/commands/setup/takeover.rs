@@ -34,20 +34,23 @@ pub fn prepare_switch(
     let layout = &session.layout;
     let has_server = package_switch::is_waiting(layout)
         && !subversion_repositories(&layout.repositories()).is_empty();
-    let step = match options {
-        _ if session.options.working_copy.is_some() => return Ok(None),
-        NodeTakeoverOptions { undo: true, .. } => "node-out",
-        NodeTakeoverOptions { finish: true, .. } => "node-finish",
-        NodeTakeoverOptions { retire_server: false, .. } if has_server => {
-            return Err(Error::refused(
-                "the original server still has repositories on this host",
-                [
-                    "if this host is the manager, run `ecconfigd takeover` first",
-                    "if they are replicas that no node needs any longer, add `--retire-server`",
-                ],
-            ));
-        }
-        _ => "node-in",
+    if session.options.working_copy.is_some() {
+        return Ok(None);
+    }
+    let step = if options.undo {
+        "node-out"
+    } else if options.finish {
+        "node-finish"
+    } else if has_server && !options.retire_server {
+        return Err(Error::refused(
+            "the original server still has repositories on this host",
+            [
+                "if this host is the manager, run `ecconfigd takeover` first",
+                "if they are replicas that no node needs any longer, add `--retire-server`",
+            ],
+        ));
+    } else {
+        "node-in"
     };
     SwitchStep::prepare(layout, step).map(Some).map_err(|error| Error::refused(error, []))
 }
@@ -60,25 +63,30 @@ pub fn run(
     result: &mut FilesResult,
 ) -> Result<(), Error> {
     let paths = session.paths()?;
-    match options {
-        NodeTakeoverOptions { undo: true, .. } => undo(session, &paths, result)?,
-        NodeTakeoverOptions { finish: true, .. } => {
-            paths.remove_saved_subversion(&complete(session)?.0)?;
-            result.changed.mark();
-            session.output.info("Takeover finished. It can no longer be undone.");
+    if options.undo {
+        undo(session, &paths, result)?;
+    } else if options.finish {
+        let (lock, _) = complete(session)?;
+        paths.remove_saved_subversion(&lock)?;
+        drop(lock);
+        result.changed.mark();
+        session.output.info("Takeover finished. It can no longer be undone.");
+    } else {
+        if !WorkingCopy::exists_at(&paths)? {
+            convert(session, &paths, options, files, result)?;
         }
-        _ => {
-            if !WorkingCopy::exists_at(&paths)? {
-                convert(session, &paths, options, files, result)?;
-            }
-            print_result(session, &complete(session)?.1)?;
-        }
+        let (_lock, working_copy) = complete(session)?;
+        print_result(session, &working_copy)?;
     }
+
+    let Some(switch) = switch else { return Ok(()) };
     switch
-        .map_or(Ok(()), SwitchStep::run)
+        .run()
         .map_err(|error| Error::refused(error, ["fix the problem and run this command again"]))
 }
 
+/// Registers the node, and creates a working copy around the existing files, at the revisions that Subversion has
+/// checked out.
 fn convert(
     session: &mut Session,
     paths: &WorkingCopyPaths,
@@ -86,20 +94,7 @@ fn convert(
     files: CallerFiles,
     result: &mut FilesResult,
 ) -> Result<(), Error> {
-    let read = || -> Result<[SvnCheckout; 2], Error> {
-        let missing = || {
-            Error::refused(
-                format!("{} is not a Subversion working copy", paths.tree.display()),
-                ["to create a new working copy, run `eccfg bootstrap HOST`"],
-            )
-        };
-        let root = SvnCheckout::read(&paths.tree)?.ok_or_else(missing)?;
-        // Before Subversion 1.7, an empty `global` directory of the subcluster has its own `.svn` too.
-        let is_separate = |global: &SvnCheckout| global.url != format!("{}/{GLOBAL}", root.url);
-        let global = SvnCheckout::read(&paths.tree.join(GLOBAL))?.filter(is_separate);
-        Ok([root, global.unwrap_or_default()])
-    };
-    let [root, _] = read()?;
+    let [root, _] = read_subversion(paths)?;
     let (old_server, subcluster) = root.origin(&options.live_dir)?;
     let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
     let server: Address = server.parse()?;
@@ -107,7 +102,9 @@ fn convert(
     trust_server(session, &server, &options.enrollment.verification, files, &mut result.changed)?;
     let registration = prepare_registration(session, &session.paths()?, &options.enrollment)?;
     let mut enrollment = Enrollment::begin(session, server.clone(), chosen, registration)?;
+
     let lock = WorkingCopyLock::acquire(paths)?;
+    // Another eccfg may have converted it while this one waited for the lock.
     if WorkingCopy::exists_at(paths)? {
         return Ok(());
     }
@@ -118,31 +115,55 @@ fn convert(
         &format!("https://{}", enrollment.remote.address()),
     )?;
     let newest = fetch_newest(session.agent(), &mut enrollment.remote, &working_copy)?;
+
     // The original's cron job may have updated the tree during a prompt.
-    let now = read()?;
+    let [svn_root, svn_global] = read_subversion(paths)?;
     if let (Some(global), Some(commit)) = (working_copy.checkouts.get(1), newest.get(1))
-        && now[1].url.is_empty()
+        && svn_global.url.is_empty()
     {
         warn_about_new_global_files(session, global, *commit)?;
     }
-    let bases = now.iter().zip(&working_copy.checkouts).zip(newest);
+    let bases = [&svn_root, &svn_global].into_iter().zip(&working_copy.checkouts).zip(newest);
     let bases: Vec<_> = bases
         .map(|((svn, checkout), newest)| Ok((svn.base_commit(checkout, newest)?, svn)))
         .collect::<Result<_, Error>>()?;
+
     enrollment.store_password()?;
     enrollment.register();
     session.learn_members(&mut enrollment.remote);
     if !paths.is_explicit {
         update_cluster_boot(session, options, server)?;
     }
+
     let modes = take_over(&mut working_copy, &lock, &bases)?;
     AgentState::already_loaded(&working_copy)?.store(&working_copy.paths.state)?;
     result.changed.mark();
-    if !modes.changed.is_empty() {
+    warn_about_modes(session, &modes.changed, &modes.kept);
+    Ok(())
+}
+
+/// Reads the Subversion checkouts of the subcluster and of `global`. If there is none of `global`, its URL is empty.
+fn read_subversion(paths: &WorkingCopyPaths) -> Result<[SvnCheckout; 2], Error> {
+    let missing = || {
+        Error::refused(
+            format!("{} is not a Subversion working copy", paths.tree.display()),
+            ["to create a new working copy, run `eccfg bootstrap HOST`"],
+        )
+    };
+    let root = SvnCheckout::read(&paths.tree)?.ok_or_else(missing)?;
+    // Before Subversion 1.7, an empty `global` directory of the subcluster has its own `.svn` too.
+    let is_separate = |global: &SvnCheckout| global.url != format!("{}/{GLOBAL}", root.url);
+    let global = SvnCheckout::read(&paths.tree.join(GLOBAL))?.filter(is_separate);
+    Ok([root, global.unwrap_or_default()])
+}
+
+/// Lists the files whose executable bit differed from the repository, by whether it was changed or kept.
+fn warn_about_modes(session: &Session, changed: &[Vec<u8>], kept: &[Vec<u8>]) {
+    if !changed.is_empty() {
         session.output.warn(
             Message::new(format!(
                 "changed the executable bit of these files to match the repository: {}",
-                printable_truncated_list(&modes.changed, MAX_LISTED)
+                printable_truncated_list(changed, MAX_LISTED)
             ))
             .hint(
                 "to keep the previous mode of a file, restore it with chmod and run `eccfg commit \
@@ -150,17 +171,16 @@ fn convert(
             ),
         );
     }
-    if !modes.kept.is_empty() {
+    if !kept.is_empty() {
         session.output.warn(
             Message::new(format!(
                 "these scripts remain executable, unlike in the repository: {}",
-                printable_truncated_list(&modes.kept, MAX_LISTED)
+                printable_truncated_list(kept, MAX_LISTED)
             ))
             .note("this is a local change, which blocks updates with autoupdate=ifunchanged")
             .hint("to keep the mode, run `eccfg commit FILE`"),
         );
     }
-    Ok(())
 }
 
 /// A server that was started before the import has the sample files in `global`.
@@ -191,9 +211,8 @@ fn update_cluster_boot(
     options: &NodeTakeoverOptions,
     server: Address,
 ) -> Result<(), Error> {
-    let (file, Some(boot)) = (session.layout.cluster_boot(), session.cluster_boot()?) else {
-        return Ok(());
-    };
+    let Some(boot) = session.cluster_boot()? else { return Ok(()) };
+    let file = session.layout.cluster_boot();
     if let Some(name) = &options.enrollment.node_name {
         cluster_boot_file::set(&file, "node_name", name)?;
     }
@@ -230,6 +249,7 @@ fn print_result(session: &Session, working_copy: &WorkingCopy) -> Result<(), Err
     Ok(())
 }
 
+/// Returns the working copy to Subversion. It can be repeated, also after an interruption.
 fn undo(
     session: &Session,
     paths: &WorkingCopyPaths,
