@@ -50,6 +50,8 @@ impl AuditOptions {
         } else {
             DEFAULT_COUNT
         });
+
+        // The pages go backward in time, but each one is oldest first.
         let mut all = AuditPage::default();
         while all.records.len() < wanted {
             let count = (wanted - all.records.len()).min(MAX_AUDIT_PAGE);

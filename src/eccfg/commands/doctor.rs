@@ -43,7 +43,7 @@ pub fn run(
         Ok(Some(working_copy)) => check_servers(session, working_copy),
         Ok(None) => unknown_servers("this node is not migrated or bootstrapped yet"),
         Err(error) => {
-            let [_, clock] = unknown_servers("needs a server");
+            let clock = unknown_clock();
             [failure(DoctorCheck::Servers, "cannot open the working copy", error), clock]
         }
     });
@@ -54,8 +54,11 @@ pub fn run(
         writeln!(file, "{:#}", bundle_json(session, &diagnosis)).map_err(Error::file(path))?;
         session.output.info(format_args!("Wrote {}. Read it before you share it.", path.display()));
     }
-    let failed =
-        diagnosis.results.iter().filter(|result| status_word(&result.status) == "failed").count();
+    let failed = diagnosis
+        .results
+        .iter()
+        .filter(|result| matches!(result.status, DoctorStatus::Failed { .. }))
+        .count();
     if failed > 0 {
         return Err(Error::refused(format!("{} failed", counted(failed, "check")), []));
     }
@@ -68,10 +71,11 @@ fn create_bundle(path: &Path) -> Result<File, Error> {
 }
 
 fn unknown_servers(reason: &str) -> [DoctorResult; 2] {
-    [
-        DoctorResult::unknown(DoctorCheck::Servers, reason),
-        DoctorResult::unknown(DoctorCheck::Clock, "needs a server"),
-    ]
+    [DoctorResult::unknown(DoctorCheck::Servers, reason), unknown_clock()]
+}
+
+fn unknown_clock() -> DoctorResult {
+    DoctorResult::unknown(DoctorCheck::Clock, "needs a server")
 }
 
 /// A failure whose fix is the error's own hint.
@@ -85,7 +89,7 @@ fn failure(check: DoctorCheck, summary: &str, error: &Error) -> DoctorResult {
 /// The results for the servers and for the clock.
 fn check_servers(session: &Session, working_copy: &WorkingCopy) -> [DoctorResult; 2] {
     let check = DoctorCheck::Servers;
-    let [_, mut clock] = unknown_servers("");
+    let mut clock = unknown_clock();
     let servers = match session.stored_servers(Some(working_copy)) {
         Ok(servers) => servers,
         Err(error) => {
@@ -107,7 +111,8 @@ fn check_servers(session: &Session, working_copy: &WorkingCopy) -> [DoctorResult
     [failure(check, &summary, first).with_details(others), clock]
 }
 
-/// Also sets `clock`, if the server sends its time.
+/// Checks that the server is ready and accepts this node. Also compares the clocks and sets `clock`, unless that
+/// already holds another server's failure.
 fn check_server(
     session: &Session,
     server: &Address,

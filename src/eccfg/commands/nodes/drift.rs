@@ -30,24 +30,13 @@ pub fn drift(session: &Session, wanted: Option<&str>, printer: &mut Printer) -> 
     let mut rows = list.rows;
     let total = rows.len();
     rows.retain(|row| row.uncommitted.is_some() || row.drift.is_some());
+
     let mut files = ServerFiles { remote, known: HashMap::new() };
     let mut entries = Vec::new();
     for row in &rows {
-        let mut text = String::new();
-        if let Some(paths) = &row.uncommitted {
-            let heading = shorten(
-                &format!("{}: uncommitted changes: {paths}", row.node),
-                session.output.width(),
-            );
-            text += &format!("{heading}\n{}", or_explanation(files.edits(row))?);
-        }
-        if let Some(options) = &row.drift {
-            let heading = shorten(
-                &format!("{}: changed running options: {options}", row.node),
-                session.output.width(),
-            );
-            text += &format!("{heading}\n{}", or_explanation(files.options(row))?);
-        }
+        let text = describe(row, &mut files, session.output.width())?;
+        // The text is streamed instead of returned as a report: each node takes further requests, and a failure
+        // must not lose the nodes before it.
         if printer.wants_json() {
             entries.push(DriftedNode {
                 node: row.node.clone(),
@@ -61,12 +50,27 @@ pub fn drift(session: &Session, wanted: Option<&str>, printer: &mut Printer) -> 
         }
     }
     printer.print_json(&entries);
+
     warn_unresponsive_members(session, &list.silent);
     if !rows.is_empty() {
         return Err(Error::refused(format!("found drift on {} of {total} nodes", rows.len()), []));
     }
     session.output.info("No drift reported. An edit can take ten minutes to appear. To check now, run `eccfg status` on the node.");
     Ok(())
+}
+
+/// A heading and a diff for each kind of drift that the node has. Headings are shortened to `width`.
+fn describe(row: &NodeStatus, files: &mut ServerFiles, width: usize) -> Result<String, Error> {
+    let mut text = String::new();
+    if let Some(paths) = &row.uncommitted {
+        let heading = shorten(&format!("{}: uncommitted changes: {paths}", row.node), width);
+        text += &format!("{heading}\n{}", or_explanation(files.edits(row))?);
+    }
+    if let Some(options) = &row.drift {
+        let heading = shorten(&format!("{}: changed running options: {options}", row.node), width);
+        text += &format!("{heading}\n{}", or_explanation(files.options(row))?);
+    }
+    Ok(text)
 }
 
 /// Replaces an unavailable diff with an explanation, so that it does not hide the other nodes.
@@ -84,6 +88,7 @@ fn or_explanation(lines: Result<Option<String>, client::Error>) -> Result<String
 /// Caches files read from the server, since most nodes share them.
 struct ServerFiles {
     remote: Remote,
+    /// By path and commit. A value of `None` means that the path does not exist.
     known: HashMap<(String, Option<String>), Option<IncludeTarget>>,
 }
 
@@ -92,8 +97,10 @@ impl ServerFiles {
         Ok(self.saved(row, EDITS_FILE)?.map(|patch| String::from_utf8_lossy(&patch).into()))
     }
 
+    /// The diff from the committed options to the node's running ones, or `None` if it has not uploaded those.
     fn options(&mut self, row: &NodeStatus) -> Result<Option<String>, client::Error> {
         let Some(running) = self.saved(row, RUNNING_FILE)? else { return Ok(None) };
+        // The callback cannot return an error, so the first one is kept here.
         let mut failure = None;
         let node =
             NodeProfile::new(&row.node, row.search_path.as_deref(), row.main_file.as_deref());
@@ -110,9 +117,13 @@ impl ServerFiles {
             Ok(options) => options.iter().map(ToString::to_string).collect(),
             Err(too_large) => Label::Note.line(too_large) + "\n",
         };
-        failure.map_or(Ok(Some(format!("--- committed\n+++ running\n{lines}"))), Err)
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        Ok(Some(format!("--- committed\n+++ running\n{lines}")))
     }
 
+    /// Reads a file that the node has uploaded.
     fn saved(&mut self, row: &NodeStatus, name: &str) -> Result<Option<Vec<u8>>, client::Error> {
         let path = format!("{}/running/{}/{name}", row.subcluster, row.node);
         Ok(match self.remote.read_path(&path, None)? {
@@ -121,6 +132,7 @@ impl ServerFiles {
         })
     }
 
+    /// Reads a path in the commit of `subcluster` that the node has checked out.
     fn committed(
         &mut self,
         row: &NodeStatus,

@@ -86,6 +86,7 @@ impl CommandReport for NodesReport<'_> {
         Ok(())
     }
 
+    /// Fails if a filter matches any node or, without filters, if a node is not known to run the latest revision.
     fn conclude(self) -> Result<(), Error> {
         let Self { session, options, ref list, is_one_node } = self;
         let all = &list.rows;
@@ -95,15 +96,18 @@ impl CommandReport for NodesReport<'_> {
             selected.retain(|node| lacks_newest(node) || !node.running);
         }
         let Some(worst) = selected.iter().min_by_key(|node| node.state) else { return Ok(()) };
+
         let (has, is) = if selected.len() == 1 { ("has", "is") } else { ("have", "are") };
-        let problem = match (options.failed, options.behind) {
-            (false, false) if selected.iter().all(|node| lacks_newest(node)) => {
-                format!("{is} not running the latest revision")
-            }
-            (false, false) => format!("{has} not confirmed the latest revision"),
-            (true, false) => format!("{has} failed"),
-            (false, true) => format!("{is} behind"),
-            (true, true) => format!("{is} behind or {has} failed"),
+        let problem = if options.failed && options.behind {
+            format!("{is} behind or {has} failed")
+        } else if options.failed {
+            format!("{has} failed")
+        } else if options.behind {
+            format!("{is} behind")
+        } else if selected.iter().all(|node| lacks_newest(node)) {
+            format!("{is} not running the latest revision")
+        } else {
+            format!("{has} not confirmed the latest revision")
         };
         let subject = match &all[..] {
             [only] => format!("node {}", sanitize(only.node.as_bytes())),
@@ -148,6 +152,7 @@ fn retain_named(
         }
         list.rows.retain(|row| row.pulls(limit));
     }
+
     let Some(wanted) = wanted else { return Ok(false) };
     if is_subcluster(wanted) && limit.is_none_or(|limit| limit == wanted) {
         list.rows.retain(|row| row.pulls(wanted));

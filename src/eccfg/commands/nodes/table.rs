@@ -67,6 +67,7 @@ fn problem_list(nodes: &[&NodeStatus], width: usize) -> Vec<String> {
     listed.into_iter().take(MAX_PROBLEM_NODES).flat_map(|(_, lines)| lines).chain(omitted).collect()
 }
 
+/// A line for each of the node's problems, shortened to `width`. A failure may have its cause on a second line.
 fn problems(node: &NodeStatus, width: usize) -> Vec<String> {
     let name = elide(&sanitize(node.node.as_bytes()), width - MIN_PROBLEM_WIDTH);
     let line = |prefix: &str, text: &str| {
@@ -144,6 +145,7 @@ pub fn fitted_lines(
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let mut widths: Vec<usize> = (0..columns).filter_map(width).collect();
     let total = widths.iter().sum::<usize>() + 2 * columns.saturating_sub(1);
+    // Each round removes one character of the excess.
     for _ in max_width..total {
         let widest = name_columns.iter().copied().max_by_key(|column| widths[*column]);
         let Some(column) = widest.filter(|column| widths[*column] > MIN_NAME_WIDTH) else { break };

@@ -68,16 +68,17 @@ pub fn awaited_revision(
     let heads = remote.confirmed_subclusters(&[subcluster])?;
     let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
     let revision = named.map(parse_revision).transpose()?.flatten().unwrap_or(newest);
-    match revision > newest {
-        _ if newest == 0 => {
-            Err(Error::refused(format!("subcluster {subcluster} has no revision to wait for"), []))
-        }
-        true => Err(Error::refused(
+    if newest == 0 {
+        let message = format!("subcluster {subcluster} has no revision to wait for");
+        return Err(Error::refused(message, []));
+    }
+    if revision > newest {
+        return Err(Error::refused(
             format!("revision {revision} of {subcluster} does not exist (the latest is {newest})"),
             [],
-        )),
-        false => Ok(revision),
+        ));
     }
+    Ok(revision)
 }
 
 /// Parses a revision number. Returns `None` for HEAD.
@@ -118,29 +119,31 @@ impl Target {
         let total = nodes.len();
         result.running = Some(total - late.len());
         result.late = Some(Vec::from_iter(late.iter().map(|node| node.node.clone())));
-        let message = match (total, rejections) {
-            (1.., _) if late.is_empty() => {
-                warn_unresponsive_members(session, &list.silent);
-                session.output.info(match total {
-                    1 => format!("The only node of {subcluster} is running revision {revision}."),
-                    _ => format!(
-                        "All {total} nodes of {subcluster} are running revision {revision}."
-                    ),
-                });
-                return Some(Ok(()));
-            }
-            (_, 1..) => {
-                format!(
-                    "{rejections} of {total} nodes rejected revision {revision} of {subcluster}"
-                )
-            }
-            _ if !has_timed_out => return None,
-            _ if all.is_empty() => format!("timed out: no nodes of {subcluster} have reported"),
-            (0, _) => format!("timed out: all nodes of {subcluster} are offline or held"),
-            _ => format!(
-                "timed out waiting for {} of {total} nodes to run revision {revision} of {subcluster}",
+
+        if total > 0 && late.is_empty() {
+            warn_unresponsive_members(session, &list.silent);
+            session.output.info(match total {
+                1 => format!("The only node of {subcluster} is running revision {revision}."),
+                _ => format!("All {total} nodes of {subcluster} are running revision {revision}."),
+            });
+            return Some(Ok(()));
+        }
+        if rejections == 0 && !has_timed_out {
+            return None;
+        }
+
+        let message = if rejections > 0 {
+            format!("{rejections} of {total} nodes rejected revision {revision} of {subcluster}")
+        } else if all.is_empty() {
+            format!("timed out: no nodes of {subcluster} have reported")
+        } else if total == 0 {
+            format!("timed out: all nodes of {subcluster} are offline or held")
+        } else {
+            format!(
+                "timed out waiting for {} of {total} nodes to run revision {revision} of \
+                 {subcluster}",
                 late.len()
-            ),
+            )
         };
         if !late.is_empty() {
             session.output.print(node_table(&late, all, session.output.width()).join("\n"));

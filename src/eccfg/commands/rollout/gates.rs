@@ -21,7 +21,8 @@ fn outcome(verdict: &WaveVerdict) -> &'static str {
 /// The verdicts on the waves of a subcluster, and for `global` on those of each subcluster.
 pub fn section(status: &RolloutStatus) -> Vec<String> {
     let others = status.subclusters.iter().filter(|other| other.subcluster != GLOBAL);
-    let others = others.flat_map(|it| waves(it, &format!(" of {}", clean(&it.subcluster))));
+    let others =
+        others.flat_map(|other| waves(other, &format!(" of {}", clean(&other.subcluster))));
     waves(status, "").into_iter().chain(others).collect()
 }
 
@@ -29,30 +30,37 @@ pub fn section(status: &RolloutStatus) -> Vec<String> {
 fn waves(status: &RolloutStatus, owner: &str) -> Vec<String> {
     // The cause of a stop has already been shown.
     let cause = status.stop.as_ref().and_then(|stop| stop.gates.as_deref());
-    let describe = |verdict: &WaveVerdict| {
-        // A complete rollout has only its worst verdict.
-        if status.state == RolloutPhase::Complete && verdict.verdict == GateVerdict::Passed {
-            return vec![format!("Gates{owner}: passed{}", mode(verdict))];
-        }
-        let state = status.plan.get(verdict.wave.wrapping_sub(1)).map(|wave| wave.state);
-        let is_open = matches!(state, Some(WaveState::Updating | WaveState::Baking))
-            && verdict.verdict != GateVerdict::Failed;
-        let heading = format!(
-            "Gates in wave {}{owner}: {}{}{}",
-            verdict.wave,
-            <&str>::from(verdict.verdict),
-            if is_open { " so far" } else { "" },
-            mode(verdict)
-        );
-        let figures = match status.wave == Some(verdict.wave) {
-            true if !verdict.lacks_counters() => {
-                verdict.results.iter().flat_map(table_row).collect()
-            }
-            _ => figures("  ", verdict),
-        };
-        [wrap("", &heading), figures].concat()
+    status
+        .gates
+        .iter()
+        .filter(|verdict| Some(*verdict) != cause)
+        .flat_map(|verdict| wave(status, owner, verdict))
+        .collect()
+}
+
+/// The verdict on one wave. `owner` is empty, or names the subcluster, as in ` of staging`.
+fn wave(status: &RolloutStatus, owner: &str, verdict: &WaveVerdict) -> Vec<String> {
+    // A complete rollout has only its worst verdict.
+    if status.state == RolloutPhase::Complete && verdict.verdict == GateVerdict::Passed {
+        return vec![format!("Gates{owner}: passed{}", mode(verdict))];
+    }
+    let state = status.plan.get(verdict.wave.wrapping_sub(1)).map(|wave| wave.state);
+    let is_open = matches!(state, Some(WaveState::Updating | WaveState::Baking))
+        && verdict.verdict != GateVerdict::Failed;
+    let heading = format!(
+        "Gates in wave {}{owner}: {}{}{}",
+        verdict.wave,
+        <&str>::from(verdict.verdict),
+        if is_open { " so far" } else { "" },
+        mode(verdict)
+    );
+    let is_latest = status.wave == Some(verdict.wave);
+    let figures = if is_latest && !verdict.lacks_counters() {
+        verdict.results.iter().flat_map(table_row).collect()
+    } else {
+        figures("  ", verdict)
     };
-    status.gates.iter().filter(|verdict| Some(*verdict) != cause).flat_map(describe).collect()
+    [wrap("", &heading), figures].concat()
 }
 
 fn table_row(result: &GateResult) -> Vec<String> {
@@ -75,12 +83,12 @@ pub fn record(verdict: &WaveVerdict) -> Vec<String> {
 
 /// The warning for a script whose change has gone out although its gates have not passed.
 pub fn warning(status: &RolloutStatus) -> Option<String> {
-    let mut verdicts = [status].into_iter().chain(&status.subclusters).flat_map(|it| &it.gates);
-    let verdict = verdicts.find(|it| match it.verdict {
+    let mut verdicts = [status].into_iter().chain(&status.subclusters).flat_map(|part| &part.gates);
+    let verdict = verdicts.find(|verdict| match verdict.verdict {
         GateVerdict::Passed => false,
         // Until the rollout is complete, it can be provisional.
-        GateVerdict::Inconclusive => it.is_enforced && status.state == RolloutPhase::Complete,
-        GateVerdict::Failed => !it.is_enforced,
+        GateVerdict::Inconclusive => verdict.is_enforced && status.state == RolloutPhase::Complete,
+        GateVerdict::Failed => !verdict.is_enforced,
     })?;
     let summary = format!("{} in wave {}{}", outcome(verdict), verdict.wave, mode(verdict));
     let lines = [summary].into_iter().chain(verdict.causes());

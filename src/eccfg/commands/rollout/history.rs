@@ -13,16 +13,23 @@ const HEADING: [&str; 5] = ["REVISION", "GLOBAL", "STARTED (UTC)", "DURATION", "
 pub fn table(records: &[RolloutRecord]) -> Vec<String> {
     let rows: Vec<_> =
         [HEADING.map(str::to_owned)].into_iter().chain(records.iter().map(cells)).collect();
-    let details = [Vec::new()].into_iter().chain(records.iter().map(details));
-    let rows = lines(&rows).into_iter().zip(details);
-    rows.flat_map(|(row, details)| [row].into_iter().chain(details)).collect()
+    let mut aligned = lines(&rows).into_iter();
+    let heading = aligned.next();
+    let mut table = Vec::from_iter(heading);
+    for (row, record) in aligned.zip(records) {
+        table.push(row);
+        table.extend(details(record));
+    }
+    table
 }
 
 fn details(record: &RolloutRecord) -> Vec<String> {
     let verdict = record.gates.as_ref();
     // If the gates stopped the rollout, its reason only repeats their figures.
-    let reason =
-        record.reason.as_ref().filter(|it| verdict.is_none_or(|gates| gates.reason() != **it));
+    let reason = record
+        .reason
+        .as_ref()
+        .filter(|reason| verdict.is_none_or(|gates| gates.reason() != **reason));
     let reason = reason.map(|reason| wrap("  ", &clean(reason))).unwrap_or_default();
     let gates = verdict.into_iter().flat_map(gates::record);
     reason.into_iter().chain(gates).chain(wave_lines("  wave", &record.waves)).collect()

@@ -141,6 +141,7 @@ fn control(
             [&format!("to review the rollout, run `eccfg rollout --subcluster {subcluster}`")],
         ));
     }
+
     let request = RolloutRequest::for_status(action, &before);
     let mut after: RolloutStatus = remote.send(Method::POST, &path(subcluster), &request)?;
     subcluster.clone_into(&mut after.subcluster);
@@ -159,9 +160,6 @@ fn path(subcluster: &str) -> String {
 }
 
 /// Requests the rollout status of a subcluster.
-///
-/// # Errors
-/// If the request fails.
 pub fn request_status(
     remote: &mut Remote,
     subcluster: &str,
@@ -170,16 +168,8 @@ pub fn request_status(
 }
 
 fn describe(session: &Session, remote: &mut Remote, status: &RolloutStatus) -> String {
-    let count = || {
-        let change = AwaitedChange {
-            subcluster: status.subcluster.clone(),
-            revision: status.revision?,
-            global: status.release.map(|release| release.global.revision),
-        };
-        let list = change.request_nodes(remote).ok()?;
-        Some(NodeTally::of(&list.rows, &change, |_| false))
-    };
-    let nodes = (status.state == RolloutPhase::Complete).then(count).flatten();
+    let is_complete = status.state == RolloutPhase::Complete;
+    let nodes = if is_complete { count_nodes(remote, status) } else { None };
     let local = crate::connection::own_subcluster(session);
     let now = u64::try_from(unix_now()).unwrap_or_default();
     status::render(
@@ -187,4 +177,15 @@ fn describe(session: &Session, remote: &mut Remote, status: &RolloutStatus) -> S
         &StatusContext { now, local: local.as_deref(), nodes, width: session.output.width() },
     )
     .join("\n")
+}
+
+/// Counts the nodes that run the release. Returns `None` if the request fails, because the counts are optional.
+fn count_nodes(remote: &mut Remote, status: &RolloutStatus) -> Option<NodeTally> {
+    let change = AwaitedChange {
+        subcluster: status.subcluster.clone(),
+        revision: status.revision?,
+        global: status.release.map(|release| release.global.revision),
+    };
+    let list = change.request_nodes(remote).ok()?;
+    Some(NodeTally::of(&list.rows, &change, |_| false))
 }

@@ -116,6 +116,7 @@ pub fn cause(status: &RolloutStatus) -> Vec<String> {
     }
 }
 
+/// For a rollout of `global`, how far each subcluster has got.
 fn subcluster_table(subclusters: &[RolloutStatus], width: usize) -> Vec<String> {
     if subclusters.is_empty() {
         return Vec::new();
@@ -124,8 +125,9 @@ fn subcluster_table(subclusters: &[RolloutStatus], width: usize) -> Vec<String> 
         let is_done =
             status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Subclusters);
         let wave = status.wave.zip(status.waves).map(|(wave, waves)| format!("{wave} of {waves}"));
-        let number =
-            |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
+        let number = |number: Option<u64>| {
+            number.map_or_else(|| "-".to_owned(), |number| number.to_string())
+        };
         vec![
             clean(&status.subcluster),
             number(status.revision),
@@ -156,6 +158,7 @@ fn wave_tables(status: &RolloutStatus, width: usize) -> Vec<String> {
     with_nodes.map(titled).collect::<Vec<_>>().join(&String::new())
 }
 
+/// A row for each wave, continued for each further state that its nodes have. After a stop, lists the past waves.
 fn wave_table(status: &RolloutStatus, width: usize) -> Vec<String> {
     if status.state == RolloutPhase::Stopped {
         return super::history::wave_lines("Wave", &status.ended_waves);
@@ -164,6 +167,7 @@ fn wave_table(status: &RolloutStatus, width: usize) -> Vec<String> {
     if plan.is_empty() {
         return Vec::new();
     }
+    // The nodes are wrapped instead of padded, so they are appended after the other columns have been aligned.
     let mut rows = vec![["WAVE", "STATE", ""].map(str::to_owned)];
     let mut nodes = vec!["NODES".to_owned()];
     for (number, wave) in (1..).zip(plan) {
@@ -189,23 +193,11 @@ fn node_groups(wave: &WaveStatus) -> Vec<String> {
     groups.map(|(state, nodes)| format!("{} {state}: {}", nodes.count, names(nodes))).collect()
 }
 
+/// The labeled lines, such as `Started:`. Those that do not apply are omitted.
 fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
     let time = |time: Option<u64>| time.map(|time| moment(time, context.now));
     let wait = status.waiting.as_ref();
     let stop = status.stop.as_ref();
-    let is_settled = matches!(status.state, RolloutPhase::None | RolloutPhase::Complete);
-    let has_kept = |stable: Release| {
-        let mut others = status.subclusters.iter().filter_map(|other| other.stable);
-        others.any(|other| other.global.revision > stable.global.revision)
-    };
-    let stable = status.stable.filter(|_| !is_settled).map(|stable| match stop {
-        Some(stop) if stop.reverts && has_kept(stable) => {
-            format!("{stable}; updated nodes revert to it, except in the subclusters that have completed")
-        }
-        Some(stop) if stop.reverts => format!("{stable}; updated nodes revert to it"),
-        Some(_) => format!("{stable}; updated nodes do not revert"),
-        None => stable.to_string(),
-    });
     let listed = |nodes: &NodeSample| (nodes.count > 0).then(|| names(nodes));
     let restart = listed(&status.needs_restart).map(|nodes| {
         format!("the changes that need a restart. Restart the mail server on {nodes}")
@@ -223,13 +215,31 @@ fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
         ),
         ("Started", time(status.started)),
         ("Stopped", time(stop.map(|stop| stop.time))),
-        ("Stable", stable),
+        ("Stable", stable_release(status)),
         ("Queued", queued(status)),
         ("Failed", context.nodes.as_ref().and_then(|nodes| listed(&nodes.failed))),
         ("Unverified", restart),
     ];
     let facts = facts.into_iter().filter_map(|(name, text)| Some(wrap(&label(name), &text?)));
     facts.flatten().chain(included_lines(status)).collect()
+}
+
+/// During a rollout, names the stable release. After a stop, also says whether the nodes return to it.
+fn stable_release(status: &RolloutStatus) -> Option<String> {
+    if matches!(status.state, RolloutPhase::None | RolloutPhase::Complete) {
+        return None;
+    }
+    let stable = status.stable?;
+    let Some(stop) = &status.stop else { return Some(stable.to_string()) };
+    let mut others = status.subclusters.iter().filter_map(|other| other.stable);
+    let effect = if !stop.reverts {
+        "do not revert"
+    } else if others.any(|other| other.global.revision > stable.global.revision) {
+        "revert to it, except in the subclusters that have completed"
+    } else {
+        "revert to it"
+    };
+    Some(format!("{stable}; updated nodes {effect}"))
 }
 
 fn windows(status: &RolloutStatus, window: &WindowStatus) -> String {
@@ -247,10 +257,11 @@ pub fn awaits_window(status: &RolloutStatus) -> bool {
     status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Window)
 }
 
+/// Names the release that waits behind the current rollout.
 fn queued(status: &RolloutStatus) -> Option<String> {
     // A change to the settings makes a new release, but it has already taken effect.
-    let has_changes =
-        status.includes.is_empty() || status.includes.iter().any(|it| is_queued(status, it));
+    let has_changes = status.includes.is_empty()
+        || status.includes.iter().any(|included| is_queued(status, included));
     let queued = status.queued.filter(|_| has_changes)?;
     let is_held = status.state == RolloutPhase::Stopped;
     Some(format!(
@@ -308,27 +319,7 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
                 .chain([fix, format!("To retry it, {}.", stop::retry_command(status))])
                 .collect()
         }
-        RolloutPhase::Paused => {
-            let is_undecided = |it: &WaveVerdict| {
-                it.is_enforced && it.verdict != GateVerdict::Passed && status.wave == Some(it.wave)
-            };
-            let abort = status.gates.last().is_some_and(is_undecided);
-            let abort = abort.then(|| format!("To stop it, {}", run("abort")));
-            // A command for `global` does not release a subcluster's own changes, which this status does not list.
-            let has_own_changes = |other: &&RolloutStatus| {
-                other.state == RolloutPhase::Paused
-                    && other.queued.or(other.release).map(|release| release.own.revision)
-                        != other.completed
-            };
-            let resume = match status.subclusters.iter().find(has_own_changes) {
-                Some(other) => format!(
-                    "To see what else is paused, run `eccfg rollout --subcluster {}`.",
-                    clean(&other.subcluster)
-                ),
-                None => format!("To continue, {}", run("resume")),
-            };
-            [resume].into_iter().chain(abort).collect()
-        }
+        RolloutPhase::Paused => paused_commands(status, run),
         RolloutPhase::Blocked if awaits_window(status) => vec![
             "To repair it, install tzdata on all servers and restart ecconfigd.".to_owned(),
             format!("To release it without waves, {}", run("promote")),
@@ -351,6 +342,28 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
         ],
         _ => Vec::new(),
     }
+}
+
+/// How to resume a paused rollout, and how to abort it if its gates have not passed. `run` formats an action.
+fn paused_commands(status: &RolloutStatus, run: impl Fn(&str) -> String) -> Vec<String> {
+    let is_undecided = |gates: &WaveVerdict| {
+        gates.is_enforced && gates.verdict != GateVerdict::Passed && status.wave == Some(gates.wave)
+    };
+    let abort = status.gates.last().is_some_and(is_undecided);
+    let abort = abort.then(|| format!("To stop it, {}", run("abort")));
+    // A command for `global` does not release a subcluster's own changes, which this status does not list.
+    let has_own_changes = |other: &&RolloutStatus| {
+        other.state == RolloutPhase::Paused
+            && other.queued.or(other.release).map(|release| release.own.revision) != other.completed
+    };
+    let resume = match status.subclusters.iter().find(has_own_changes) {
+        Some(other) => format!(
+            "To see what else is paused, run `eccfg rollout --subcluster {}`.",
+            clean(&other.subcluster)
+        ),
+        None => format!("To continue, {}", run("resume")),
+    };
+    [resume].into_iter().chain(abort).collect()
 }
 
 /// Lists nodes, such as `mta1, mta2 and 30 more`. Without names, only counts them.

@@ -31,6 +31,8 @@ pub fn cause(stop: &RolloutStop) -> Vec<String> {
     stop.nodes.iter().flat_map(failed_node).chain(more).collect()
 }
 
+/// The node and its reason on one line. If that is too long, or the failed command has printed several lines, the
+/// command's output follows a summary.
 fn failed_node(FailedNode { node, reason, failure }: &FailedNode) -> Vec<String> {
     let line = format!("  {}: {}", clean(node), clean(reason));
     let needs_lines =
@@ -60,9 +62,6 @@ pub fn revert_command(status: &RolloutStatus, local: Option<&str>) -> Option<Str
 
 /// On a terminal, offers to retry each stop that holds back a new revision of `subcluster`. Returns whether none is
 /// left.
-///
-/// # Errors
-/// If a request fails.
 pub fn offer_retry(session: &Session, subcluster: &str) -> Result<bool, Error> {
     if !session.output.can_prompt() {
         return Ok(false);

@@ -14,9 +14,6 @@ use crate::Error;
 use crate::session::Session;
 
 /// Whether `later`, a revision of `subcluster`, has nothing left of the change in `revision`.
-///
-/// # Errors
-/// If the commits cannot be fetched or read.
 pub fn is_undone(
     session: &Session,
     remote: &mut Remote,

@@ -84,26 +84,29 @@ impl AwaitedChange {
 
     /// Whether the whole change is stable, in itself or as part of a later release.
     pub fn is_stable(&self, status: &RolloutStatus) -> bool {
-        status.stable.is_some_and(|stable| {
-            stable.own.revision >= self.revision && Some(stable.global.revision) >= self.global
-        })
+        status.stable.is_some_and(|stable| self.is_in(stable))
+    }
+
+    /// Whether the release has the revisions of the change, or later ones.
+    fn is_in(&self, release: Release) -> bool {
+        release.own.revision >= self.revision
+            && self.global.is_none_or(|global| release.global.revision >= global)
     }
 
     /// Whether a stop keeps the change from becoming stable. A status that predates the change says nothing about it.
     pub fn is_held_back(&self, status: &RolloutStatus) -> bool {
-        let has_change = |release: Release| {
-            release.own.revision >= self.revision && Some(release.global.revision) >= self.global
+        let is_current = match status.queued.or(status.release) {
+            Some(newest) => self.is_in(newest),
+            None => status.revision >= Some(self.revision),
         };
-        let is_current = status
-            .queued
-            .or(status.release)
-            .map_or(status.revision >= Some(self.revision), has_change);
         status.state == RolloutPhase::Stopped && is_current && !self.is_stable(status)
     }
 
     fn name(&self) -> String {
+        if self.subcluster == GLOBAL {
+            return format!("global revision {}", self.revision);
+        }
         match self.global {
-            _ if self.subcluster == GLOBAL => format!("global revision {}", self.revision),
             Some(global) => format!("revision {} with global revision {global}", self.revision),
             None => format!("revision {}", self.revision),
         }
@@ -126,15 +129,19 @@ impl NodeTally {
             let has_files =
                 halves().all(|(row, revision)| row.revision >= Some(revision) && !is_undone(row));
             let has_failed = node.state == NodeState::Failed && (has_rejected || has_files);
-            match () {
-                () if node.state == NodeState::Offline => tally.offline.add(&node.node),
-                () if has_files && node.running => {
-                    tally.running += 1;
-                    node.restart.iter().for_each(|_| tally.needs_restart.add(&node.node));
+            if node.state == NodeState::Offline {
+                tally.offline.add(&node.node);
+            } else if has_files && node.running {
+                tally.running += 1;
+                if node.restart.is_some() {
+                    tally.needs_restart.add(&node.node);
                 }
-                () if node.held => tally.held.add(&node.node),
-                () if has_failed => tally.failed.add(&node.node),
-                () => tally.late.add(&node.node),
+            } else if node.held {
+                tally.held.add(&node.node);
+            } else if has_failed {
+                tally.failed.add(&node.node);
+            } else {
+                tally.late.add(&node.node);
             }
         }
         tally
@@ -175,13 +182,15 @@ pub fn run(
         print_success(session, change, &nodes);
         return Ok(());
     };
+
     let global = AwaitedChange { subcluster: GLOBAL.to_owned(), revision, global: None };
     // Without waves, this subcluster keeps a revision of `global` that stops in another one.
     let status = request_status(&mut waiter.remote, GLOBAL)?;
     let stopped = status.stop.as_ref().and_then(|stop| stop.global_range(&status.includes));
     if stopped.is_some() && global.is_held_back(&status) {
-        return Err(waiter.stopped(&global, &status));
+        return Err(waiter.stop_error(&global, &status));
     }
+
     let mut rows = global.request_nodes(&mut waiter.remote)?.rows;
     rows.retain(|row| row.global.revision < Some(revision));
     let lacking = NodeTally::of(&rows, &global, |_| false);
@@ -229,6 +238,7 @@ pub fn wait_for_commit(
         session.output.info("The settings are in effect.");
         return Ok(());
     }
+
     let mut waiter = Waiter::new(session, remote, options.timeout);
     let global = revisions.iter().find(|(name, _)| name == GLOBAL).map(|(_, revision)| *revision);
     let change = |(subcluster, revision): &(String, u64)| AwaitedChange {
@@ -297,6 +307,7 @@ impl<'a> Waiter<'a> {
         }
     }
 
+    /// Polls until all nodes run the change. One last poll follows the timeout, and gives the reason for the error.
     fn wait(&mut self, change: &AwaitedChange) -> Result<NodeTally, Error> {
         let mut display = self.session.output.progress();
         let (list, nodes) = loop {
@@ -332,89 +343,121 @@ impl<'a> Waiter<'a> {
     ) -> Result<Option<(NodeList, NodeTally)>, Error> {
         let status = request_status(&mut self.remote, &change.subcluster)?;
         if change.is_held_back(&status) {
-            return Err(self.stopped(change, &status));
+            return Err(self.stop_error(change, &status));
         }
         if status.revision == Some(change.revision) {
             self.gate_warning = gates::warning(&status).or(self.gate_warning.take());
         }
         if !change.is_stable(&status) {
-            let reason =
-                status.waiting.as_ref().map(|wait| format!("waiting for {}", waiting_for(wait)));
-            let window = status.window.as_ref().filter(|it| !it.is_open && awaits_window(&status));
-            let note = window.map(|it| format!("the maintenance window {}", clean(&it.summary())));
-            // A log has no progress display, and this wait can take days.
-            if let Some(text) = note.as_ref().filter(|_| note != self.window_note && !has_timed_out)
-            {
-                *display = self.session.output.progress();
-                self.session.output.info(format_args!("Waiting: {text}."));
-                self.window_note.clone_from(&note);
-            }
-            if has_timed_out {
-                let reason = note.or(reason).unwrap_or_default();
-                let hint = format!(
-                    "to see the details, run `eccfg rollout --subcluster {}`",
-                    change.subcluster
-                );
-                return Err(Error::refused(
-                    format!("timed out: rollout of {}\n{reason}", progress(&status)),
-                    [&hint],
-                ));
-            }
-            let wave = status.wave.unwrap_or_default();
-            let waves = status.waves.unwrap_or(1);
-            let position =
-                status.wave.map(|wave| format!("wave {wave} of {waves}: ")).unwrap_or_default();
-            let label = position + reason.as_deref().unwrap_or("waiting");
-            display.show_steps(&label, wave.saturating_sub(1) as u64, waves as u64);
+            self.show_rollout(change, &status, display, has_timed_out)?;
             return Ok(None);
         }
         self.ensure_not_undone(change, &status)?;
+        self.poll_nodes(change, display, has_timed_out)
+    }
+
+    /// Shows what an unfinished rollout is waiting for. After the timeout, returns that as the error.
+    fn show_rollout(
+        &mut self,
+        change: &AwaitedChange,
+        status: &RolloutStatus,
+        display: &mut ProgressDisplay,
+        has_timed_out: bool,
+    ) -> Result<(), Error> {
+        let reason =
+            status.waiting.as_ref().map(|wait| format!("waiting for {}", waiting_for(wait)));
+        let window =
+            status.window.as_ref().filter(|window| !window.is_open && awaits_window(status));
+        let note =
+            window.map(|window| format!("the maintenance window {}", clean(&window.summary())));
+        // A log has no progress display, and this wait can take days.
+        if let Some(text) = &note
+            && note != self.window_note
+            && !has_timed_out
+        {
+            *display = self.session.output.progress();
+            self.session.output.info(format_args!("Waiting: {text}."));
+            self.window_note.clone_from(&note);
+        }
+        if has_timed_out {
+            let reason = note.or(reason).unwrap_or_default();
+            let hint = format!(
+                "to see the details, run `eccfg rollout --subcluster {}`",
+                change.subcluster
+            );
+            return Err(Error::refused(
+                format!("timed out: rollout of {}\n{reason}", progress(status)),
+                [&hint],
+            ));
+        }
+
+        let wave = status.wave.unwrap_or_default();
+        let waves = status.waves.unwrap_or(1);
+        let position =
+            status.wave.map(|wave| format!("wave {wave} of {waves}: ")).unwrap_or_default();
+        let label = position + reason.as_deref().unwrap_or("waiting");
+        display.show_steps(&label, wave.saturating_sub(1) as u64, waves as u64);
+        Ok(())
+    }
+
+    /// Returns the nodes if all of them run the stable change, or `None` to keep waiting.
+    fn poll_nodes(
+        &mut self,
+        change: &AwaitedChange,
+        display: &mut ProgressDisplay,
+        has_timed_out: bool,
+    ) -> Result<Option<(NodeList, NodeTally)>, Error> {
         let list = change.request_nodes(&mut self.remote)?;
         let nodes = self.tally(change, &list.rows)?;
         self.silent_since =
             (!list.silent.is_empty()).then(|| self.silent_since.unwrap_or_else(Instant::now));
         let awaits_member = !has_timed_out
             && self.silent_since.is_some_and(|since| since.elapsed() < SILENCE_TIMEOUT);
+
         let name = change.name();
         let expected = nodes.expected();
+        let failed = nodes.failed.count;
+        let late = nodes.late.count;
+        if failed > 0 {
+            let summary = format!("{name} failed on {failed} of {expected} nodes");
+            return Err(error_about(&summary, &nodes.failed));
+        }
+        if late > 0 && has_timed_out {
+            let summary = format!("timed out waiting for {late} of {expected} nodes to run {name}");
+            return Err(error_about(&summary, &nodes.late));
+        }
+        if late > 0 {
+            let label = format!("waiting for {} to run {name}", names(&nodes.late));
+            display.show_steps(&label, nodes.running as u64, expected as u64);
+            return Ok(None);
+        }
+
         // A member that is silent may be the only one that knows any nodes.
         let is_unknown = expected == 0 && !list.silent.is_empty();
-        match (nodes.failed.count, nodes.late.count) {
-            (failed @ 1.., _) => Err(error_about(
-                &format!("{name} failed on {failed} of {expected} nodes"),
-                &nodes.failed,
-            )),
-            (_, late @ 1..) if has_timed_out => Err(error_about(
-                &format!("timed out waiting for {late} of {expected} nodes to run {name}"),
-                &nodes.late,
-            )),
-            (_, 1..) => {
-                let label = format!("waiting for {} to run {name}", names(&nodes.late));
-                display.show_steps(&label, nodes.running as u64, expected as u64);
-                Ok(None)
-            }
-            _ if is_unknown && has_timed_out => {
-                warn_unresponsive_members(self.session, &list.silent);
-                Err(Error::refused(format!("timed out: no node has reported {name}"), []))
-            }
-            _ if is_unknown || awaits_member => Ok(None),
-            _ if expected == 0 && nodes.held.count + nodes.offline.count > 0 => {
-                let message = format!("no node runs {name}: all nodes are held or offline");
-                Err(Error::refused(message, ["to list them, run `eccfg nodes`"]))
-            }
-            _ => Ok(Some((list, nodes))),
+        if is_unknown && has_timed_out {
+            warn_unresponsive_members(self.session, &list.silent);
+            return Err(Error::refused(format!("timed out: no node has reported {name}"), []));
         }
+        if is_unknown || awaits_member {
+            return Ok(None);
+        }
+        if expected == 0 && nodes.held.count + nodes.offline.count > 0 {
+            let message = format!("no node runs {name}: all nodes are held or offline");
+            return Err(Error::refused(message, ["to list them, run `eccfg nodes`"]));
+        }
+        Ok(Some((list, nodes)))
     }
 
     /// A node can be ahead of the stable release, or behind it, on a revision that has undone the change.
     fn tally(&mut self, change: &AwaitedChange, rows: &[NodeStatus]) -> Result<NodeTally, Error> {
-        for half in change.halves() {
+        // This loop fills `self.undone`, because the callback below cannot make requests.
+        for (subcluster, awaited) in change.halves() {
             let rows = rows
                 .iter()
                 .filter(|row| row.state != NodeState::Offline)
-                .map(|row| row.half(half.0));
+                .map(|row| row.half(subcluster));
             for (commit, revision) in rows.filter_map(|row| row.commit.zip(row.revision)) {
-                self.is_undone(half, NumberedCommit { commit, revision })?;
+                self.is_undone(subcluster, awaited, NumberedCommit { commit, revision })?;
             }
         }
         let is_undone =
@@ -424,7 +467,8 @@ impl<'a> Waiter<'a> {
 
     fn is_undone(
         &mut self,
-        (subcluster, revision): (&str, u64),
+        subcluster: &str,
+        revision: u64,
         later: NumberedCommit,
     ) -> Result<bool, Error> {
         if let Some(known) = self.undone.get(&later.commit) {
@@ -435,16 +479,15 @@ impl<'a> Waiter<'a> {
         Ok(result)
     }
 
+    /// Fails if the stable release has undone the change. Its higher number alone would look like success.
     fn ensure_not_undone(
         &mut self,
         change: &AwaitedChange,
         status: &RolloutStatus,
     ) -> Result<(), Error> {
-        let stable = [status.stable.map(|it| it.own), status.stable.map(|it| it.global)];
-        for ((name, revision), later) in change.halves().zip(stable) {
-            if let Some(later) = later
-                && self.is_undone((name, revision), later)?
-            {
+        let Some(stable) = status.stable else { return Ok(()) };
+        for ((name, revision), later) in change.halves().zip([stable.own, stable.global]) {
+            if self.is_undone(name, revision, later)? {
                 return Err(Error::refused(
                     Message::new(format!("revision {revision} of {name} was undone")).note(
                         format!(
@@ -462,7 +505,7 @@ impl<'a> Waiter<'a> {
         Ok(())
     }
 
-    fn stopped(&self, change: &AwaitedChange, status: &RolloutStatus) -> Error {
+    fn stop_error(&self, change: &AwaitedChange, status: &RolloutStatus) -> Error {
         let lines = [vec![format!("rollout of {}", progress(status))], cause(status)].concat();
         let mut message = Message::new(lines.join("\n"));
         if status.revision < Some(change.revision) {
