@@ -198,8 +198,8 @@ fn control(
 }
 
 /// The subclusters that an action on `subcluster` applies to. For `global`, these are all that have yet to complete its
-/// newest revision, except where the action would also release their own changes. Fails if none is left, or if
-/// `release` and `stop_time`, which the administrator has seen, are out of date.
+/// newest revision, except where their phase rules out the action, or it would release more than that revision. Fails
+/// if none is left, or if `release` and `stop_time`, which the administrator has seen, are out of date.
 fn controlled_subclusters(
     draft: &Draft<'_>,
     subcluster: &str,

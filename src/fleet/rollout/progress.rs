@@ -1,6 +1,6 @@
 //! Whether a node counts in a rollout, and whether it has confirmed or failed.
 //!
-//! The *candidate* is the release that is being rolled out, and a wave has *reached* a node once that is assigned it. A
+//! The *candidate* is the release that is being rolled out, and a wave has *reached* the nodes that are assigned it. A
 //! report names the last assignment that the node has *handled*. Assignments are numbered by their *generation*,
 //! retries by their *attempt*, and restores from a backup by their *epoch*.
 

@@ -73,7 +73,7 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
 fn pause_after_restore(draft: &mut Draft<'_>) {
     let epoch = draft.input.epoch;
     for name in draft.subclusters() {
-        // A restore starts a new epoch, so only a state from the backup has another one.
+        // A restore starts a new epoch, and a track from the backup keeps its old one until its state first changes.
         if draft.track(&name).is_none_or(|track| track.epoch == epoch) {
             continue;
         }
@@ -150,7 +150,8 @@ fn is_rewound(before: RepositoryHead, after: RepositoryHead) -> bool {
 
 /// Takes undone changes off the nodes at once, if the changes that have just `arrived` undo any.
 ///
-/// - If the newest release restores the stable files, or the previous ones, it becomes stable without a rollout.
+/// - If the newest release restores the stable files, it becomes stable without a rollout. So does one that restores
+///   the previous files, unless the track follows the newest release.
 /// - If it undoes only part of what is being rolled out or has stopped, the nodes return to the stable release. They do
 ///   not wait for the next rollout, which a freeze or a pause could hold back.
 /// - Any other undo rolls out like an ordinary change.

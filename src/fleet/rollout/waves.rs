@@ -9,7 +9,7 @@
 //! Gates can stop the rollout at any stage of a wave, and extend the bake time while they are inconclusive.
 //!
 //! Terms:
-//! - The *candidate* is the release that is being rolled out. A wave has *reached* a node once that is assigned it.
+//! - The *candidate* is the release that is being rolled out. A wave has *reached* the nodes that are assigned it.
 //! - A node is *counted* if its result matters. Held, offline and manually updated nodes are not, for example.
 //! - A *bucket* is the hash of a node's name. It identifies the node, and nodes update in the order of their buckets.
 //! - A *generation* numbers the assignments. A node's report names the last one that it has acted on.
