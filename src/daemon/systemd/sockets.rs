@@ -126,8 +126,7 @@ fn bind_failure(address: SocketAddr, error: io::Error) -> Failure {
     if error.kind() == ErrorKind::AddrInUse && socket_unit::address().is_some_and(is_held_by_unit) {
         return Failure::unavailable(
             Message::new(format!(
-                "cannot listen on {address}, because systemd holds the port for \
-                     ecconfigd.socket"
+                "cannot listen on {address}, because systemd holds the port for ecconfigd.socket"
             ))
             .hint(socket_unit::STOP_HINT),
         );

@@ -58,7 +58,7 @@ impl Signer {
             Error::refused(
                 format!("commit aborted: ssh-keygen could not sign with {key}"),
                 ["without a terminal, a key that has a passphrase must be in ssh-agent: pass \
-                     its public key to --signing-key"],
+                  its public key to --signing-key"],
             )
         })
     }

@@ -94,8 +94,9 @@ impl Session {
         updated.save(&self.layout)?;
         for address in known.addresses_of(&removed) {
             self.output.warn(format_args!(
-                    "no longer trusting the previous key of {address}, which is not in the cluster's member list"
-                ));
+                "no longer trusting the previous key of {address}, which is not in the cluster's \
+                 member list"
+            ));
         }
         Ok(())
     }
