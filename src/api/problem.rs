@@ -101,7 +101,7 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// Why a request or a push failed. It displays as a [`Message`]: the detail, then one line per hint.
+/// Why a request or a push failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Problem {
