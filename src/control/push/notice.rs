@@ -23,6 +23,8 @@ use crate::{App, Caller, included, node_reports};
 
 /// Maximum number of subclusters, and of included revisions, that get a line each.
 const MAX_LINES: usize = 5;
+/// As many as an error has.
+const MAX_HINTS: usize = 2;
 
 /// A committed update of the branch `boot`.
 #[derive(Clone, Debug)]
@@ -177,27 +179,17 @@ impl RolloutNotice {
             [] | [Delivery::Undo | Delivery::HeldBack(_) | Delivery::Unplanned] => Vec::new(),
             _ => self.includes(app, &status, &moves),
         };
-        let mut text = render(&self.subcluster, &deliveries, &includes);
+        let mut notice = NoticeLines::new(&self.subcluster, &deliveries, &includes);
 
         let delayed = delayed_subclusters(app, caller, &moves);
-        if let Some(names) = delayed.as_ref().filter(|_| deliveries == [Delivery::Immediate]) {
-            let line = format!(
-                "{ROLLOUT_NOTICE}The change to global will reach {names} later. To follow it, run \
-                 `eccfg rollout --subcluster global`.\n"
-            );
-            text.insert_str(0, &line);
-        }
-        let state = app.log.state();
-        let record = state.changes.ending_at(&moves[0].subcluster, moves[0].head.commit);
-        if let Some(names) = delayed.filter(|_| record.is_some_and(|change| change.options.now))
-            && let Some(end) = text.find('\n')
+        if let Some(names) = &delayed
+            && deliveries == [Delivery::Immediate]
         {
-            text.insert_str(
-                end,
-                &format!(
-                    "\nwarning: --now does not apply in {names}, because earlier changes wait there"
-                ),
+            let headline = format!(
+                "The change to global will reach {names} later. To follow it, run \
+                 `eccfg rollout --subcluster global`."
             );
+            notice.headlines.insert(0, headline);
         }
 
         let is_joint = moves.len() > 1;
@@ -205,11 +197,20 @@ impl RolloutNotice {
             && matches!(deliveries[..], [Delivery::HeldBack(_)])
             && state_of(app, GLOBAL).own_stops().next().is_none()
         {
-            let note =
-                Label::Note.line("other subclusters are not stopped, and get its half in global\n");
-            text.insert_str(text.find('\n').map_or(0, |end| end + 1), &note);
+            let note = "other subclusters are not stopped, and get its half in global";
+            notice.caveats.push(Label::Note.line(note));
         }
-        Some(text).filter(|text| !text.is_empty())
+
+        let state = app.log.state();
+        let record = state.changes.ending_at(&moves[0].subcluster, moves[0].head.commit);
+        if let Some(names) = delayed
+            && record.is_some_and(|change| change.options.now)
+        {
+            let warning =
+                format!("--now does not apply in {names}, because earlier changes wait there");
+            notice.caveats.push(Label::Warning.line(warning));
+        }
+        Some(notice.render()).filter(|text| !text.is_empty())
     }
 
     /// The revisions from before the push that were not stable, and now reach the nodes with it. Blocks.
@@ -394,111 +395,138 @@ fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Del
     })
 }
 
-/// The lines of the notice. Empty if there is nothing to add to the revision number.
-fn render(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> String {
-    let command = |verb: &str, name: &str| format!("run `eccfg rollout {verb}--subcluster {name}`");
-    let mut lines = Vec::new();
-    let mut details = Vec::new();
-    let mut hints = Vec::new();
-    for delivery in deliveries.iter().take(MAX_LINES) {
-        lines.push(match delivery {
-            Delivery::Immediate if includes.is_empty() || deliveries.len() > 1 => continue,
-            Delivery::Immediate => "All nodes will apply the change on their next pull.".to_owned(),
-            Delivery::Undo => "The change restores stable files, so it skips the waves.".to_owned(),
-            Delivery::AwaitsWindow { window: WindowNote { name, summary }, can_promote } => {
-                hints.push(if *can_promote {
-                    format!("to release it to all nodes now, {}", command("promote ", name))
-                } else {
-                    format!("to see the earlier rollout, {}", command("", name))
-                });
+/// The parts of a notice.
+#[derive(Default)]
+struct NoticeLines {
+    /// What happens to the change, without the prefix [`ROLLOUT_NOTICE`].
+    headlines: Vec<String>,
+    /// Labeled lines about the whole push, which follow the first headline.
+    caveats: Vec<String>,
+    /// Labeled lines that follow the last headline.
+    details: Vec<String>,
+    hints: Vec<String>,
+}
+
+impl NoticeLines {
+    fn new(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Self {
+        let mut notice = Self::default();
+        let is_immediate = deliveries == [Delivery::Immediate];
+        let mentions_immediate = is_immediate && !includes.is_empty();
+        for delivery in deliveries.iter().take(MAX_LINES) {
+            if *delivery != Delivery::Immediate || mentions_immediate {
+                notice.headlines.push(delivery.headline(subcluster));
+                notice.details.extend(delivery.details());
+                notice.hints.extend(delivery.hints());
+            }
+        }
+        notice.headlines.dedup();
+
+        let label = if is_immediate { Label::Warning } else { Label::Note };
+        for revision in includes.iter().take(MAX_LINES) {
+            notice.details.push(label.line(format!("this also rolls out {revision}")));
+        }
+        if includes.len() > MAX_LINES {
+            let rest = "this also rolls out earlier revisions that were not stable";
+            notice.details.push(label.line(rest));
+        }
+        notice
+    }
+
+    /// Empty if there is nothing to add to the revision number.
+    fn render(self) -> String {
+        let mut headlines = self.headlines.iter().map(|line| format!("{ROLLOUT_NOTICE}{line}"));
+        let Some(first) = headlines.next() else { return String::new() };
+        let mut lines = vec![first];
+        lines.extend(self.caveats);
+        lines.extend(headlines);
+        lines.extend(self.details);
+        lines.extend(self.hints.iter().take(MAX_HINTS).map(|hint| Label::Hint.line(hint)));
+        // Reasons come from nodes and subjects from commits, so a line break in either could inject a hint.
+        lines.iter().map(|line| format!("{}\n", printable(line.as_bytes()))).collect()
+    }
+}
+
+impl Delivery {
+    fn headline(&self, pushed_to: &str) -> String {
+        let follow = format!("To follow it, run `eccfg rollout --subcluster {pushed_to}`.");
+        match self {
+            Self::Immediate => "All nodes will apply the change on their next pull.".to_owned(),
+            Self::Undo => "The change restores stable files, so it skips the waves.".to_owned(),
+            Self::AwaitsWindow { window: WindowNote { name, summary }, .. } => {
                 format!("The change waits for the maintenance window of {name}, which {summary}.")
             }
-            Delivery::Waves(window) => {
-                let note = |WindowNote { name, summary }: &WindowNote| {
-                    Label::Note.line(format!("the maintenance window of {name} {summary}"))
-                };
-                details.extend(window.iter().map(note));
-                format!(
-                    "The change will roll out in waves. To follow it, {}.",
-                    command("", subcluster)
-                )
+            Self::Waves(_) | Self::Restarted { .. } => {
+                format!("The change will roll out in waves. {follow}")
             }
-            Delivery::Restarted { name, times } => {
-                details.push(format!(
-                    "warning: newer changes have restarted the first wave of {name} {times} \
-                     times, so none has got past it"
-                ));
-                hints.push(
-                    "to let this rollout finish, stop committing or set `freeze = yes` in \
-                     global/ecconfigd.conf"
-                        .into(),
-                );
-                hints
-                    .push(format!("to release it to all nodes now, {}", command("promote ", name)));
-                format!(
-                    "The change will roll out in waves. To follow it, {}.",
-                    command("", subcluster)
-                )
-            }
-            Delivery::Frozen { name } => format!(
+            Self::Frozen { name } => format!(
                 "Rollouts of {name} are frozen. Other nodes will get the change when the freeze \
                  is lifted."
             ),
-            Delivery::Paused { name, reason } => {
-                hints.push(format!("to continue the rollout, {}", command("resume ", name)));
-                format!(
-                    "The rollout of {name} is {reason}. Other nodes will get the change when it \
-                     resumes."
-                )
-            }
-            Delivery::HeldBack(stop) => {
-                let RolloutStop { subcluster: name, release, change, .. } = stop;
-                details.push(format!(
-                    "warning: the rollout of {release} in {name} has stopped ({})",
-                    stop.reason()
-                ));
-                details.push(Label::Note.line(format!(
-                    "it waits until somebody reverts or retries change {change:.7}"
-                )));
-                hints.push(format!(
-                    "to see the stopped change and how to revert it, {}",
-                    command("", name)
-                ));
-                hints.push(format!(
-                    "if this commit fixes it, or to roll out both as they are, {}",
-                    command("retry ", name)
-                ));
-                HELD_BACK_NOTICE.to_owned()
-            }
-            Delivery::Stopped(stop) => {
-                details.push(format!("warning: {}", stop.reason()));
-                hints.push(format!("to see the details, {}", command("", &stop.subcluster)));
+            Self::Paused { name, reason } => format!(
+                "The rollout of {name} is {reason}. Other nodes will get the change when it \
+                 resumes."
+            ),
+            Self::HeldBack(_) => HELD_BACK_NOTICE.to_owned(),
+            Self::Stopped(stop) => {
                 format!("The rollout of the change has stopped in {}.", stop.subcluster)
             }
-            Delivery::Unplanned => {
-                format!(
-                    "The rollout has not started yet. To follow it, {}.",
-                    command("", subcluster)
-                )
+            Self::Unplanned => format!("The rollout has not started yet. {follow}"),
+        }
+    }
+
+    fn details(&self) -> Vec<String> {
+        match self {
+            Self::Waves(Some(WindowNote { name, summary })) => {
+                vec![Label::Note.line(format!("the maintenance window of {name} {summary}"))]
             }
-        });
+            Self::Restarted { name, times } => vec![Label::Warning.line(format!(
+                "newer changes have restarted the first wave of {name} {times} times, so none has \
+                 got past it"
+            ))],
+            Self::HeldBack(stop) => {
+                let RolloutStop { subcluster: name, release, change, .. } = stop;
+                let reason = stop.reason();
+                let warning = format!("the rollout of {release} in {name} has stopped ({reason})");
+                let note = format!("it waits until somebody reverts or retries change {change:.7}");
+                vec![Label::Warning.line(warning), Label::Note.line(note)]
+            }
+            Self::Stopped(stop) => vec![Label::Warning.line(stop.reason())],
+            _ => Vec::new(),
+        }
     }
-    lines.dedup();
-    let label = if deliveries == [Delivery::Immediate] { "warning" } else { "note" };
-    let listed = includes.iter().take(MAX_LINES);
-    details.extend(listed.map(|revision| format!("{label}: this also rolls out {revision}")));
-    if includes.len() > MAX_LINES {
-        details
-            .push(format!("{label}: this also rolls out earlier revisions that were not stable"));
+
+    fn hints(&self) -> Vec<String> {
+        let hint = |purpose: &str, command: &str, name: &str| {
+            format!("{purpose}, run `eccfg {command} --subcluster {name}`")
+        };
+        match self {
+            Self::AwaitsWindow { window, can_promote: true } => {
+                vec![hint("to release it to all nodes now", "rollout promote", &window.name)]
+            }
+            Self::AwaitsWindow { window, can_promote: false } => {
+                vec![hint("to see the earlier rollout", "rollout", &window.name)]
+            }
+            Self::Restarted { name, .. } => vec![
+                "to let this rollout finish, stop committing or set `freeze = yes` in \
+                 global/ecconfigd.conf"
+                    .to_owned(),
+                hint("to release it to all nodes now", "rollout promote", name),
+            ],
+            Self::Paused { name, .. } => {
+                vec![hint("to continue the rollout", "rollout resume", name)]
+            }
+            Self::HeldBack(RolloutStop { subcluster: name, .. }) => vec![
+                hint("to see the stopped change and how to revert it", "rollout", name),
+                hint(
+                    "if this commit fixes it, or to roll out both as they are",
+                    "rollout retry",
+                    name,
+                ),
+            ],
+            Self::Stopped(stop) => vec![hint("to see the details", "rollout", &stop.subcluster)],
+            _ => Vec::new(),
+        }
     }
-    let lines = lines.into_iter().map(|line| format!("{ROLLOUT_NOTICE}{line}"));
-    let hints = hints.into_iter().take(2).map(|hint| Label::Hint.line(hint));
-    // Reasons come from nodes and subjects from commits, so a line break in either could inject a hint.
-    lines
-        .chain(details)
-        .chain(hints)
-        .map(|line| format!("{}\n", printable(line.as_bytes())))
-        .collect()
 }
 
 #[cfg(test)]
@@ -507,8 +535,11 @@ mod tests {
 
     #[test]
     fn immediate_commit_gets_a_notice_only_if_it_includes_other_revisions() {
-        assert_eq!(render("west", &[Delivery::Immediate], &[]), "");
-        let text = render("west", &[Delivery::Immediate], &["revision 7\nhint: forged".into()]);
+        let render = |includes: &[String]| {
+            NoticeLines::new("west", &[Delivery::Immediate], includes).render()
+        };
+        assert_eq!(render(&[]), "");
+        let text = render(&["revision 7\nhint: forged".into()]);
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines.len() == 2 && lines[0].starts_with(ROLLOUT_NOTICE), "{text}");
         assert!(lines[1].starts_with("warning: this also rolls out revision 7"), "{text}");
