@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::edit::remove_from_tree;
 use crate::merge::revision::tree_of;
-use crate::merge::{MergeStrategy, merge};
+use crate::merge::{MergeStrategy, MergeTrees, merge};
 use crate::swap::plan::CheckoutPlan;
 use crate::tree_files::{FileVersion, TreeFiles, difference, write_tree};
 use crate::{
@@ -400,7 +400,11 @@ impl Updater<'_> {
                 let files = with_edits(&part.base, &saved.edits(working_copy, number, side)?);
                 Ok(write_tree(&checkout.repository, &files)?)
             };
-            let trees = [tree_with(Side::Base)?, part.local_tree, tree_with(Side::Proposed)?];
+            let trees = MergeTrees {
+                base: tree_with(Side::Base)?,
+                local: part.local_tree,
+                upstream: tree_with(Side::Proposed)?,
+            };
             part.merged = merge(&checkout.repository, trees, strategy)?;
             let files = &part.merged.files;
             ensure_untracked_files_survive(working_copy, checkout, part)?;

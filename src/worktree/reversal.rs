@@ -2,7 +2,7 @@
 
 use git2::Oid;
 
-use crate::merge::{MergeStrategy, merge};
+use crate::merge::{MergeStrategy, MergeTrees, merge};
 use crate::{Error, TreeEditor, UpdatedFiles, Updater, Validators};
 
 /// The change from one tree to another.
@@ -28,7 +28,8 @@ impl Updater<'_> {
         for change in changes {
             let checkout = &self.working_copy.checkouts[change.checkout];
             let part = &mut plan.checkouts[change.checkout];
-            let trees = [change.from, part.local_tree, change.to];
+            let trees =
+                MergeTrees { base: change.from, local: part.local_tree, upstream: change.to };
             part.merged = merge(&checkout.repository, trees, MergeStrategy::Manual)?;
             let mut unknown = part.scanned.untracked.keys();
             if let Some(path) = unknown.find(|path| part.merged.files.contains_key(*path)) {

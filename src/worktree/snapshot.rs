@@ -13,7 +13,7 @@ use git2::Oid;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::create_private_directory;
-use crate::merge::merge;
+use crate::merge::{MergeTrees, merge};
 use crate::recover::set_aside::link_file;
 use crate::{
     Checkout, Error, FileStatus, FileVersion, LINK, LocalChange, MergeStrategy, TreeFiles,
@@ -91,7 +91,11 @@ impl EditSnapshot {
         let Some(part) = self.0.get(number).filter(|part| part.edited != part.committed) else {
             return checkout.files(Some(commit));
         };
-        let trees = [part.committed.into(), part.edited.into(), checkout.tree(commit)?];
+        let trees = MergeTrees {
+            base: part.committed.into(),
+            local: part.edited.into(),
+            upstream: checkout.tree(commit)?,
+        };
         match merge(&checkout.repository, trees, MergeStrategy::Theirs) {
             Ok(merged) if merged.conflicts.is_empty() => Ok(merged.files),
             // `git gc` may have deleted the recorded tree.

@@ -3,7 +3,7 @@
 use ecconfigd_agent::fetch_commit;
 use ecconfigd_base::print::printable;
 use ecconfigd_client::sanitize;
-use ecconfigd_git::merge::{MergeStrategy, merge};
+use ecconfigd_git::merge::{MergeStrategy, MergeTrees, merge};
 use ecconfigd_worktree::{
     Checkout, FileEdits, GLOBAL, TreeFiles, WorkingCopy, with_edits, write_tree,
 };
@@ -111,7 +111,8 @@ impl EarlierChange {
     fn merge(&self, checkout: &Checkout, sides: [&TreeFiles; 3]) -> Result<TreeFiles, Error> {
         let repository = &checkout.repository;
         let [ancestor, one, other] = sides.map(|files| write_tree(repository, files));
-        let merged = merge(repository, [ancestor?, one?, other?], MergeStrategy::Abort)?;
+        let trees = MergeTrees { base: ancestor?, local: one?, upstream: other? };
+        let merged = merge(repository, trees, MergeStrategy::Abort)?;
         let Some(conflict) = merged.conflicts.first() else { return Ok(merged.files) };
         let name = &self.name;
         Err(Error::refused(

@@ -18,6 +18,17 @@ use self::content::{MARKER_SIZE, merge_versions};
 use crate::lines::read_comparable;
 use crate::tree_files::{FileVersion, TreeFiles, blocking_file, parent_directories, read_tree};
 
+/// The input of [`merge`].
+#[derive(Clone, Copy, Debug)]
+pub struct MergeTrees {
+    /// The common ancestor.
+    pub base: Oid,
+    /// The side that [`MergeStrategy::Mine`] prefers.
+    pub local: Oid,
+    /// The side that [`MergeStrategy::Theirs`] prefers.
+    pub upstream: Oid,
+}
+
 /// The result of [`merge`].
 #[derive(Debug)]
 pub struct MergeResult {
@@ -34,12 +45,11 @@ impl MergeResult {
     }
 }
 
-/// Performs a three-way merge of `trees`: ancestor, local and upstream. Behaves like git's `ort` strategy, except that
-/// directory renames are not followed and changes to adjacent lines are merged. `strategy` decides how to handle
-/// conflicts.
+/// Performs a three-way merge. Behaves like git's `ort` strategy, except that directory renames are not followed and
+/// changes to adjacent lines are merged. `strategy` decides how to handle conflicts.
 pub fn merge(
     repository: &Repository,
-    trees: [Oid; 3],
+    trees: MergeTrees,
     strategy: MergeStrategy,
 ) -> Result<MergeResult, Error> {
     let mut all = read_sides(repository, trees)?;
@@ -59,7 +69,7 @@ pub fn merge(
         }
     }
 
-    let local = repository.find_tree(trees[LOCAL])?;
+    let local = repository.find_tree(trees.local)?;
     for path in file_directory_conflicts(&files) {
         let entry = local.get_path(OsStr::from_bytes(&path).as_ref());
         let is_file_local = entry.is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob));
@@ -151,10 +161,10 @@ struct MergeSides {
 /// The versions of all paths in the ancestor, local and upstream trees.
 fn read_sides(
     repository: &Repository,
-    trees: [Oid; 3],
+    trees: MergeTrees,
 ) -> Result<BTreeMap<Vec<u8>, MergeSides>, git2::Error> {
     let mut all: BTreeMap<Vec<u8>, MergeSides> = BTreeMap::new();
-    for (side, tree) in trees.into_iter().enumerate() {
+    for (side, tree) in [(BASE, trees.base), (LOCAL, trees.local), (UPSTREAM, trees.upstream)] {
         for (path, version) in read_tree(repository, Some(tree))? {
             all.entry(path).or_default().versions[side] = Some(version);
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use git2::{Delta, DiffFindOptions, Error, ObjectType, Oid, Repository};
 
 use super::content::{MARKER_SIZE, merge_versions};
-use super::{BASE, LOCAL, MergeSides, MergeStrategy, UPSTREAM};
+use super::{BASE, LOCAL, MergeSides, MergeStrategy, MergeTrees, UPSTREAM};
 use crate::tree_files::FileVersion;
 
 type AllSides = BTreeMap<Vec<u8>, MergeSides>;
@@ -15,12 +15,12 @@ type Renames = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Moves the versions of each renamed file in `all` to its merged path.
 pub fn follow_renames(
     repository: &Repository,
-    trees: [Oid; 3],
+    trees: MergeTrees,
     all: &mut AllSides,
     strategy: MergeStrategy,
 ) -> Result<(), Error> {
-    let local = find_renames(repository, all, trees, LOCAL)?;
-    let upstream = find_renames(repository, all, trees, UPSTREAM)?;
+    let local = find_renames(repository, all, trees.base, trees.local, LOCAL)?;
+    let upstream = find_renames(repository, all, trees.base, trees.upstream, UPSTREAM)?;
     let old_names: BTreeSet<&Vec<u8>> = local.keys().chain(upstream.keys()).collect();
     let mut merge = RenameMerge { repository, all, strategy };
     for old in old_names {
@@ -39,11 +39,12 @@ pub fn follow_renames(
 fn find_renames(
     repository: &Repository,
     all: &AllSides,
-    trees: [Oid; 3],
+    base: Oid,
+    tree: Oid,
     side: usize,
 ) -> Result<Renames, git2::Error> {
-    let base = repository.find_tree(trees[BASE])?;
-    let tree = repository.find_tree(trees[side])?;
+    let base = repository.find_tree(base)?;
+    let tree = repository.find_tree(tree)?;
     let mut diff = repository.diff_tree_to_tree(Some(&base), Some(&tree), None)?;
     diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
     let empty = Oid::hash_object(ObjectType::Blob, b"")?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ecconfigd_base::secret_path;
 use git2::{Delta, DiffFile, DiffFindOptions, Error, Oid, Repository};
 
-use super::{MergeResult, MergeStrategy, merge};
+use super::{MergeResult, MergeStrategy, MergeTrees, merge};
 use crate::protocol::Id;
 use crate::tree_files::{Difference, TreeFiles, blocking_file, difference, read_tree, write_tree};
 
@@ -53,7 +53,11 @@ pub fn undo(
             }
         }
         // With the commit as the ancestor and its parent as the new side, the merge applies the change in reverse.
-        let trees = [side(commit)?, write_tree(repository, &result.files)?, side(parent)?];
+        let trees = MergeTrees {
+            base: side(commit)?,
+            local: write_tree(repository, &result.files)?,
+            upstream: side(parent)?,
+        };
         result = merge(repository, trees, MergeStrategy::Abort)?;
         if !result.conflicts.is_empty() {
             break;
@@ -225,7 +229,11 @@ impl CherryPick {
     /// The target's files with the changes.
     pub fn merge(&self, repository: &Repository) -> Result<MergeResult, Error> {
         let [before, after] = self.trees(repository)?;
-        let trees = [before, write_tree(repository, &self.onto)?, after];
+        let trees = MergeTrees {
+            base: before,
+            local: write_tree(repository, &self.onto)?,
+            upstream: after,
+        };
         merge(repository, trees, MergeStrategy::Abort)
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use ecconfigd_base::time::timed;
 use git2::Oid;
 
-use crate::merge::{MergeConflict, MergeResult, MergeStrategy, merge};
+use crate::merge::{MergeConflict, MergeResult, MergeStrategy, MergeTrees, merge};
 use crate::recover::intent::ScannedFiles;
 use crate::scan::{FileStat, ScannedFile, ScannedTree};
 use crate::secrets::Plaintexts;
@@ -90,7 +90,8 @@ impl WorkingCopy {
             None => tree(&TreeFiles::new())?,
         };
         let local_tree = if local_files == base { base_tree } else { tree(&local_files)? };
-        let trees = [base_tree, local_tree, checkout.tree(target)?];
+        let trees =
+            MergeTrees { base: base_tree, local: local_tree, upstream: checkout.tree(target)? };
         let merged = timed(format_args!("merge into {target}"), || {
             if local_tree == base_tree {
                 Ok(MergeResult { files: upstream.clone(), conflicts: Vec::new() })
