@@ -121,8 +121,17 @@ pub fn index_entry(path: Vec<u8>, version: FileVersion, stage: u16) -> IndexEntr
     }
 }
 
-/// The old and new version of each changed path. `None` means that the file does not exist.
-pub type Difference = BTreeMap<Vec<u8>, [Option<FileVersion>; 2]>;
+/// How a file differs between two trees.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FileDifference {
+    /// `None` if the file was added.
+    pub before: Option<FileVersion>,
+    /// `None` if the file was deleted.
+    pub after: Option<FileVersion>,
+}
+
+/// The changed files by path.
+pub type Difference = BTreeMap<Vec<u8>, FileDifference>;
 
 /// Compares two trees. Unlike libgit2's diff, this skips subtrees that are identical.
 pub fn difference(repository: &Repository, trees: [Oid; 2]) -> Result<Difference, Error> {
@@ -151,10 +160,10 @@ fn compare(
         let of_kind = |kind| pair.each_ref().map(|entry| version(entry.as_ref()?, kind));
         let [old_file, new_file] = of_kind(ObjectType::Blob);
         if old_file != new_file {
-            let [old, new] = found.entry([prefix, entry.name_bytes()].concat()).or_default();
+            let file = found.entry([prefix, entry.name_bytes()].concat()).or_default();
             // In an incorrectly sorted tree, the two sides of a file are visited separately.
-            *old = old_file.or(*old);
-            *new = new_file.or(*new);
+            file.before = old_file.or(file.before);
+            file.after = new_file.or(file.after);
         }
 
         let [old_directory, new_directory] = of_kind(ObjectType::Tree);
@@ -194,8 +203,11 @@ mod tests {
         proptest!(|(before in files(), after in files())| {
             let trees = [before, after].map(tree);
             let [old, new] = trees.map(|id| read_tree(&repository, Some(id)).unwrap());
-            let sides = |path: &Vec<u8>| (path.clone(), [&old, &new].map(|files| files.get(path).copied()));
-            let expected = old.keys().chain(new.keys()).map(sides).filter(|(_, [a, b])| a != b);
+            let sides = |path: &Vec<u8>| {
+                let file = FileDifference { before: old.get(path).copied(), after: new.get(path).copied() };
+                (path.clone(), file)
+            };
+            let expected = old.keys().chain(new.keys()).map(sides).filter(|(_, file)| file.before != file.after);
             assert_eq!(difference(&repository, trees).unwrap(), expected.collect());
         });
     }

@@ -22,7 +22,7 @@ use crate::edit::remove_from_tree;
 use crate::merge::revision::tree_of;
 use crate::merge::{MergeStrategy, MergeTrees, merge};
 use crate::swap::plan::CheckoutPlan;
-use crate::tree_files::{FileVersion, TreeFiles, difference, write_tree};
+use crate::tree_files::{FileDifference, FileVersion, TreeFiles, difference, write_tree};
 use crate::{
     Checkout, Error, FileEdits, FileStatus, LocalChange, MergeConflict, TreeEditor, UpdatedFiles,
     Updater, Validators, WorkingCopy, WorkingCopyPaths, blocking_file, disk, with_edits,
@@ -233,13 +233,13 @@ fn save_file(
     checkout: &Checkout,
     directory: &Path,
     path: &[u8],
-    versions: [Option<FileVersion>; 2],
+    versions: FileDifference,
 ) -> Result<Option<ProposedFile>, Error> {
     if path_obstacle(path).is_some() {
         return Ok(None);
     }
     let path = checkout.tree_path(path);
-    let [base, proposed] = versions;
+    let FileDifference { before: base, after: proposed } = versions;
     for (side, version) in [(Side::Base, base), (Side::Proposed, proposed)] {
         if let Some(version) = version {
             let blob = checkout.repository.find_blob(version.id)?;
@@ -257,7 +257,8 @@ fn save_file(
     let permissions = on_disk.filter(|file| is_local && file.is_file());
     Ok(Some(ProposedFile {
         path,
-        versions: versions.map(|side| side.map(|version| (version.id.to_string(), version.mode))),
+        versions: [base, proposed]
+            .map(|side| side.map(|version| (version.id.to_string(), version.mode))),
         is_local,
         permissions: permissions.map(|file| file.mode() & 0o777),
     }))

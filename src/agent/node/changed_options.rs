@@ -27,7 +27,7 @@ pub fn may_need_restart(
         }
         let repository = &checkout.repository;
         let tree = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
-        for (path, [old, new]) in difference(repository, [tree(before)?, tree(after)?])? {
+        for (path, file) in difference(repository, [tree(before)?, tree(after)?])? {
             let format = Format::of(&String::from_utf8_lossy(&path));
             if !matches!(format, None | Some(Format::Configuration | Format::MsgcServer)) {
                 continue;
@@ -35,11 +35,11 @@ pub fn may_need_restart(
             if validation::is_read_only_at_start(&String::from_utf8_lossy(&path)) {
                 return Ok(true);
             }
-            if old.is_none() || new.is_none() {
+            if file.before.is_none() || file.after.is_none() {
                 added_or_removed.insert((checkout_index, path));
             }
-            let old = analysis(repository, old, format)?;
-            let new = analysis(repository, new, format)?;
+            let old = analysis(repository, file.before, format)?;
+            let new = analysis(repository, file.after, format)?;
             if validation::may_need_restart(&old, &new) {
                 return Ok(true);
             }

@@ -7,7 +7,9 @@ use git2::{Delta, DiffFile, DiffFindOptions, Error, Oid, Repository};
 
 use super::{MergeResult, MergeStrategy, MergeTrees, merge};
 use crate::protocol::Id;
-use crate::tree_files::{Difference, TreeFiles, blocking_file, difference, read_tree, write_tree};
+use crate::tree_files::{
+    Difference, FileDifference, TreeFiles, blocking_file, difference, read_tree, write_tree,
+};
 
 /// Begins the line of a commit message that names the origin of a cherry-pick.
 const TRAILER: &str = "Cherry-picked-from: ";
@@ -44,8 +46,8 @@ pub fn undo(
     for [parent, commit] in changes {
         // With the ciphertext that the change wrote put back, the new key does not look like a conflicting edit.
         if !reencrypted.is_empty() {
-            for (path, [_, after]) in difference(repository, [side(parent)?, side(commit)?])? {
-                if let Some(after) = after
+            for (path, file) in difference(repository, [side(parent)?, side(commit)?])? {
+                if let Some(after) = file.after
                     && reencrypted.remove(&path[..])
                 {
                     result.files.insert(path, after);
@@ -141,24 +143,28 @@ impl CherryPick {
         let is_in = |names: &BTreeSet<String>, path: &[u8]| {
             secret_name(path).is_some_and(|name| names.contains(name))
         };
-        let commits = [parent, commit].map(PickSide::Source);
         if changes.keys().any(|path| secret_name(path).is_some()) {
             // A new key changes every ciphertext, but no secret.
-            let same = same_secrets(commits)?;
-            changes.retain(|path, sides| match sides {
-                [Some(old), Some(new)] if is_in(&same, path) => old.mode != new.mode,
+            let same = same_secrets([parent, commit].map(PickSide::Source))?;
+            changes.retain(|path, file| match (file.before, file.after) {
+                (Some(old), Some(new)) if is_in(&same, path) => old.mode != new.mode,
                 _ => true,
             });
         }
         if changes.keys().any(|path| secret_name(path).is_some() && files.contains_key(path)) {
-            for (side, commit) in commits.into_iter().enumerate() {
-                let same = same_secrets([commit, PickSide::Target(onto)])?;
-                for (path, sides) in changes.iter_mut().filter(|(path, _)| is_in(&same, path)) {
-                    if let Some(version) = &mut sides[side]
-                        && let Some(own) = files.get(path)
-                    {
-                        version.id = own.id;
-                    }
+            let same_before = same_secrets([PickSide::Source(parent), PickSide::Target(onto)])?;
+            let same_after = same_secrets([PickSide::Source(commit), PickSide::Target(onto)])?;
+            for (path, file) in changes {
+                let Some(own) = files.get(path) else { continue };
+                if let Some(before) = &mut file.before
+                    && is_in(&same_before, path)
+                {
+                    before.id = own.id;
+                }
+                if let Some(after) = &mut file.after
+                    && is_in(&same_after, path)
+                {
+                    after.id = own.id;
                 }
             }
         }
@@ -172,27 +178,30 @@ impl CherryPick {
 
     /// The blobs that [`Self::trees`] needs besides the target's.
     pub fn blobs(&self) -> impl Iterator<Item = Oid> {
-        self.changes.values().flatten().flatten().map(|version| version.id)
+        let versions = self.changes.values().flat_map(|file| [file.before, file.after]);
+        versions.flatten().map(|version| version.id)
     }
 
     /// The names of the secrets that are still encrypted for the source.
     pub fn foreign_secrets(&self) -> Vec<String> {
-        let foreign = self.changes.iter().filter(|(path, [_, after])| {
-            after.is_some_and(|after| self.onto.get(*path).is_none_or(|own| own.id != after.id))
+        let foreign = self.changes.iter().filter(|(path, file)| {
+            file.after
+                .is_some_and(|after| self.onto.get(*path).is_none_or(|own| own.id != after.id))
         });
         foreign.filter_map(|(path, _)| secret_name(path)).map(str::to_owned).collect()
     }
 
     /// Replaces one of the [`Self::foreign_secrets`] with a blob that is encrypted for the target.
     pub fn set_secret(&mut self, name: &str, blob: Oid) {
-        let Some([_, Some(after)]) = self.changes.get_mut(&secret_path::encrypted(name.as_bytes()))
+        let Some(FileDifference { after: Some(after), .. }) =
+            self.changes.get_mut(&secret_path::encrypted(name.as_bytes()))
         else {
             return;
         };
         let foreign = std::mem::replace(&mut after.id, blob);
         // A renamed secret must still look renamed, so that the result is the one that was previewed.
-        for [before, _] in self.changes.values_mut() {
-            if let Some(version) = before
+        for file in self.changes.values_mut() {
+            if let Some(version) = &mut file.before
                 && version.id == foreign
             {
                 version.id = blob;
@@ -215,7 +224,7 @@ impl CherryPick {
 
         let mut ancestor = unchanged.clone();
         let mut changed = unchanged;
-        for (path, [before, after]) in &self.changes {
+        for (path, FileDifference { before, after }) in &self.changes {
             if let Some(before) = before {
                 ancestor.insert(path.clone(), *before);
             }
@@ -303,7 +312,7 @@ mod tests {
             .unwrap()
             .unwrap();
         for name in pick.foreign_secrets() {
-            let foreign = pick.changes[&secret_path::encrypted(name.as_bytes())][1].unwrap().id;
+            let foreign = pick.changes[&secret_path::encrypted(name.as_bytes())].after.unwrap().id;
             let own = format!("new:{}", plaintext(foreign));
             pick.set_secret(&name, repository.blob(own.as_bytes()).unwrap());
         }

@@ -126,7 +126,7 @@ impl TreeSecrets<'_> {
                 }
                 let trees = [checkout.tree(head)?, checkout.tree(commit)?];
                 let changed = difference(&checkout.repository, trees)?.into_iter();
-                changed.filter_map(|(path, [_, after])| Some((path, after?))).collect()
+                changed.filter_map(|(path, file)| Some((path, file.after?))).collect()
             }
             _ => checkout.files(Some(commit))?,
         };

@@ -25,7 +25,9 @@ use crate::recover::concurrent_edits;
 use crate::recover::intent::{SingleFileChange, UpdateIntent};
 use crate::recover::remove_tree::discard_other_tree;
 use crate::scan::walk;
-use crate::tree_files::{TreeFiles, difference, index_entry, is_git_internal, parent_directories};
+use crate::tree_files::{
+    FileDifference, TreeFiles, difference, index_entry, is_git_internal, parent_directories,
+};
 use crate::{
     Checkout, Error, FileStatus, TreeValidator, UpdatedFiles, Validators, WorkingCopy,
     WorkingCopyPaths, disk,
@@ -355,8 +357,13 @@ fn single_change(
 
     let checkout = &working_copy.checkouts[number];
     let trees = [checkout.tree(head)?, checkout.tree(target)?];
-    let mut changed = difference(&checkout.repository, trees)?.into_iter();
-    let (Some((path, [Some(before), Some(after)])), None) = (changed.next(), changed.next()) else {
+    let mut changed = difference(&checkout.repository, trees)?;
+    if changed.len() > 1 {
+        return Ok(None);
+    }
+    let Some((path, FileDifference { before: Some(before), after: Some(after) })) =
+        changed.pop_first()
+    else {
         return Ok(None);
     };
     let is_regular =

@@ -123,10 +123,10 @@ impl<'a> Standby<'a> {
         let mut files = Vec::new();
         for (checkout, &target) in self.working_copy.checkouts.iter().zip(targets) {
             let trees = [checkout.tree(self.working_copy.head(checkout)?)?, checkout.tree(target)?];
-            for (path, versions) in difference(&checkout.repository, trees)? {
-                let status = match versions {
-                    [None, _] => FileStatus::Added,
-                    [_, None] => FileStatus::Deleted,
+            for (path, file) in difference(&checkout.repository, trees)? {
+                let status = match (file.before, file.after) {
+                    (None, _) => FileStatus::Added,
+                    (_, None) => FileStatus::Deleted,
                     _ => FileStatus::Updated,
                 };
                 files.push((status, checkout.tree_path(&path)));
