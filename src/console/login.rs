@@ -62,7 +62,7 @@ impl Visitor {
             })
             .await?;
             return Ok(Self {
-                token: state.tag("basic", &caller.account.name),
+                token: state.tag("basic", &caller.account().name),
                 caller,
                 cookie: None,
             });
@@ -101,8 +101,8 @@ impl Visitor {
         if password.is_empty() {
             return Ok(false);
         }
-        let Caller { account, client, .. } = &self.caller;
-        match login::log_in(app, &account.name, password, *client, || 0).await {
+        let account = self.caller.account();
+        match login::log_in(app, &account.name, password, self.caller.client, || 0).await {
             Err(Error::Unauthorized) => Ok(false),
             result => result.map(|_| true),
         }
@@ -147,7 +147,7 @@ async fn begin_session(
     let caller =
         login::log_in(app, form.get("account"), form.get("password"), client, || 0).await?;
     caller.authorize(app, Action::UseConsole).await?;
-    let stamp = app.accounts.unchanged(&caller.account)?.stamp();
+    let stamp = app.accounts.unchanged(caller.account())?.stamp();
     Ok(state.begin(form.get("account"), &stamp, Instant::now()))
 }
 

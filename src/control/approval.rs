@@ -176,7 +176,7 @@ pub fn details(
     let reviewed = Reviewed::Digest(&facts.digest);
     let rejection =
         with_people(&app.log.state(), &active_settings(&app.store)?.settings, |people| {
-            facts.authorize_approval(&caller.account.name, facts.commits[0], reviewed, people)
+            facts.authorize_approval(&caller.account().name, facts.commits[0], reviewed, people)
         });
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     let diff = secrets::compared_patch(app, caller, &review, true)?;
@@ -227,8 +227,8 @@ fn status_with_patch(
     }
 
     // What a token has read must not stand in for a review by its account.
-    if caller.is_administrator() && caller.token.is_none() {
-        app.reviews.record(&caller.account.name, review);
+    if caller.is_administrator() && caller.token().is_none() {
+        app.reviews.record(&caller.account().name, review);
     }
     Ok(ProposalStatus {
         patch: Some(diff.text()),
@@ -335,7 +335,7 @@ fn try_approve(
     for half in &review.halves {
         app.authorize(caller.actor(), Action::Push(half.name()))?;
     }
-    let account = &caller.account.name;
+    let account = &caller.account().name;
     let state = app.log.state();
     let digest = request.digest.clone().map(PatchDigest::received);
     let digest = digest.or_else(|| app.reviews.digest(account, &review, request.commit));
@@ -361,7 +361,7 @@ fn try_approve(
     }
 
     // The approval lapses if the patch or the password changes, or the account is demoted.
-    let stamp = app.accounts.unchanged(&caller.account)?.stamp();
+    let stamp = app.accounts.unchanged(caller.account())?.stamp();
     let record = ApprovalRecord::new(account, &stamp, &review.facts.digest);
     let is_new = !review.facts.approvals.contains(&record);
     review.facts.approvals.push(record.clone());

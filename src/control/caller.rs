@@ -22,18 +22,14 @@ use crate::node_identity::AuthenticatedNode;
 /// The account or node that a request authenticated as, and the client's address.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// For a node with a key, a pseudo-account named `node NAME` with the service role.
-    pub account: Account,
+    account: Account,
     /// The connection's remote address.
     pub client: IpAddr,
-    /// The node, if it authenticated with its key.
-    pub node: Option<AuthenticatedNode>,
-    /// The API token, if the account authenticated with one. The rights in `account` are then the token's.
-    pub token: Option<AuthenticatedToken>,
+    node: Option<AuthenticatedNode>,
+    token: Option<AuthenticatedToken>,
     /// The name of the login that a password [acts for](Self::acting_for).
     login_label: Option<String>,
-    /// The generation of the rules before anything was authorized for this request; `None` if no rule applies.
-    pub(crate) rules: Option<u64>,
+    rules: Option<u64>,
 }
 
 impl Caller {
@@ -47,6 +43,31 @@ impl Caller {
             login_label: None,
             rules: Some(app.log.state().rules_generation()),
         }
+    }
+
+    /// A node that has just authenticated with its key.
+    pub(crate) fn of_node(
+        app: &App,
+        account: Account,
+        node: AuthenticatedNode,
+        client: IpAddr,
+    ) -> Self {
+        let mut caller = Self { node: Some(node), ..Self::new(app, account, client) };
+        // No rule can take its own subcluster away from a node.
+        if !app.settings.borrow().settings.cluster.keys_access_all_subclusters {
+            caller.rules = None;
+        }
+        caller
+    }
+
+    /// The holder of a valid API token. `account` must have the token's rights.
+    pub(crate) fn of_token(
+        app: &App,
+        account: Account,
+        token: AuthenticatedToken,
+        client: IpAddr,
+    ) -> Self {
+        Self { token: Some(token), ..Self::new(app, account, client) }
     }
 
     /// The caller on whose behalf something takes effect that a password or an API token has created earlier; `None` if
@@ -74,6 +95,26 @@ impl Caller {
         app.log.require_quorum().await?;
         self.rules = Some(app.log.state().rules_generation());
         self.check_revocation(app)
+    }
+
+    /// For a node with a key, a pseudo-account named `node NAME` with the service role.
+    pub fn account(&self) -> &Account {
+        &self.account
+    }
+
+    /// The node, if it authenticated with its key.
+    pub fn node(&self) -> Option<&AuthenticatedNode> {
+        self.node.as_ref()
+    }
+
+    /// The API token, if the account authenticated with one. The rights in [`Self::account`] are then the token's.
+    pub(crate) fn token(&self) -> Option<&AuthenticatedToken> {
+        self.token.as_ref()
+    }
+
+    /// The generation of the rules before anything was authorized for this request; `None` if no rule applies.
+    pub(crate) fn rules(&self) -> Option<u64> {
+        self.rules
     }
 
     /// The role of the caller's account.

@@ -45,13 +45,8 @@ impl AuthenticatedNode {
             subclusters: SubclusterScope::from_list(vec![subcluster.clone()]),
         };
         let account = Account::without_password(format!("node {name}"), rights);
-        let mut caller = Caller::new(app, account, client);
-        // No rule can take its own subcluster away from a node.
-        if !app.settings.borrow().settings.cluster.keys_access_all_subclusters {
-            caller.rules = None;
-        }
-        caller.node = Some(Self { name, subcluster, key: key.clone() });
-        Ok(caller)
+        let node = Self { name, subcluster, key: key.clone() };
+        Ok(Caller::of_node(app, account, node, client))
     }
 
     pub(crate) fn credential(&self) -> Credential {
@@ -80,7 +75,7 @@ fn known(app: &App, key: &str) -> Result<NodeKey, Error> {
 
 /// Waits until the caller's key or token is no longer valid, and returns the error. Never returns for a password.
 pub async fn revoked(app: &App, caller: &Caller) -> Error {
-    if caller.node.is_none() && caller.token.is_none() {
+    if caller.node().is_none() && caller.token().is_none() {
         return std::future::pending().await;
     }
     let mut changes = app.log.watch_node_keys();
@@ -93,7 +88,7 @@ pub async fn revoked(app: &App, caller: &Caller) -> Error {
                 std::future::pending::<()>().await;
             }
         };
-        match caller.token {
+        match caller.token() {
             // Boxed, because the long poll of every node would otherwise have room for a timer.
             Some(_) => drop(Box::pin(tokio::time::timeout(TOKEN_CHECK_INTERVAL, changed)).await),
             None => changed.await,
@@ -113,7 +108,7 @@ pub fn receive_report(
     machine: Option<&str>,
 ) -> Result<(), Error> {
     let node = &report.node;
-    let is_entitled = match &caller.node {
+    let is_entitled = match caller.node() {
         Some(AuthenticatedNode { name, subcluster, key }) if name == node => {
             app.nodes.shared_keys.note(key, name, caller.client, machine);
             report.subcluster == *subcluster
@@ -126,7 +121,7 @@ pub fn receive_report(
         None => !app.log.state().node_keys.is_registered(node),
     };
     if is_entitled {
-        let key_id = caller.node.as_ref().map(|node| node.key.to_string());
+        let key_id = caller.node().map(|node| node.key.to_string());
         app.nodes.local.receive(report, caller.client, key_id);
     } else if caller.is_administrator() {
         app.nodes.local.receive_from_namesake(report, caller.client);
@@ -141,7 +136,7 @@ pub fn receive_report(
 /// [`Error::Forbidden`] if a node with a key saves another node's file, or if the shared node password is used to save
 /// a file of a node that has a key.
 pub fn commit_identity(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
-    match &caller.node {
+    match caller.node() {
         None if !caller.is_administrator()
             && app.log.state().node_keys.is_registered(&node.to_ascii_lowercase()) =>
         {

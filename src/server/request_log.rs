@@ -134,7 +134,7 @@ impl RequestLog {
         let duration = self.started.elapsed();
         METRICS.requests.count(self.route, status, duration);
         let duration_us = duration.as_micros() as u64;
-        let account = caller.map(|caller| caller.account.name.as_str());
+        let account = caller.map(|caller| caller.account().name.as_str());
         tracing::trace!(%request_id, %client, "response: {status}; {}", logged_headers(response.headers()));
         tracing::debug!(
             %request_id,

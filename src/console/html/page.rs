@@ -45,7 +45,7 @@ pub(crate) struct Page {
 {%- if page.breadcrumbs.is_empty() %}{{ section.label() }}{% else %}<a href="{{ section.path() }}">{{ section.label() }}</a>{% endif %}</li>{% endif %}
 {%- for step in page.breadcrumbs %}<li>{{ step|safe }}</li>{% endfor %}</ol></nav>
 {% if page.is_live %}<label id="live" hidden><input type="checkbox" checked> Live</label>{% endif %}
-<a href="/console/account">{{ sidebar.visitor.caller.account.name }}</a>
+<a href="/console/account">{{ sidebar.visitor.caller.account().name }}</a>
 {% if sidebar.visitor.has_session() %}<form method="post" action="/console/logout">
 <input type="hidden" name="token" value="{{ sidebar.visitor.token }}"><button>Log out</button></form>{% endif %}
 <p id="stale" class="notice warning" role="status"></p></header>

@@ -112,7 +112,7 @@ fn add_state(visit: &Visit, page: &mut Page, status: &ProposalStatus) {
         page.add(Notice::new(Tone::Neutral, text));
     } else if let Some(problem) = &status.problem {
         page.add(Notice::new(Tone::Bad, problem.clone()));
-    } else if status.approved_by.contains(&visit.visitor.caller.account.name) {
+    } else if status.approved_by.contains(&visit.visitor.caller.account().name) {
         page.add(Notice::new(Tone::Good, "You have approved this change."));
     }
 }
@@ -142,7 +142,7 @@ fn facts_of(status: &ProposalStatus) -> FactList {
 /// Adds the buttons, or the reason why the visitor cannot approve.
 fn with_decision(mut card: Card, visit: &Visit, details: &ProposalDetails) -> Card {
     let status = &details.status;
-    if awaits_approval_by(status, &visit.visitor.caller.account.name) {
+    if awaits_approval_by(status, &visit.visitor.caller.account().name) {
         card = match obstacle(visit, details) {
             Some(reason) => card.with(Notice::new(Tone::Neutral, reason.text())),
             None => with_approval_form(card, visit, status),

@@ -263,7 +263,7 @@ pub async fn change_own_password(
     caller: &Caller,
     password: &str,
 ) -> Result<(), Error> {
-    let name = caller.account.name.clone();
+    let name = caller.account().name.clone();
     let password = NewPassword::received(app, caller, &name, password).await?;
     let plan = move |planner: &CredentialPlanner<'_>| {
         planner.authorize(Action::ChangePassword)?;

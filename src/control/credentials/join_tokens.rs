@@ -211,5 +211,5 @@ fn find_usable(
         return Some((token, None));
     }
     let parent = Caller::acting_for(app, &token.parent, client)?;
-    parent.may(app, Action::RegisterNode(&token.subcluster)).then_some((token, parent.rules))
+    parent.may(app, Action::RegisterNode(&token.subcluster)).then_some((token, parent.rules()))
 }

@@ -188,7 +188,7 @@ pub async fn log_in_on(
 pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
     check_shared_password(&app.settings(), &account)?;
     let caller = Caller::new(app, account, client);
-    app.logins.last.note(&caller.account.name, client);
+    app.logins.last.note(&caller.account().name, client);
     Ok(caller)
 }
 

@@ -72,10 +72,9 @@ pub(crate) fn caller_of(app: &App, id: &str, client: IpAddr) -> Option<Caller> {
     let state = app.log.state();
     let rights = state.rights_of(&Credential::ApiToken(id.to_owned()), app.log.time().latest)?;
     let token = state.api_tokens.get(id)?;
-    let mut caller =
-        Caller::new(app, Account::without_password(token.account.clone(), rights), client);
-    caller.token = Some(AuthenticatedToken { stored: token.clone().into() });
-    Some(caller)
+    let account = Account::without_password(token.account.clone(), rights);
+    let token = AuthenticatedToken { stored: token.clone().into() };
+    Some(Caller::of_token(app, account, token, client))
 }
 
 /// Authenticates an API token. `bytes` returns the memory that the request holds while it waits.
@@ -92,8 +91,7 @@ pub async fn log_in(
     let hash = hash_secret(secret);
     let id = id_of(&hash);
     // Only hashes are compared, so the timing reveals nothing about the secret.
-    let is_same =
-        |caller: &Caller| caller.token.as_ref().is_some_and(|token| token.stored.hash == hash);
+    let is_same = |caller: &Caller| caller.token().is_some_and(|token| token.stored.hash == hash);
     let authenticate = || caller_of(app, id, client).filter(is_same);
     let mut caller = authenticate();
     if caller.is_none() {
@@ -112,8 +110,8 @@ pub async fn log_in(
     }
 
     let caller = caller.ok_or(Error::InvalidToken)?;
-    super::check_shared_password(&app.settings(), &caller.account)?;
-    app.logins.last.note(&caller.account.name, client);
+    super::check_shared_password(&app.settings(), caller.account())?;
+    app.logins.last.note(&caller.account().name, client);
     record_use(app, id);
     Ok(caller)
 }

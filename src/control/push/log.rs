@@ -8,15 +8,15 @@ use ecconfigd_repository::{Applied, BOOT};
 
 use super::Push;
 use super::report::CommandOutcome;
-use crate::caller::Caller;
 use crate::error::Error;
 
 impl Push<'_> {
     /// Logs the outcome of a command.
     pub fn log(&self, command: &RefCommand, verdict: &Verdict, outcome: &CommandOutcome) {
-        let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
+        let account = self.caller.account();
+        let client = self.caller.client;
         let who = self.caller.label();
-        let name = subcluster.name();
+        let name = self.subcluster.name();
         let reference = &command.name;
         let paths = paths(verdict);
         match outcome {
@@ -77,7 +77,8 @@ impl Push<'_> {
         let mut finished = commands.iter().zip(outcomes);
         let live = finished.find(|(command, _)| command.name == BOOT);
         let Some((_, Ok(Applied { head: Some(head), .. }))) = live else { return };
-        let Caller { account, client, .. } = self.caller;
+        let account = self.caller.account();
+        let client = self.caller.client;
         let who = self.caller.label();
         let name = self.subcluster.name();
         let revision = head.revision;
@@ -108,9 +109,10 @@ impl Push<'_> {
 
     /// Logs the full cause of a failure, which the client does not see.
     pub(crate) fn log_failure(&self, error: &Error) {
-        let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
+        let account = self.caller.account();
+        let client = self.caller.client;
         let who = self.caller.label();
-        let name = subcluster.name();
+        let name = self.subcluster.name();
         let cause = error.chain();
         if error.is_unexpected() {
             let message_id = error.event();
@@ -139,7 +141,7 @@ impl Push<'_> {
         let who = self.caller.label();
         let name = self.subcluster.name();
         tracing::warn!(
-            account = self.caller.account.name,
+            account = self.caller.account().name,
             subcluster = %name,
             revisions,
             "{who} pushed a merge to {name} that reorders its history, so the last {revisions} \

@@ -103,13 +103,13 @@ impl<'a> NewChange<'a> {
     ) -> Result<Vec<PushValidation>, repository::Error> {
         let caller = self.caller;
         let keyed = self.nodes_with_keys();
-        let node = caller.node.as_ref().map(|node| node.name.as_str());
+        let node = caller.node().map(|node| node.name.as_str());
         let mut parts = Vec::new();
         for (index, &PartUpdates { subcluster, quarantine, commands }) in
             self.parts.iter().enumerate()
         {
             let pusher = Pusher {
-                account: &caller.account.name,
+                account: &caller.account().name,
                 actor: caller.actor(),
                 rights: PushRights::of(caller.role(), node, &keyed),
                 force_invalid: self.options.force_invalid.as_deref(),
@@ -261,7 +261,7 @@ impl<'a> NewChange<'a> {
     /// files, which were authorized when the server received them.
     fn nodes_with_keys(&self) -> Vec<String> {
         let is_pushed = matches!(self.origin, ChangeOrigin::Push);
-        if !is_pushed || self.caller.is_administrator() || self.caller.node.is_some() {
+        if !is_pushed || self.caller.is_administrator() || self.caller.node().is_some() {
             return Vec::new();
         }
         let state = self.app.log.state();
@@ -306,7 +306,7 @@ impl<'a> NewChange<'a> {
 
         // Measuring reads the repository, so it must not hold the lock that all nodes share.
         let change = changes::measure_running(part.subcluster, part.quarantine, command)?;
-        let sender = self.caller.node.as_ref().map(|node| node.name.as_str());
+        let sender = self.caller.node().map(|node| node.name.as_str());
         let keyed: HashSet<String> =
             self.app.log.state().node_keys.valid().map(|(_, key)| key.node.clone()).collect();
         let has_key = |node: &str| keyed.contains(node);

@@ -17,6 +17,7 @@ use ecconfigd_state::{
 };
 
 use super::submit::{NewChange, PartUpdates};
+use crate::login::token::AuthenticatedToken;
 use crate::{Error, rollouts};
 
 /// Maximum number of blocked changes that are reported to the author of a change.
@@ -88,7 +89,7 @@ fn describe_push(
         name: name.to_owned(),
         options: rollouts::change_options(app, caller, &subclusters, options)?,
         at: options.at,
-        is_first_seen: caller.token.as_ref().is_some_and(|token| !token.limits().is_login),
+        is_first_seen: caller.token().is_some_and(|token| !token.limits().is_login),
         ..ProposalPush::default()
     };
 
@@ -98,8 +99,13 @@ fn describe_push(
         let Some(command) = commands.iter().find(|command| command.name == branch) else {
             continue;
         };
-        let ancestry =
-            ProposalAncestry::of(state, subcluster, quarantine, &caller.account.name, command.new)?;
+        let ancestry = ProposalAncestry::of(
+            state,
+            subcluster,
+            quarantine,
+            &caller.account().name,
+            command.new,
+        )?;
         push.contributions.extend(ancestry.contributions);
         if push.is_first_seen {
             push.is_first_seen =
@@ -136,7 +142,7 @@ fn check_schedule(
     check_time(at, change.app.now()).map_err(|error| reject(error.to_string().into()))?;
 
     // A change ends with a program's token, so it could never be deployed.
-    let deadline = change.caller.token.as_ref().and_then(|token| token.deadline());
+    let deadline = change.caller.token().and_then(AuthenticatedToken::deadline);
     if let Some(expires) = deadline.filter(|deadline| *deadline <= at) {
         return Err(reject(
             Message::new(format!("the token expires earlier, at {}", utc(expires)))

@@ -73,7 +73,7 @@ impl SaveQueue {
     ) -> Result<Option<Id>, Error> {
         let key = BatchKey {
             subcluster: subcluster.name().to_string(),
-            account: caller.account.name.clone(),
+            account: caller.account().name.clone(),
         };
         let (result, saved) = oneshot::channel();
         let waiting = QueuedFile { file: file.into(), authority, _share: share, result };

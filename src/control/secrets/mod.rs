@@ -275,7 +275,7 @@ pub async fn read(
     SecretsRequest { commit, paths }: SecretsRequest,
 ) -> Result<Vec<Vec<u8>>, Error> {
     let keyring = Keyring::of(&app.log);
-    let freshness = match caller.node {
+    let freshness = match caller.node() {
         Some(_) => keyring.catch_up_unless_cut_off().await,
         None => keyring.catch_up().await.map(|()| Freshness::Current)?,
     };
@@ -300,7 +300,7 @@ pub async fn read(
         }
         let found = secrets::read(&subcluster, commit, is_release, &paths, &keys)?;
         let revision = secrets::describe(&subcluster, commit);
-        if let Some(node) = &reader.node {
+        if let Some(node) = reader.node() {
             let versions = paths.iter().zip(&found).map(|(path, secret)| (&**path, secret.version));
             let read = NodeRead { commit, revision: &revision, versions: versions.collect() };
             worker.secret_reads.record(&reader, node, &name, &read)?;
@@ -313,7 +313,7 @@ pub async fn read(
         Ok(found.into_iter().map(|secret| secret.plaintext).collect())
     };
     // An administrator's read waits for the log, and must not occupy a worker that nodes need.
-    let pool = if caller.node.is_some() { &app.pools.reads } else { &app.pools.pushes };
+    let pool = if caller.node().is_some() { &app.pools.reads } else { &app.pools.pushes };
     pool.run_for(caller, decrypt).await?
 }
 

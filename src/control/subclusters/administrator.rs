@@ -25,7 +25,7 @@ impl Administrator {
         if !caller.is_administrator() {
             let rejection = PolicyRejection::NotAnAdministrator {
                 action: "change the configuration",
-                account: caller.account.name.clone(),
+                account: caller.account().name.clone(),
                 role: caller.role(),
             };
             return Err(rejection.into());

@@ -77,7 +77,7 @@ fn with_content(
     let who = &caller.label();
     let client = caller.client;
     tracing::info!(
-        account = caller.account.name,
+        account = caller.account().name,
         %client,
         subcluster = %name,
         "{who} created subcluster {name} {how} (client {client})",
@@ -95,7 +95,7 @@ pub(super) fn propose(
     prepared: PreparedChange,
 ) -> Result<(), Error> {
     let store = &administrator.app.store;
-    let account = &administrator.caller.account.name;
+    let account = &administrator.caller.account().name;
     if let Some(rejection) = changes::authorize_creation(store, name, account, &prepared)? {
         return Err(rejection.into());
     }
@@ -168,7 +168,7 @@ fn with_history(
     let client = caller.client;
     let from = source.name();
     tracing::info!(
-        account = caller.account.name,
+        account = caller.account().name,
         %client,
         subcluster = %name,
         "{who} created subcluster {name} with the history of {from} (client {client})",
@@ -265,7 +265,7 @@ fn overlay_once(
     let from = source.name();
     let name = destination.name();
     tracing::info!(
-        account = caller.account.name,
+        account = caller.account().name,
         %client,
         subcluster = %name,
         "{who} copied the files of subcluster {from} into {name} (client {client})",
@@ -311,7 +311,7 @@ fn remove(
     // This only fails if the subcluster does not exist. An unreadable one yields `None` and can be deleted.
     let subcluster = app.store.get_if_open(name.as_str()).transpose()?;
     let active = active_settings(&app.store)?;
-    authorize_deletion(&active, name.as_str(), &caller.account.name)?;
+    authorize_deletion(&active, name.as_str(), &caller.account().name)?;
     if let Some(subcluster) = &subcluster {
         scheduled::require_none_pending(app, subcluster)?;
     }
@@ -359,7 +359,7 @@ fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), E
     prepared.change.overrides = Some(overrides.into());
     propose(administrator, name, prepared)?;
     tracing::info!(
-        account = caller.account.name,
+        account = caller.account().name,
         %client,
         subcluster = %name,
         "{who} restored deleted subcluster {name} (client {client})",

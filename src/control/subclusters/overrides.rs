@@ -31,7 +31,7 @@ fn begin_conflict(administrator: &Administrator, name: &str) -> Result<(), Error
         let client = caller.client;
         tracing::warn!(
             message_id = events::CONFLICT,
-            account = caller.account.name,
+            account = caller.account().name,
             %client,
             subcluster = %name,
             "{who} put subcluster {name} into CONFLICT (client {client}), so pulls and commits are \
@@ -54,7 +54,7 @@ fn end_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> 
         let client = caller.client;
         tracing::info!(
             message_id = events::CONFLICT_RESOLVED,
-            account = caller.account.name,
+            account = caller.account().name,
             %client,
             subcluster = %name,
             "{who} resolved the CONFLICT of subcluster {name} (client {client})",
@@ -117,7 +117,7 @@ fn propose_leader(
     let client = caller.client;
     match change {
         Operation::Pin { node } => tracing::info!(
-            account = caller.account.name,
+            account = caller.account().name,
             %client,
             subcluster = %name,
             node,
@@ -125,7 +125,7 @@ fn propose_leader(
              this, run `eccfg subcluster resume {name} {node}`",
         ),
         Operation::Resume { node } => tracing::info!(
-            account = caller.account.name,
+            account = caller.account().name,
             %client,
             subcluster = %name,
             node,

@@ -183,7 +183,7 @@ async fn require_existing(
 ) -> Result<(), Error> {
     if url.route.is_in_repository() {
         open(app, caller, url.subcluster, opened).await?;
-    } else if matches!(url.route.kind, UrlKind::Proposal) && caller.node.is_some() {
+    } else if matches!(url.route.kind, UrlKind::Proposal) && caller.node().is_some() {
         let subcluster = app.subcluster(caller, url.subcluster.unwrap_or_default()).await?;
         if app.log.state().changes.named(subcluster.name().as_str(), &url.name).is_none() {
             return Err(no_proposal(&url.name).into());

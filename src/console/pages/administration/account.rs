@@ -30,7 +30,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
 
 fn heading(visit: &Visit) -> Page {
     let caller = &visit.visitor.caller;
-    let mut page = Page::new(&caller.account.name);
+    let mut page = Page::new(&caller.account().name);
     page.breadcrumbs = vec!["Your account".into()];
     page.badge = Phrase::badge(Tone::Neutral, caller.role());
     if caller.may(&visit.app, Action::ChangePassword) {
@@ -44,7 +44,7 @@ fn add_tokens(visit: &Visit, page: &mut Page) -> Result<(), Error> {
     let app = &visit.app;
     let caller = &visit.visitor.caller;
     let mut own = list(visit)?;
-    own.retain(|token| token.account == caller.account.name);
+    own.retain(|token| token.account == caller.account().name);
     // Not paginated: after a failed POST, the links would contain the form's password.
     let omitted = (own.len() > ROWS_PER_PAGE).then_some("To see the rest, run eccfg token list.");
     own.truncate(ROWS_PER_PAGE);
@@ -82,7 +82,7 @@ fn form(visit: &Visit) -> HtmlForm {
         .select("role", "Role", value("role"), roles.iter().map(|role| (role, role)))
         .select("s", "Subcluster", value("s"), [("", "All")].into_iter().chain(subclusters))
         .select("days", "Expires in", days, LIFETIMES.map(|days| (days, format!("{days} days"))))
-        .password_of(&visit.visitor.caller.account.name)
+        .password_of(&visit.visitor.caller.account().name)
         .button(ButtonStyle::Primary, "", "Create token")
 }
 
@@ -112,7 +112,7 @@ fn create(visit: &Visit) -> Result<CreatedToken, Error> {
     // The browser repeats the password when the page is reloaded, and the token may have been revoked since.
     let form = visit
         .state
-        .tag("token form", &format!("{} {} {name}", caller.account.name, value("shown")));
+        .tag("token form", &format!("{} {} {name}", caller.account().name, value("shown")));
     if visit.state.is_used(&form) {
         return Err(Error::Rejected(
             Message::new(format!(

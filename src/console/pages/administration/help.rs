@@ -7,7 +7,7 @@ use crate::visit::Visit;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let host = &visit.host;
-    let account = &visit.visitor.caller.account.name;
+    let account = &visit.visitor.caller.account().name;
     let fingerprint = visit.app.tls.fingerprint();
     let pin = visit.app.tls.key();
     let mut page = Page::new("Help");

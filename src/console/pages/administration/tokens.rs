@@ -56,7 +56,7 @@ pub(super) fn facts(token: &TokenStatus) -> FactList {
 }
 
 fn is_own(visit: &Visit, account: &str) -> bool {
-    account == visit.visitor.caller.account.name
+    account == visit.visitor.caller.account().name
 }
 
 /// The page that lists a token.

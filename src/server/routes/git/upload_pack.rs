@@ -82,7 +82,7 @@ async fn fetch(
     request: FetchRequest,
     end: Option<BatchEnd>,
 ) -> Result<Body, Error> {
-    if let Some(node) = &caller.node
+    if let Some(node) = caller.node()
         && let Some(commit) = request.wants.first()
     {
         app.nodes.local.note_fetch(&node.name, *commit);

@@ -23,7 +23,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     }
 
     // The explanation reveals whether the account exists, and its role.
-    if account != caller.account.name {
+    if account != caller.account().name {
         caller.authorize(app, Action::ReadAccounts).await?;
     }
     app.subcluster(caller, name.clone()).await?;
