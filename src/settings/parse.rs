@@ -490,8 +490,7 @@ mod tests {
 
     #[test]
     fn local_changes_are_restored_only_on_request() {
-        let after =
-            |text: &str| valid(text).nodes.of("west").restore_delay().map(|delay| delay.as_secs());
+        let after = |text: &str| valid(text).nodes.of("west").restore_delay();
         assert_eq!(after("nodes { restore_after = 5 }"), None);
         assert_eq!(after("nodes { drift = report }"), None);
         assert_eq!(after("nodes { drift = restore }"), Some(300));

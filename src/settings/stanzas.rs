@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ecconfigd_base::glob;
 use ecconfigd_git::commit_signature::public_key;
@@ -273,9 +272,9 @@ stanza! {
 }
 
 impl NodeSettings {
-    /// How long to wait after the last local edit before restoring, or `None` if drift is only reported.
-    pub fn restore_delay(&self) -> Option<Duration> {
-        self.restores_drift.then(|| Duration::from_secs(self.restore_after.into()))
+    /// Seconds to wait after the last local edit before restoring, or `None` if drift is only reported.
+    pub fn restore_delay(&self) -> Option<u32> {
+        self.restores_drift.then_some(self.restore_after)
     }
 }
 

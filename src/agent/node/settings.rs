@@ -47,7 +47,7 @@ pub fn node_settings(working_copy: &WorkingCopy) -> AssignedSettings {
     let nodes = settings.nodes.of(subcluster);
     AssignedSettings {
         confirm: nodes.confirm,
-        restore_after: nodes.restores_drift.then_some(nodes.restore_after),
+        restore_after: nodes.restore_delay(),
         probe: probe::rules_for(&settings, subcluster).map(Box::new),
         // Servers that send no settings have no gates.
         has_gates: false,

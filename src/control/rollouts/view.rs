@@ -56,7 +56,7 @@ impl SubclusterRollout {
     ) -> Option<Self> {
         let settings = &app.settings().settings;
         let nodes = settings.nodes.of(subcluster);
-        let restore_after = nodes.restores_drift.then_some(nodes.restore_after);
+        let restore_after = nodes.restore_delay();
         Some(Self {
             newest: newest(own, global)?,
             state: state(own, global)?,
