@@ -141,7 +141,8 @@ impl From<replication::Error> for Error {
             replication::Error::Repository(error) => Self::Repository(error),
             replication::Error::RejectedCommand(rejection) => Self::RejectedCommand(rejection),
             replication::Error::RejectedRef(rejection) => Self::Rejected(rejection.to_message()),
-            replication::Error::RejectedMembership(reason) => Self::Rejected(reason),
+            replication::Error::RejectedMembership(reason)
+            | replication::Error::RejectedImport(reason) => Self::Rejected(reason),
             replication::Error::NoMember(reason) => Self::NotFound(reason),
             replication::Error::Unreplicated(reason) => Self::Unavailable(reason),
             replication::Error::OutcomeUnknown(reason) => Self::OutcomeUnknown(reason),

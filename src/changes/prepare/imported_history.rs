@@ -4,8 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::PathBuf;
 
-use ecconfigd_base::message::ToMessage;
-use ecconfigd_policy::authorize_import;
+use ecconfigd_policy::{PolicyRejection, authorize_import};
 use ecconfigd_repository::{Author, BOOT, Error, Quarantine, RefUpdate, Snapshot};
 use ecconfigd_state::{Operation, SubclusterChange};
 use serde::{Deserialize, Serialize};
@@ -27,16 +26,12 @@ pub struct ImportedHistory {
 }
 
 impl ImportedHistory {
-    /// Checks that the rules allow this import. Blocks.
-    ///
-    /// # Errors
-    /// If the import changes the live files of a protected subcluster, or the settings cannot be read.
-    pub fn authorize(&self, store: &ConfigStore) -> Result<(), Error> {
+    /// Why the rules forbid this import, if they do. Blocks.
+    pub fn rejection(&self, store: &ConfigStore) -> Result<Option<PolicyRejection>, Error> {
         if self.updates.iter().all(|update| update.name != BOOT) {
-            return Ok(());
+            return Ok(None);
         }
-        authorize_import(&*active_settings(store)?, &self.subcluster)
-            .map_err(|rejection| Error::Inapplicable(rejection.to_message()))
+        Ok(authorize_import(&*active_settings(store)?, &self.subcluster).err())
     }
 }
 

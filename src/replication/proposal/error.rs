@@ -21,6 +21,8 @@ pub enum Error {
     RejectedRef(Rejection),
     /// A server cannot be admitted or removed. The reason is shown to clients.
     RejectedMembership(Message),
+    /// The rules forbid an import from Subversion. The reason is shown to clients.
+    RejectedImport(Message),
     /// The server to remove is not a member. The reason is shown to clients.
     NoMember(Message),
     /// The cluster did not accept the change. The reason is shown to clients.
@@ -36,6 +38,7 @@ impl ToMessage for Error {
             Self::RejectedCommand(rejection) => rejection.to_message(),
             Self::RejectedRef(rejection) => rejection.to_message(),
             Self::RejectedMembership(message) => message.clone(),
+            Self::RejectedImport(message) => message.clone(),
             Self::NoMember(message) => message.clone(),
             Self::Unreplicated(message) => message.clone(),
             Self::OutcomeUnknown(message) => message.clone(),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ecconfigd_api::{AuditAction, Impairment};
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::{ImportedHistory, SnapshotOverrides, may_change_rules, prepare};
 use ecconfigd_momentum::is_same_node;
@@ -460,7 +461,9 @@ pub(crate) fn import(
 ) -> Result<(), Error> {
     // Read the generation before the rules, so that the entry is rejected if they change in between.
     submission.authority.rules = Some(local.machine.state.current().rules_generation());
-    history.authorize(&local.machine.store)?;
+    if let Some(rejection) = history.rejection(&local.machine.store)? {
+        return Err(Error::RejectedImport(rejection.to_message()));
+    }
     let (change, quarantine) = prepare::import(&local.machine.store, history)?;
     let what = format!("imported {} from Subversion", change.subcluster);
     submission.intent.push(AuditEvent::in_subcluster(AuditAction::Push, &change.subcluster, what));
