@@ -297,7 +297,7 @@ impl Log {
     pub async fn require_quorum(&self) -> Result<(), Error> {
         self.catch_up()
             .await
-            .map_err(|_| submit::no_quorum(&self.member, submit::Delivery::NotSent))
+            .map_err(|_| submit::no_quorum(&self.member, submit::SendState::NotSent))
     }
 
     /// The TLS configuration for connections from members and from local subcommands.

@@ -198,8 +198,8 @@ async fn respond(
     require_known(&request)?;
     require_one_host(&request)?;
     match dispatch::public_handler(app, client, request.uri().path()) {
-        Some(routes::Handler::Health(handle)) => return Ok(handle(app)),
-        Some(routes::Handler::Metrics) => {
+        Some(routes::RouteHandler::Health(handle)) => return Ok(handle(app)),
+        Some(routes::RouteHandler::Metrics) => {
             cross_site::check(&request)?;
             // Boxed, like the handlers below, to keep the future of every request small.
             return Box::pin(metrics::get(server, client, *request)).await;

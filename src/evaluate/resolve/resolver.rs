@@ -51,7 +51,7 @@ struct Compiled {
 
 /// Which stanzas a chain includes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Presence {
+pub(super) enum StanzaPresence {
     OnThisNode,
     OnAnyNode,
 }
@@ -81,7 +81,7 @@ struct Index<'c> {
 pub(super) struct ChainBuilder<'r, 'c> {
     resolver: &'r Resolver<'c>,
     chain: Chain<'c>,
-    presence: Presence,
+    presence: StanzaPresence,
 }
 
 impl<'c> Resolver<'c> {
@@ -99,7 +99,7 @@ impl<'c> Resolver<'c> {
 
     /// The chain of a scope. Stanzas that the node lacks are left out.
     pub fn chain(&self, scope: &QueryScope, node: NodeId) -> Chain<'c> {
-        let mut builder = self.builder(node, Presence::OnThisNode);
+        let mut builder = self.builder(node, StanzaPresence::OnThisNode);
         let on_node = |stanza: &MergedStanza<'c>| stanza.nodes().contains(node);
         let child = |name, argument: &Option<String>| {
             self.root.child(name, Some(argument.as_deref()?)).filter(on_node)
@@ -147,7 +147,7 @@ impl<'c> Resolver<'c> {
         let find = |scope| stanza.ancestors().find(|outer| outer.scope() == Some(scope));
         let argument = |scope| find(scope).and_then(MergedStanza::argument);
         let listener = stanza.ancestors().find(|outer| outer.scope().is_some_and(is_listener));
-        let mut builder = self.builder(node, Presence::OnThisNode);
+        let mut builder = self.builder(node, StanzaPresence::OnThisNode);
         match (stanza.scope(), listener.and_then(MergedStanza::scope)) {
             // `finish` adds the top level.
             _ if stanza.parent().is_none() => {}
@@ -174,7 +174,7 @@ impl<'c> Resolver<'c> {
 
     /// The chain for the clients of a `Listen` stanza that have this address or are in this network.
     pub fn inbound(&self, listen: MergedStanza<'c>, peer: &str, node: NodeId) -> Chain<'c> {
-        let mut builder = self.builder(node, Presence::OnThisNode);
+        let mut builder = self.builder(node, StanzaPresence::OnThisNode);
         if let Some(kind) = listen.parent().and_then(MergedStanza::scope) {
             builder.add_listener(kind, listen.parent(), listen.argument(), Some(peer));
         }
@@ -189,7 +189,7 @@ impl<'c> Resolver<'c> {
         domain: Option<&str>,
         node: NodeId,
     ) -> Chain<'c> {
-        let mut builder = self.builder(node, Presence::OnThisNode);
+        let mut builder = self.builder(node, StanzaPresence::OnThisNode);
         builder.add_outbound(Outbound { owner, domain, ..Outbound::default() });
         builder.finish()
     }
@@ -261,7 +261,7 @@ impl<'c> Resolver<'c> {
         owner.map_or(Some(OptionScope::EsmtpListener), MergedStanza::scope)
     }
 
-    pub(super) fn builder(&self, node: NodeId, presence: Presence) -> ChainBuilder<'_, 'c> {
+    pub(super) fn builder(&self, node: NodeId, presence: StanzaPresence) -> ChainBuilder<'_, 'c> {
         let steps = Vec::with_capacity(CHAIN_CAPACITY);
         let levels = Vec::with_capacity(CHAIN_CAPACITY);
         let chain = Chain { node, steps, levels, is_truncated: false };
@@ -490,7 +490,7 @@ impl<'c> ChainBuilder<'_, 'c> {
         stanza: MergedStanza<'c>,
         doubt: Option<Doubt>,
     ) {
-        if self.presence == Presence::OnAnyNode
+        if self.presence == StanzaPresence::OnAnyNode
             || level == Level::Global
             || stanza.nodes().contains(self.chain.node)
         {

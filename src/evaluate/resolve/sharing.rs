@@ -10,7 +10,7 @@ use ecconfigd_api::LimitSharing;
 use super::answer::MAX_STEPS;
 use super::chain::{ChainStep, Level, OptionRule};
 use super::locate::MAX_LISTED;
-use super::resolver::{Outbound, Presence};
+use super::resolver::{Outbound, StanzaPresence};
 use super::{DEFAULT, QueryScope, Resolved, Resolver};
 use crate::nodes::listed;
 use crate::options::{OptionScope, ValueType, specs};
@@ -149,7 +149,7 @@ fn bindings_using<'c>(
         if resolver.steps.get() > MAX_STEPS {
             break;
         }
-        let mut builder = resolver.builder(node, Presence::OnAnyNode);
+        let mut builder = resolver.builder(node, StanzaPresence::OnAnyNode);
         builder.add_outbound(Outbound { owner: binding, has_binding: true, domain, host });
         let chain = builder.finish();
         let mut nodes = binding.map_or(&implicit, MergedStanza::nodes).clone();

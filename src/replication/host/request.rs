@@ -157,7 +157,7 @@ async fn run_with_quorum(
 }
 
 async fn require_quorum(local: &Member) -> Result<(), Error> {
-    local.catch_up().await.map_err(|_| submit::no_quorum(local, submit::Delivery::NotSent))
+    local.catch_up().await.map_err(|_| submit::no_quorum(local, submit::SendState::NotSent))
 }
 
 fn encode(result: Result<impl Serialize, Error>) -> io::Result<Vec<u8>> {

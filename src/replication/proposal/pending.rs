@@ -17,7 +17,7 @@ pub(crate) struct PendingProposals {
 }
 
 /// A pending request. Dropping it cancels the wait.
-pub(super) struct PendingProposal {
+pub(super) struct AwaitedProposal {
     all: Arc<PendingProposals>,
     /// The nonce of the request ID.
     nonce: u64,
@@ -25,10 +25,10 @@ pub(super) struct PendingProposal {
 }
 
 impl PendingProposals {
-    pub(super) fn register(self: &Arc<Self>, nonce: u64) -> PendingProposal {
+    pub(super) fn register(self: &Arc<Self>, nonce: u64) -> AwaitedProposal {
         let (sender, outcome) = oneshot::channel();
         self.by_nonce.lock().insert(nonce, sender);
-        PendingProposal { all: self.clone(), nonce, outcome }
+        AwaitedProposal { all: self.clone(), nonce, outcome }
     }
 
     /// Resolves the request with this nonce, if it is waiting on this member.
@@ -40,7 +40,7 @@ impl PendingProposals {
     }
 }
 
-impl PendingProposal {
+impl AwaitedProposal {
     /// Waits for the result of the change, which can arrive in two ways: directly from this member's state machine, or
     /// from `committed`, which submits the entry and yields the log's response. The direct result is preferred.
     ///
@@ -68,7 +68,7 @@ impl PendingProposal {
     }
 }
 
-impl Drop for PendingProposal {
+impl Drop for AwaitedProposal {
     fn drop(&mut self) {
         self.all.by_nonce.lock().remove(&self.nonce);
     }

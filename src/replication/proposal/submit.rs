@@ -194,7 +194,7 @@ async fn forward(
         // The master may have committed the change, and only its response may be lost. Submitting the same request ID
         // from here settles that: the log returns the earlier outcome, or else rejects the request permanently.
         return submit_and_wait(local, proposal).await.map_err(|error| match error {
-            Error::Unreplicated(_) => no_quorum(local, Delivery::MaybeSent),
+            Error::Unreplicated(_) => no_quorum(local, SendState::MaybeSent),
             other => other,
         });
     };
@@ -241,12 +241,12 @@ async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Appli
 async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u64), Error> {
     tracing::trace!("submitting a request by {}", proposal.request.authority.who);
     let _pending = METRICS.pending_proposal();
-    let mut delivery = Delivery::NotSent;
+    let mut send_state = SendState::NotSent;
     // Every attempt has the same request ID, so the command takes effect at most once.
     let attempts = async {
         loop {
             if local.leader().is_some() {
-                delivery = Delivery::MaybeSent;
+                send_state = SendState::MaybeSent;
             }
             match submit_once(local, &proposal).await {
                 Some(committed) => return committed,
@@ -260,7 +260,7 @@ async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u6
     };
     let Some((outcome, index)) = committed else {
         METRICS.proposals_failed.inc();
-        return Err(no_quorum(local, delivery));
+        return Err(no_quorum(local, send_state));
     };
 
     // Otherwise the client's next read from this member could miss its own change.
@@ -404,7 +404,7 @@ async fn send_pack_to_quorum(local: &Member, pack: &str) -> Result<(), Error> {
     let mut voters_with_pack = 0;
     while 2 * voters_with_pack <= voters {
         match storing.join_next().await {
-            None => return Err(no_quorum(local, Delivery::NotSent)),
+            None => return Err(no_quorum(local, SendState::NotSent)),
             Some(Ok((is_voter, Ok(())))) => voters_with_pack += usize::from(is_voter),
             Some(Ok((_, Err(error)))) => log_failure(&error),
             Some(Err(_)) => {}
@@ -421,22 +421,22 @@ fn log_failure(error: &PeerError) {
 
 /// Whether a change may have reached a leader, which could still commit it.
 #[derive(Clone, Copy)]
-pub(crate) enum Delivery {
+pub(crate) enum SendState {
     NotSent,
     MaybeSent,
 }
 
 /// The error for a change that no quorum has confirmed. Scripts match the words "may or may not".
-pub(crate) fn no_quorum(local: &Member, delivery: Delivery) -> Error {
-    let outcome = match delivery {
-        Delivery::NotSent => "nothing was changed",
-        Delivery::MaybeSent => {
+pub(crate) fn no_quorum(local: &Member, send_state: SendState) -> Error {
+    let outcome = match send_state {
+        SendState::NotSent => "nothing was changed",
+        SendState::MaybeSent => {
             "the change may or may not have been committed; check before you retry"
         }
     };
-    let error = match delivery {
-        Delivery::NotSent => Error::Unreplicated,
-        Delivery::MaybeSent => Error::OutcomeUnknown,
+    let error = match send_state {
+        SendState::NotSent => Error::Unreplicated,
+        SendState::MaybeSent => Error::OutcomeUnknown,
     };
     // The other members may well have a quorum.
     if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck | Impairment::CutOff)) =

@@ -17,9 +17,9 @@ const MAX_PACKS: usize = 24;
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Identical requests have the same key.
-pub(super) type Key = [u8; 20];
+pub(super) type PackCacheKey = [u8; 20];
 
-pub(super) fn key(lists: &[&[Oid]], kind: &str) -> Key {
+pub(super) fn key(lists: &[&[Oid]], kind: &str) -> PackCacheKey {
     let mut hash = Sha1::new();
     hash.update(kind);
     for list in lists {
@@ -38,7 +38,7 @@ pub(super) struct PackCache {
 
 #[derive(Default)]
 struct Entries {
-    slots: HashMap<Key, CachedPack>,
+    slots: HashMap<PackCacheKey, CachedPack>,
     clock: u64,
 }
 
@@ -85,7 +85,7 @@ impl PackCache {
     /// requests, then retry.
     pub(super) fn get(
         &self,
-        key: Key,
+        key: PackCacheKey,
         build: impl FnOnce() -> Result<Spool, Error>,
     ) -> Result<Spool, Error> {
         let slot = self.entries.lock().slot(key);
@@ -120,7 +120,7 @@ impl PackCache {
 }
 
 impl Entries {
-    fn slot(&mut self, key: Key) -> Arc<RwLock<Option<Spool>>> {
+    fn slot(&mut self, key: PackCacheKey) -> Arc<RwLock<Option<Spool>>> {
         self.clock += 1;
         let slot = self.slots.entry(key).or_default();
         slot.last_used = self.clock;
@@ -128,12 +128,13 @@ impl Entries {
     }
 
     /// Records the size of a finished pack and evicts the least recently used. Transfers in progress are unaffected.
-    fn finish(&mut self, key: Key, length: u64) {
+    fn finish(&mut self, key: PackCacheKey, length: u64) {
         if let Some(slot) = self.slots.get_mut(&key) {
             slot.length = length;
         }
-        let bytes =
-            |slots: &HashMap<Key, CachedPack>| slots.values().map(|slot| slot.length).sum::<u64>();
+        let bytes = |slots: &HashMap<PackCacheKey, CachedPack>| {
+            slots.values().map(|slot| slot.length).sum::<u64>()
+        };
         while self.slots.len() > MAX_PACKS || bytes(&self.slots) > MAX_BYTES {
             let others = self.slots.iter().filter(|(other, _)| **other != key);
             let Some((&oldest, _)) = others.min_by_key(|(_, slot)| slot.last_used) else { break };

@@ -14,7 +14,7 @@ use hyper::{Method, Request};
 use super::files::{self, FileRequest};
 use super::git::info_refs;
 use super::url::{ParsedUrl, UrlDetails, UrlKind, has_word};
-use super::{Handler, HandlerResult, Methods, Route};
+use super::{HandlerResult, Methods, Route, RouteHandler};
 use crate::{Server, metrics};
 
 /// The query parameter that requests a linearizable read, which sees every change acknowledged by any member.
@@ -25,7 +25,7 @@ pub(crate) struct Call<'a> {
     pub(super) server: &'a Server,
     pub(super) app: &'a Arc<App>,
     pub(super) caller: &'a Caller,
-    /// The value of `{subcluster}` in the route's path. Empty for a [`Handler::Repository`].
+    /// The value of `{subcluster}` in the route's path. Empty for a [`RouteHandler::Repository`].
     pub(super) subcluster: String,
     /// The value of the path's other placeholder.
     pub(super) name: String,
@@ -49,7 +49,7 @@ impl Call<'_> {
 }
 
 /// The handler of a path that this client may read without authentication.
-pub(crate) fn public_handler(app: &App, client: IpAddr, path: &str) -> Option<Handler> {
+pub(crate) fn public_handler(app: &App, client: IpAddr, path: &str) -> Option<RouteHandler> {
     let url = ParsedUrl::public(path)?;
     let operation = url.route.operation(&Method::GET).ok()?;
     app.authorize(Actor::Anonymous(client), (operation.action)(&url)).ok()?;
@@ -81,7 +81,7 @@ pub(crate) async fn respond(
     };
 
     match handler {
-        Handler::Boxed(handle) => {
+        RouteHandler::Boxed(handle) => {
             let subcluster = url.subcluster.unwrap_or_default();
             handle(Call {
                 server,
@@ -94,7 +94,7 @@ pub(crate) async fn respond(
             })
             .await
         }
-        Handler::Repository(handle) => {
+        RouteHandler::Repository(handle) => {
             let repository = open(app, caller, url.subcluster, opened).await?;
             let call = Call {
                 server,
@@ -107,20 +107,20 @@ pub(crate) async fn respond(
             };
             handle(call, repository).await
         }
-        Handler::Health(handle) => Ok(handle(app)),
-        Handler::Metrics => Box::pin(metrics::get(server, caller.client, *request)).await,
-        Handler::Poll => {
+        RouteHandler::Health(handle) => Ok(handle(app)),
+        RouteHandler::Metrics => Box::pin(metrics::get(server, caller.client, *request)).await,
+        RouteHandler::Poll => {
             let UrlDetails::Poll(query) = url.details else { return Err(Error::NoRoute) };
             query.handle(app, caller, request).await
         }
-        Handler::File => {
+        RouteHandler::File => {
             let repository = open(app, caller, url.subcluster, opened).await?;
             let UrlDetails::File(file) = &url.details else { return Err(Error::NoRoute) };
             let wanted =
                 FileRequest { file, uri: request.uri(), headers: request.headers(), caller };
             files::get(server, repository, wanted).await
         }
-        Handler::Advertisement => {
+        RouteHandler::Advertisement => {
             let repository = open(app, caller, url.subcluster, opened).await?;
             let UrlDetails::Advertisement(service) = url.details else {
                 return Err(Error::NoRoute);
@@ -167,7 +167,7 @@ async fn authorize(
     caller: &Caller,
     url: &ParsedUrl,
     method: &Method,
-) -> Result<Handler, Error> {
+) -> Result<RouteHandler, Error> {
     let operation = url.route.operation(method)?;
     caller.authorize(app, (operation.action)(url)).await?;
     Ok(operation.handler)

@@ -88,10 +88,10 @@ struct Operation {
     /// What the caller must be authorized for. A handler authorizes a second action if the body or the cluster's state
     /// calls for one.
     action: fn(&ParsedUrl) -> Action<'_>,
-    handler: Handler,
+    handler: RouteHandler,
     /// Only tests have this, which keeps the code for the schemas out of the program.
     #[cfg(test)]
-    openapi: fn(tests::openapi::Entry<'_>) -> tests::openapi::Entry<'_>,
+    openapi: fn(tests::openapi::OpenApiEntry<'_>) -> tests::openapi::OpenApiEntry<'_>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -132,7 +132,7 @@ type HandlerFuture<'a> = Pin<Box<dyn Future<Output = HandlerResult> + Send + 'a>
 /// What responds to an authorized request. A poll, a cached file and an advertisement come from memory, and have
 /// variants of their own so that they allocate no future.
 #[derive(Clone, Copy)]
-pub(crate) enum Handler {
+pub(crate) enum RouteHandler {
     /// The usual kind. Unboxed, its future would add to the memory of every waiting node.
     Boxed(fn(Call<'_>) -> HandlerFuture<'_>),
     /// Like `Boxed`, and also gets the repository that the URL names.

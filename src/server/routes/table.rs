@@ -17,8 +17,8 @@ use super::subclusters::{
 use super::tests::openapi::{COMMIT, PASSWORD, TEXT};
 use super::url::{ParsedUrl, UrlKind};
 use super::{
-    Handler, Operation, Route, accounts, audit, changes, files, health, members, node_keys, nodes,
-    saved_files, search, tokens,
+    Operation, Route, RouteHandler, accounts, audit, changes, files, health, members, node_keys,
+    nodes, saved_files, search, tokens,
 };
 
 pub(super) fn all() -> impl Iterator<Item = &'static Route> {
@@ -41,7 +41,7 @@ pub(super) static PUBLIC: &[Route] = &[
         operations: &[Operation {
             method: Any,
             action: |_| Action::ReadPublic,
-            handler: Handler::Health(health::live),
+            handler: RouteHandler::Health(health::live),
             #[cfg(test)]
             openapi: |entry| entry.named("checkLive", "Check that the process runs")
                 .public()
@@ -54,7 +54,7 @@ pub(super) static PUBLIC: &[Route] = &[
         operations: &[Operation {
             method: Any,
             action: |_| Action::ReadPublic,
-            handler: Handler::Health(health::ready),
+            handler: RouteHandler::Health(health::ready),
             #[cfg(test)]
             openapi: |entry| entry.named("checkReady", "Check that the server can serve reads and accept changes")
                 .public()
@@ -69,7 +69,7 @@ pub(super) static PUBLIC: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadMetrics,
-            handler: Handler::Metrics,
+            handler: RouteHandler::Metrics,
             #[cfg(test)]
             openapi: |entry| entry.named("getMetrics", "Read the metrics")
                 .returns_other(200, "The metrics for Prometheus.", &["application/openmetrics-text", TEXT]),
@@ -89,7 +89,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Poll,
+            handler: RouteHandler::Poll,
             #[cfg(test)]
             openapi: |entry| entry.named("listSubclusters", "List the subclusters, or wait for a change")
                 .query::<Vec<String>>("name", "Only these subclusters.")
@@ -101,7 +101,7 @@ static AUTHENTICATED: &[Route] = &[
         }, Operation {
             method: Post,
             action: |_| Action::ReadStatus,
-            handler: Handler::Poll,
+            handler: RouteHandler::Poll,
             #[cfg(test)]
             openapi: |entry| entry.named("reportNode", "Submit a node's report and poll")
                 .description("The body is a `NodeReport`. An invalid one is ignored, so that the node can still pull.")
@@ -120,7 +120,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Post,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Repository(|call, subcluster| Box::pin(upload_pack::post(call, subcluster))),
+            handler: RouteHandler::Repository(|call, subcluster| Box::pin(upload_pack::post(call, subcluster))),
             #[cfg(test)]
             openapi: |entry| entry.named("gitFetch", "Fetch with git")
                 .binary_body("application/x-git-upload-pack-request")
@@ -134,7 +134,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: info_refs::action,
-            handler: Handler::Advertisement,
+            handler: RouteHandler::Advertisement,
             #[cfg(test)]
             openapi: |entry| entry.named("gitAdvertise", "List references for git")
                 .required_query::<String>("service", "`git-upload-pack` or `git-receive-pack`.", json!("git-upload-pack"))
@@ -151,7 +151,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Post,
             action: |url| Action::Push(url.subcluster()),
-            handler: Handler::Repository(|call, subcluster| Box::pin(receive_pack::post(call, subcluster))),
+            handler: RouteHandler::Repository(|call, subcluster| Box::pin(receive_pack::post(call, subcluster))),
             #[cfg(test)]
             openapi: |entry| entry.named("gitPush", "Push with git")
                 .binary_body("application/x-git-receive-pack-request")
@@ -166,7 +166,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Any,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(files::redirect_to_list(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(files::redirect_to_list(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("redirectToRepositories", "Redirect to the list of repositories")
                 .returns_other(308, "The list is at `/config/`.", &[])
@@ -179,7 +179,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(files::list_repositories(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(files::list_repositories(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listRepositories", "List the repositories")
                 .returns::<Vec<IndexEntry>>(200, "A listing. It is HTML unless the request accepts JSON.")
@@ -194,7 +194,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |url| Action::Push(url.subcluster()),
-            handler: Handler::Repository(|call, subcluster| Box::pin(saved_files::put(call, subcluster))),
+            handler: RouteHandler::Repository(|call, subcluster| Box::pin(saved_files::put(call, subcluster))),
             #[cfg(test)]
             openapi: |entry| entry.named("saveNodeFile", "Save a node's running file")
                 .documented_as("/config/{subcluster}/running/{node}/{path}")
@@ -209,7 +209,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::File,
+            handler: RouteHandler::File,
             #[cfg(test)]
             openapi: |entry| entry.named("getFile", "Read a file or list a directory")
                 .documented_as("/config/{subcluster}/{branch}/{path}")
@@ -229,7 +229,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: read_selected,
-            handler: Handler::Boxed(|call| Box::pin(search::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(search::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("searchFiles", "Search the committed files")
                 .description("Case is ignored. Keys, passwords, secrets and binary files are not searched.")
@@ -249,7 +249,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(inspect::values(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(inspect::values(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("evaluate", "Find effective values")
                 .query::<Vec<String>>("word", "The arguments of `eccfg eval`.")
@@ -265,7 +265,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(inspect::files(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(inspect::files(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listUsedFiles", "List the files that a node reads")
                 .query::<String>("node", "The node.")
@@ -283,7 +283,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(status::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(status::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getSubcluster", "Show a subcluster's newest revision")
                 .query::<Vec<ObjectIdSchema>>("commit", "The commits for `pushed_by`, `approved_by` and `forced`.")
@@ -291,14 +291,14 @@ static AUTHENTICATED: &[Route] = &[
         }, Operation {
             method: Put,
             action: |_| Action::CreateSubcluster,
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::create(call, Templates))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::create(call, Templates))),
             #[cfg(test)]
             openapi: |entry| entry.named("createSubcluster", "Create a subcluster from the templates")
                 .returns::<SubclusterHead>(201, "The new subcluster."),
         }, Operation {
             method: Delete,
             action: |_| Action::DeleteSubcluster,
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::delete(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::delete(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("deleteSubcluster", "Delete a subcluster")
                 .returns::<SubclusterDeletion>(200, "The subcluster is deleted."),
@@ -310,7 +310,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::CreateSubcluster,
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::create(call, NoFiles))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::create(call, NoFiles))),
             #[cfg(test)]
             openapi: |entry| entry.named("createWithoutTemplates", "Create a subcluster without files")
                 .returns::<SubclusterHead>(201, "The new subcluster."),
@@ -322,7 +322,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::CreateSubcluster,
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::create(call, NoHistory))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::create(call, NoHistory))),
             #[cfg(test)]
             openapi: |entry| entry.named("createEmpty", "Create a subcluster without revisions")
                 .returns::<SubclusterHead>(201, "The new subcluster."),
@@ -334,7 +334,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::CreateSubcluster,
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::undelete(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::undelete(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("undeleteSubcluster", "Restore a deleted subcluster")
                 .returns::<SubclusterHead>(201, "The new subcluster."),
@@ -346,7 +346,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Post,
             action: |_| Action::Commit,
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::copy(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::copy(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("copySubcluster", "Copy a subcluster")
                 .body::<CopyRequest>(json!({ "to": "west", "history": true }))
@@ -360,14 +360,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::SetOverride,
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::enter_conflict(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::enter_conflict(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("setConflict", "Put a subcluster in CONFLICT")
                 .returns::<SubclusterHead>(200, "The subcluster."),
         }, Operation {
             method: Delete,
             action: |url| Action::ClearOverride(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(lifecycle::resolve_conflict(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::resolve_conflict(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("clearConflict", "Verify a subcluster and clear CONFLICT")
                 .returns::<SubclusterHead>(200, "The subcluster."),
@@ -379,7 +379,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(leader::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(leader::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getLeader", "Show the member that accepts commits")
                 .returns::<Leader>(200, "The leader."),
@@ -391,7 +391,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(leader::followers(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(leader::followers(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listFollowers", "List the other members")
                 .returns::<Followers>(200, "The followers."),
@@ -403,7 +403,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::SetOverride,
-            handler: Handler::Boxed(|call| Box::pin(leader::pin(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(leader::pin(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("pinLeader", "Pin a subcluster to a member")
                 .body::<OverrideRequest>(json!({ "node": "cm1" }))
@@ -411,7 +411,7 @@ static AUTHENTICATED: &[Route] = &[
         }, Operation {
             method: Delete,
             action: |url| Action::ClearOverride(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(leader::unpin(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(leader::unpin(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("unpinLeader", "Remove the override")
                 .body::<OverrideRequest>(json!({ "node": "cm1" }))
@@ -426,7 +426,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(selection::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(selection::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("selectChanges", "List the revisions that an undo would cover")
                 .description("Give exactly one of the parameters.")
@@ -442,7 +442,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Post,
             action: |_| Action::Commit,
-            handler: Handler::Boxed(|call| Box::pin(commits::post(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(commits::post(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("commit", "Commit file changes, an undo or a cherry-pick")
                 .description(
@@ -467,7 +467,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: read_selected,
-            handler: Handler::Boxed(|call| Box::pin(changes::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(changes::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listChanges", "List the changes that wait")
                 .query::<String>("subcluster", "Only the changes that wait in this subcluster.")
@@ -482,7 +482,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(proposals::list(call, approval::list))),
+            handler: RouteHandler::Boxed(|call| Box::pin(proposals::list(call, approval::list))),
             #[cfg(test)]
             openapi: |entry| entry.named("listProposals", "List the proposals")
                 .returns::<Vec<ProposalStatus>>(200, "The open proposals, without patches."),
@@ -495,14 +495,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(proposals::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(proposals::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getProposal", "Show a waiting change")
                 .returns::<ProposalStatus>(200, "The proposal with its patch."),
         }, Operation {
             method: Post,
             action: |_| Action::ReviewProposal,
-            handler: Handler::Boxed(|call| Box::pin(proposals::approve(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(proposals::approve(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("approveProposal", "Approve a proposal")
                 .body::<ApprovalRequest>(json!({ "commit": COMMIT }))
@@ -510,7 +510,7 @@ static AUTHENTICATED: &[Route] = &[
         }, Operation {
             method: Delete,
             action: |_| Action::RejectProposal,
-            handler: Handler::Boxed(|call| Box::pin(proposals::reject(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(proposals::reject(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("rejectProposal", "Reject or cancel a change")
                 .query::<String>("reason", "Why, in at most 200 characters. It is shown, audited and notified.")
@@ -524,7 +524,7 @@ static AUTHENTICATED: &[Route] = &[
             method: Get,
             // The reason for a cancellation can quote files.
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(proposals::list(call, scheduled::list))),
+            handler: RouteHandler::Boxed(|call| Box::pin(proposals::list(call, scheduled::list))),
             #[cfg(test)]
             openapi: |entry| entry.named("listScheduled", "List the scheduled changes")
                 .returns::<Vec<ProposalStatus>>(200, "The changes, without patches."),
@@ -536,7 +536,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ExplainAccess,
-            handler: Handler::Boxed(|call| Box::pin(access::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(access::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("explainAccess", "Explain whether an account may change a file")
                 .required_query::<String>("account", "Only administrators can name another account.", json!("admin"))
@@ -552,14 +552,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(rollout::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(rollout::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getRollout", "Show the rollout")
                 .returns::<RolloutStatus>(200, "The status. For `global`, it combines all subclusters."),
         }, Operation {
             method: Post,
             action: |_| Action::StopRollout,
-            handler: Handler::Boxed(|call| Box::pin(rollout::control(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(rollout::control(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("controlRollout", "Control the rollout, or hold a node")
                 .body::<RolloutRequest>(json!({ "command": "hold", "node": "mta1" }))
@@ -572,7 +572,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(rollout::history(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(rollout::history(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listRollouts", "List the finished rollouts")
                 .returns::<Vec<RolloutRecord>>(200, "The last rollouts, newest first."),
@@ -584,7 +584,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(rollout::traffic(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(rollout::traffic(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getRolloutTraffic", "Show the mail traffic of a rollout")
                 .query::<u64>("revision", "Selects an earlier rollout by its revision.")
@@ -600,7 +600,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadSecretKeys,
-            handler: Handler::Boxed(|call| Box::pin(secrets::recipient(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(secrets::recipient(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getRecipient", "Show the public key for secrets")
                 .returns_other(200, "The key, for `age --recipients-file`.", &[TEXT]),
@@ -613,14 +613,14 @@ static AUTHENTICATED: &[Route] = &[
             method: Get,
             // The list names files that need an old key.
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(secrets::list_keys(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(secrets::list_keys(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listSecretKeys", "List the keys for secrets")
                 .returns::<Vec<SecretKeyStatus>>(200, "The keys, the current one first."),
         }, Operation {
             method: Post,
             action: |url| Action::ChangeSecretKeys(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(secrets::create_key(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(secrets::create_key(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("createSecretKey", "Create a new current key")
                 .body::<SecretKeyRequest>(json!({ "replaces": null }))
@@ -633,7 +633,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Delete,
             action: |url| Action::ChangeSecretKeys(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(secrets::destroy_key(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(secrets::destroy_key(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("destroySecretKey", "Destroy an old key")
                 .returns::<Done>(200, "The key is destroyed."),
@@ -646,7 +646,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Post,
             action: |url| Action::ReadSecrets(url.subcluster()),
-            handler: Handler::Boxed(|call| Box::pin(secrets::read(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(secrets::read(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("readSecrets", "Decrypt secrets")
                 .body::<SecretsRequest>(json!({ "commit": COMMIT, "paths": ["dkim/a.key"] }))
@@ -659,7 +659,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Post,
             action: |_| Action::Commit,
-            handler: Handler::Boxed(|call| Box::pin(secrets::compare(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(secrets::compare(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("compareSecrets", "Compare the secrets of two revisions")
                 .body::<SecretComparisonRequest>(json!({ "commit": COMMIT, "other": "west", "other_commit": COMMIT }))
@@ -675,7 +675,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(nodes::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(nodes::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listNodes", "List the nodes")
                 .query::<String>("subcluster", "Only this subcluster.")
@@ -690,7 +690,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: node_keys::registration_action,
-            handler: Handler::Boxed(|call| Box::pin(node_keys::register(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(node_keys::register(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("registerNodeKey", "Register the connection's key for a node")
                 .description("The connection must use the ALPN protocol `ecconfigd-node/1` and a client certificate.")
@@ -700,7 +700,7 @@ static AUTHENTICATED: &[Route] = &[
         }, Operation {
             method: Delete,
             action: |_| Action::RemoveNode,
-            handler: Handler::Boxed(|call| Box::pin(node_keys::revoke(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(node_keys::revoke(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("revokeNodeKey", "Revoke a node's key and join tokens")
                 .returns::<NodeRevocation>(200, "The key is revoked."),
@@ -712,7 +712,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Delete,
             action: |_| Action::RemoveNode,
-            handler: Handler::Boxed(|call| Box::pin(nodes::remove(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(nodes::remove(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("removeNode", "Remove a node and revoke its key")
                 .returns::<NodeRemoval>(200, "The node is removed."),
@@ -724,7 +724,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(node_keys::list(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(node_keys::list(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listNodeKeys", "List the nodes that have keys")
                 .returns::<Vec<RegisteredKey>>(200, "The keys."),
@@ -736,14 +736,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ManageJoinTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::list_for_nodes(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::list_for_nodes(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listJoinTokens", "List the unused join tokens")
                 .returns::<Vec<JoinTokenStatus>>(200, "The tokens."),
         }, Operation {
             method: Post,
             action: |_| Action::ManageJoinTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::create_for_node(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::create_for_node(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("createJoinToken", "Create a token with which one node can join")
                 .body::<JoinTokenRequest>(json!({ "node": "mta2", "subcluster": "default" }))
@@ -756,7 +756,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Delete,
             action: |_| Action::ManageJoinTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::revoke_for_node(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::revoke_for_node(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("revokeJoinTokens", "Revoke a node's unused join tokens")
                 .returns::<Done>(200, "The tokens are revoked."),
@@ -771,14 +771,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(members::list(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(members::list(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listMembers", "List the servers of the cluster")
                 .returns::<MemberList>(200, "Both lists are empty on a standalone server."),
         }, Operation {
             method: Post,
             action: |_| Action::ChangeMembers,
-            handler: Handler::Boxed(|call| Box::pin(members::admit(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(members::admit(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("admitMember", "Admit a server")
                 .body::<AdmitRequest>(json!({ "name": "cm2", "key": "sha256//BASE64" }))
@@ -791,7 +791,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Delete,
             action: |_| Action::ChangeMembers,
-            handler: Handler::Boxed(|call| Box::pin(members::remove(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(members::remove(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("removeMember", "Remove a server")
                 .returns::<()>(200, "The server is removed."),
@@ -805,7 +805,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::ChangePassword,
-            handler: Handler::Boxed(|call| Box::pin(accounts::change_own_password(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(accounts::change_own_password(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("changeOwnPassword", "Change the caller's password")
                 .body::<PasswordRequest>(json!({ "password": PASSWORD }))
@@ -818,14 +818,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadAccounts,
-            handler: Handler::Boxed(|call| Box::pin(accounts::list(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(accounts::list(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listAccounts", "List the accounts")
                 .returns::<Vec<AccountStatus>>(200, "The accounts."),
         }, Operation {
             method: Post,
             action: |_| Action::ManageAccounts,
-            handler: Handler::Boxed(|call| Box::pin(accounts::create(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(accounts::create(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("createAccount", "Create an account")
                 .body::<NewAccountRequest>(json!({ "name": "netops", "role": "reader", "password": PASSWORD }))
@@ -838,7 +838,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Delete,
             action: |_| Action::ManageAccounts,
-            handler: Handler::Boxed(|call| Box::pin(accounts::remove(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(accounts::remove(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("removeAccount", "Remove an account")
                 .query::<bool>(REVOKE_NODES, "Also revokes the keys of the nodes that the account has registered.")
@@ -851,7 +851,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::ManageAccounts,
-            handler: Handler::Boxed(|call| Box::pin(accounts::set_role(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(accounts::set_role(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("setRole", "Change an account's role")
                 .body::<AccountRoleRequest>(json!({ "role": "reader" }))
@@ -864,7 +864,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Put,
             action: |_| Action::ManageAccounts,
-            handler: Handler::Boxed(|call| Box::pin(accounts::set_password(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(accounts::set_password(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("setPassword", "Reset an account's password")
                 .body::<PasswordResetRequest>(json!({ "password": PASSWORD }))
@@ -877,7 +877,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ManageAccounts,
-            handler: Handler::Boxed(|call| Box::pin(accounts::impact(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(accounts::impact(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getAccountImpact", "Show what removing an account would end")
                 .returns::<RevocationImpact>(200, "What depends on the account."),
@@ -889,7 +889,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadAudit,
-            handler: Handler::Boxed(|call| Box::pin(audit::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(audit::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("searchAuditLog", "Search the audit log")
                 .query::<i64>("since", "The earliest time, in Unix seconds.")
@@ -908,14 +908,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadOwnTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::list(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::list(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listTokens", "List API tokens")
                 .returns::<Vec<TokenStatus>>(200, "The tokens."),
         }, Operation {
             method: Post,
             action: |_| Action::ChangeOwnTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::create(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::create(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("createToken", "Create an API token")
                 .body::<TokenRequest>(json!({ "name": "ci", "subclusters": ["default"], "expires_in": 86400 }))
@@ -928,7 +928,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadOwnTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::impact(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::impact(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getTokenImpact", "Show what revoking an API token would end")
                 .returns::<RevocationImpact>(200, "What depends on the token."),
@@ -940,14 +940,14 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadOwnTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::get(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getToken", "Show an API token")
                 .returns::<TokenStatus>(200, "The token, without its secret."),
         }, Operation {
             method: Delete,
             action: |_| Action::ReadOwnTokens,
-            handler: Handler::Boxed(|call| Box::pin(tokens::revoke(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(tokens::revoke(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("revokeToken", "Revoke an API token")
                 .description("A token that deletes itself only expires, so that it can still be revoked with what it has created.")
@@ -963,7 +963,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: Handler::Boxed(|call| Box::pin(super::openapi_document(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(super::openapi_document(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("getOpenApi", "Read this document")
                 .returns::<serde_json::Map<String, Value>>(200, "The OpenAPI document."),

@@ -6,16 +6,16 @@ use crate::output::*;
 use crate::*;
 
 /// Commands that print the same type.
-pub(super) struct Entry {
+pub(super) struct CommandEntry {
     pub commands: &'static [&'static str],
     pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
-const fn entry<T: JsonSchema>(commands: &'static [&'static str]) -> Entry {
-    Entry { commands, schema: SchemaGenerator::subschema_for::<T> }
+const fn entry<T: JsonSchema>(commands: &'static [&'static str]) -> CommandEntry {
+    CommandEntry { commands, schema: SchemaGenerator::subschema_for::<T> }
 }
 
-pub(super) const CHANGES: &[Entry] = &[
+pub(super) const CHANGES: &[CommandEntry] = &[
     entry::<CommitResult>(&[
         "eccfg commit",
         "eccfg put",
@@ -111,7 +111,7 @@ pub(super) const CHANGES: &[Entry] = &[
     ]),
 ];
 
-pub(super) const REPORTS: &[Entry] = &[
+pub(super) const REPORTS: &[CommandEntry] = &[
     entry::<Vec<StatusEntry>>(&["eccfg status"]),
     entry::<WorkingCopyInfo>(&["eccfg info"]),
     entry::<Vec<LoggedRevision>>(&["eccfg log"]),

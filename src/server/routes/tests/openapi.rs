@@ -31,7 +31,7 @@ struct Document {
 }
 
 /// Builds the OpenAPI entry of one operation.
-pub(crate) struct Entry<'a> {
+pub(crate) struct OpenApiEntry<'a> {
     path: String,
     value: Value,
     requests: &'a mut SchemaGenerator,
@@ -50,7 +50,7 @@ impl Document {
     fn add(&mut self, route: &Route, operation: &Operation) {
         let method = operation.method.name();
         let tag = route.path.split(['/', '.']).nth(1);
-        let entry = Entry {
+        let entry = OpenApiEntry {
             path: String::new(),
             value: json!({ "tags": [tag] }),
             requests: &mut self.requests,
@@ -65,7 +65,7 @@ impl Document {
             _ => entry.errors(&[404, 409, 507]),
         };
 
-        let Entry { path, value, .. } = (operation.openapi)(entry);
+        let OpenApiEntry { path, value, .. } = (operation.openapi)(entry);
         let slot = &mut self.paths[&path][method.to_lowercase()];
         assert!(slot.is_null(), "{method} {path} is listed twice");
         *slot = value;
@@ -102,7 +102,7 @@ impl Document {
     }
 }
 
-impl Entry<'_> {
+impl OpenApiEntry<'_> {
     pub(crate) fn named(mut self, id: &str, summary: &str) -> Self {
         self.value["operationId"] = id.into();
         self.value["summary"] = summary.into();
