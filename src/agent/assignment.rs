@@ -100,17 +100,12 @@ fn derive(release: Release, memory: &AgentMemory) -> Assignment {
     }
 }
 
-/// The checkout of the working copy's own subcluster, as opposed to that of `global` which accompanies it.
-pub fn own_checkout(working_copy: &WorkingCopy) -> &Checkout {
-    &working_copy.checkouts[0]
-}
-
 /// The checked-out release of a working copy that has been opened.
 ///
 /// # Errors
 /// If a checkout has no revision.
 pub fn checked_out(working_copy: &WorkingCopy) -> Result<ReleaseId, Error> {
-    let own = working_copy.head(own_checkout(working_copy))?;
+    let own = working_copy.head(working_copy.own_checkout())?;
     // A working copy of `global` itself has no second checkout.
     let global = match working_copy.checkouts.get(1) {
         Some(global) => working_copy.head(global)?,

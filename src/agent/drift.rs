@@ -17,7 +17,6 @@ use git2::{ObjectType, Oid, TreeEntry};
 use super::redaction::load_redactor;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
-use crate::assignment::own_checkout;
 use crate::mail_server::console::record_path;
 use crate::mail_server::reload::{clear_pending_reload, schedule_reload};
 use crate::node::profile::{ignored_variables, own_profile};
@@ -115,7 +114,7 @@ pub fn upload_edits(
         return Ok(());
     };
 
-    let subcluster = &own_checkout(working_copy).subcluster;
+    let subcluster = &working_copy.own_checkout().subcluster;
     let patch = patch(context)?;
     let upload_key =
         format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, patch.as_bytes())?);

@@ -11,7 +11,7 @@ use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
 use git2::Oid;
 
-use super::assignment::{commits_of, own_checkout};
+use super::assignment::commits_of;
 use super::report::{node_report, own_name};
 use crate::{Context, Error};
 
@@ -106,7 +106,7 @@ pub fn head_release(
             client::Error::NotFound(kind.rejection(server, ""))
         })
     };
-    let own = commit_of(own_checkout(working_copy))?;
+    let own = commit_of(working_copy.own_checkout())?;
     // A working copy of `global` itself has no second checkout.
     let global = match working_copy.checkouts.get(1) {
         Some(global) => commit_of(global)?,

@@ -5,7 +5,7 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
-use super::assignment::{commits_of, own_checkout};
+use super::assignment::commits_of;
 use super::heads::{fetch_commit, head_release, request_heads};
 use super::report::node_name;
 use super::secrets;
@@ -79,7 +79,7 @@ fn fetch_targets(
     let servers = context.host.servers(working_copy)?;
     // The request only selects a server that responds and has the subcluster.
     let mut remote = context.host.with_failover(&servers, Login::Reader, &mut |remote| {
-        remote.branch(&own_checkout(working_copy).subcluster, BOOT)?;
+        remote.branch(&working_copy.own_checkout().subcluster, BOOT)?;
         Ok(())
     })?;
     let heads = request_heads(&mut remote, &working_copy.subclusters())?;

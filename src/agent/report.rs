@@ -8,7 +8,7 @@ use ecconfigd_client::{HeadsQuery, RedactedReport, Remote};
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
 use ecconfigd_worktree::{MergeStrategy, SavedEdits, WorkingCopy, WorkingCopyPaths};
 
-use super::assignment::{checked_out, commits_of, own_checkout};
+use super::assignment::{checked_out, commits_of};
 use super::drift::local_edits;
 use super::probe;
 use super::redaction::redactor;
@@ -81,7 +81,7 @@ pub fn node_report(
 
     let report = NodeReport {
         node: node.to_owned(),
-        subcluster: own_checkout(working_copy).subcluster.clone(),
+        subcluster: working_copy.own_checkout().subcluster.clone(),
         instance: paths.instance()?,
         health_age: health_age(context).and_then(|age| age.as_secs().try_into().ok()),
         error,

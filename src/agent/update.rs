@@ -9,7 +9,7 @@ use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use ecconfigd_worktree::{GLOBAL, MergeStrategy, WorkingCopy, WorkingCopyLock};
 
-use super::assignment::{ServerAssignment, own_checkout};
+use super::assignment::ServerAssignment;
 use super::drift::{restore_files, upload_edits};
 use super::heads::{confirmed_heads, newest_heads};
 use super::report::is_node_working_copy;
@@ -233,7 +233,7 @@ pub fn follow_cluster_boot(
     boot: Option<&ClusterBoot>,
     working_copy: &mut WorkingCopy,
 ) -> Result<(), Error> {
-    let current = &own_checkout(working_copy).subcluster;
+    let current = &working_copy.own_checkout().subcluster;
     let Some(boot) = boot.filter(|boot| boot.cluster_name != *current) else { return Ok(()) };
     // cluster.boot applies only to the node's own working copy.
     if !is_node_working_copy(context, working_copy)? {

@@ -127,7 +127,7 @@ impl SavedProposal {
                 files.extend(save_file(working_copy, checkout, &new, &path, versions)?);
             }
         }
-        let subcluster = working_copy.checkouts[0].subcluster.clone();
+        let subcluster = working_copy.own_checkout().subcluster.clone();
         let saved = Self { name: name.to_owned(), subcluster, message, when: unix_now(), files };
         let record = serde_json::to_vec(&saved).map_err(|error| Error::file(&new)(error.into()))?;
         write_private(&new.join(RECORD), &record)?;
@@ -330,7 +330,7 @@ impl TreeEditor<'_> {
         }
         let committed = committed_files(self.working_copy)?;
         let is_committed = |saved: &mut SavedProposal| {
-            saved.subcluster == self.working_copy.checkouts[0].subcluster
+            saved.subcluster == self.working_copy.own_checkout().subcluster
                 && saved
                     .files
                     .iter()

@@ -37,7 +37,7 @@ impl Home {
     }
 
     fn repository(&self) -> &Repository {
-        &self.working_copy.checkouts[0].repository
+        &self.working_copy.own_checkout().repository
     }
 
     fn commit(&self, entries: &[Entry<'_>], parent: Option<Oid>) -> Oid {
@@ -127,7 +127,7 @@ fn reverting_a_deletion_does_not_bring_back_unsafe_names() {
     for hostile in home.hostile_commits() {
         let deletion = home.commit(&[], Some(hostile));
         // libgit2's merge fails on some of these names, and drops others.
-        let repository = &home.working_copy.checkouts[0].repository;
+        let repository = &home.working_copy.own_checkout().repository;
         let from = repository.find_commit(deletion).unwrap().tree_id();
         let to = repository.find_commit(hostile).unwrap().tree_id();
         let change = crate::TreeChange { checkout: 0, from, to };
@@ -141,7 +141,7 @@ fn restoring_an_old_version_rejects_unsafe_names() {
     let home = Home::new();
     let editor = home.working_copy.editor(&home.lock);
     for hostile in home.hostile_commits() {
-        let files = home.working_copy.checkouts[0].files(Some(hostile)).unwrap();
+        let files = home.working_copy.own_checkout().files(Some(hostile)).unwrap();
         let restored =
             files.iter().try_for_each(|(path, version)| editor.write_version(0, path, *version));
         assert!(matches!(restored, Err(Error::UnsafeFile { .. } | Error::Blocked { .. })));

@@ -139,7 +139,7 @@ impl WorkingCopy {
     /// # Errors
     /// [`Error::InvalidOrigin`] if the recorded URL is not a server URL.
     pub fn origin(&self) -> Result<Address, Error> {
-        let url = self.checkouts[0].origin()?;
+        let url = self.own_checkout().origin()?;
         let address = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
         address
             .and_then(|address| address.parse().ok())

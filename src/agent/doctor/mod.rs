@@ -36,7 +36,6 @@ use serde::Serialize;
 use self::masking::{Masker, mask_arguments};
 pub use self::protections::DisabledProtection;
 pub use self::result::{DoctorResult, DoctorStatus};
-use crate::assignment::own_checkout;
 use crate::mail_server::confirm::HEALTH_TIMEOUT;
 use crate::mail_server::console::{console_command, known_product};
 use crate::mail_server::shell::{ShellCommand, answer_of, has_program};
@@ -136,7 +135,7 @@ impl<'a> Examination<'a> {
             files.evaluate().ok()?;
             Site::read(files).ok()
         });
-        let subcluster = working_copy.map(|copy| own_checkout(copy).subcluster.clone());
+        let subcluster = working_copy.map(|copy| copy.own_checkout().subcluster.clone());
         Self {
             context,
             site,

@@ -9,8 +9,6 @@ use ecconfigd_settings::{
 use ecconfigd_worktree::{GLOBAL, WorkingCopy};
 use git2::{Oid, Repository};
 
-use crate::assignment::own_checkout;
-
 /// The settings in effect at a commit of `global`, selected as on the server. Falls back to the defaults if the history
 /// is unreadable, which is safe because the server enforces the rules.
 pub fn settings_at(global: &Repository, commit: Oid) -> Settings {
@@ -43,7 +41,7 @@ pub fn checked_out_settings(working_copy: &WorkingCopy) -> Settings {
 /// The `nodes` stanza for the working copy's subcluster, for an assignment that has no settings.
 pub fn node_settings(working_copy: &WorkingCopy) -> AssignedSettings {
     let settings = checked_out_settings(working_copy);
-    let subcluster = &own_checkout(working_copy).subcluster;
+    let subcluster = &working_copy.own_checkout().subcluster;
     let nodes = settings.nodes.of(subcluster);
     AssignedSettings {
         confirm: nodes.confirm,

@@ -17,7 +17,6 @@ use git2::{Oid, Repository};
 
 use super::settings::settings_in;
 use crate::Error;
-use crate::assignment::own_checkout;
 
 /// Parse results by blob, so that a file that two releases share is parsed once.
 type Analyses = RefCell<HashMap<(Oid, Format), Arc<FileAnalysis>>>;
@@ -57,7 +56,7 @@ impl<'a> CommittedFiles<'a> {
         product: Product,
     ) -> Result<Vec<RestartNeeded>, Error> {
         let settings = settings_in(self.working_copy, self.commits);
-        let policy = settings.validation.of(&own_checkout(self.working_copy).subcluster);
+        let policy = settings.validation.of(&self.working_copy.own_checkout().subcluster);
         if policy.is_off() {
             return Ok(Vec::new());
         }

@@ -19,7 +19,7 @@ use git2::Oid;
 
 use super::trial::{self, TrialEnd, TrialOptions};
 use super::{Checks, Execution, older_error, probe, recovery, reserve, secrets};
-use crate::assignment::{CheckedOutFiles, commits_of, own_checkout};
+use crate::assignment::{CheckedOutFiles, commits_of};
 use crate::heads::fetch_commit;
 use crate::mail_server::check::TreeCheck;
 use crate::mail_server::confirm::LoadMethod;
@@ -372,7 +372,7 @@ impl Execution<'_> {
         let files = CheckedOutFiles::new(self.working_copy, self.current);
         if is_withdrawn && older.is_empty() && files.is_newer(self.current, release) {
             self.state.reverted = Some(self.current);
-            let own = &own_checkout(self.working_copy).subcluster;
+            let own = &self.working_copy.own_checkout().subcluster;
             let subcluster = if self.current.own == release.own { GLOBAL } else { own };
             context.emit(AgentEvent::RevertingStoppedRollout { subcluster });
         }
@@ -603,7 +603,7 @@ impl Execution<'_> {
 /// This node's own directory, if `release` has it and the working copy does not have it yet.
 fn new_node_directory(run: &Execution<'_>, release: ReleaseId) -> Result<Option<String>, Error> {
     let Some(name) = node_name(run.update.context)? else { return Ok(None) };
-    let repository = &own_checkout(run.working_copy).repository;
+    let repository = &run.working_copy.own_checkout().repository;
     let tree = repository.find_commit(release.own.into()).and_then(|commit| commit.tree());
     let is_new = !run.working_copy.exists(name.as_bytes())
         && tree.is_ok_and(|tree| tree.get_name(&name).is_some());

@@ -25,7 +25,7 @@ use ecconfigd_worktree::{
     GLOBAL, RejectedBy, TreeRejection, TreeValidator, WorkingCopy, WorkingCopyLock,
 };
 
-use super::assignment::{CheckedOutFiles, ServerAssignment, checked_out, commits_of, own_checkout};
+use super::assignment::{CheckedOutFiles, ServerAssignment, checked_out, commits_of};
 use super::probe::NodeProbe;
 use super::rejection::{IncomingRevisions, UpdateRejection, reject};
 use super::report::{is_node_working_copy, record_failure};
@@ -171,13 +171,13 @@ pub fn execute(
     }
 
     if update.mode.skips_waves && response.assignment.is_stopped {
-        return Err(stopped_error(&own_checkout(working_copy).subcluster));
+        return Err(stopped_error(&working_copy.own_checkout().subcluster));
     }
     let assigned = response.assignment.release.id();
     let mut failures = state.memory.failures.iter().chain(&state.memory.past_failures);
     let can_retry = failures.any(|failed| failed.release == assigned);
     if update.mode.retries_rejected && response.assignment.is_stopped && !can_retry {
-        let subcluster = &own_checkout(working_copy).subcluster;
+        let subcluster = &working_copy.own_checkout().subcluster;
         return Err(Error::refused(
             format!(
                 "cannot retry on this node alone, because the rollout of {subcluster} has stopped"
@@ -233,7 +233,7 @@ impl Execution<'_> {
         }
         let files = CheckedOutFiles::new(self.working_copy, self.current);
         let memory = &mut self.state.memory;
-        let subcluster = &own_checkout(self.working_copy).subcluster;
+        let subcluster = &self.working_copy.own_checkout().subcluster;
         let request = AgentRequest {
             has_mail_server: self.commands.mail_server.is_some(),
             is_confirmed: false,
@@ -624,7 +624,7 @@ impl Execution<'_> {
         {
             self.show_revisions();
         }
-        let subcluster = &own_checkout(self.working_copy).subcluster;
+        let subcluster = &self.working_copy.own_checkout().subcluster;
         // A node that has just reverted has already said why.
         let is_idle = !self.events.has_acted && !self.update.mode.is_automatic;
         if is_idle && self.response.assignment.is_stopped {

@@ -33,7 +33,6 @@ use super::probe::status;
 use super::pull::pull;
 use super::report::{announce_watch, report_disk_error};
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
-use crate::assignment::own_checkout;
 use crate::mail_server::traffic;
 use crate::mail_server::traffic::MailCounters;
 use crate::{AgentEvent, AgentHost, Context, Error, Login, lock};
@@ -367,7 +366,8 @@ impl Watch<'_> {
         lock::refresh(self.context, working_copy)?;
         update.follow_cluster_boot(working_copy)?;
         // If the subcluster has changed during the poll, the response is for the previous one.
-        let is_usable = heads.iter().any(|head| head.name == own_checkout(working_copy).subcluster);
+        let is_usable =
+            heads.iter().any(|head| head.name == working_copy.own_checkout().subcluster);
         let heads = is_usable.then(|| heads.to_vec());
         let result = update.run(remote, working_copy, heads, OlderRevision::Rejected);
 

@@ -91,7 +91,7 @@ fn session() -> Result<Session, Error> {
 /// The newest revision numbers of the working copy's own subcluster, each with its subject.
 fn revisions(session: &Session) -> Result<Vec<Candidate>, Error> {
     let working_copy = session.working_copy()?;
-    let history = History::of(&working_copy, &working_copy.checkouts[0])?;
+    let history = History::of(&working_copy, working_copy.own_checkout())?;
     let numbers = (1..=history.newest()).rev().take(MAX_REVISIONS);
     let candidate = |number| {
         let commit = history.revision(number)?.commit;

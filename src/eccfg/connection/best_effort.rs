@@ -53,7 +53,7 @@ pub fn try_other_subcluster_of(
 ) -> Option<String> {
     let rows = try_request(session, working_copy, |remote| remote.nodes(None))?.rows;
     let row = rows.into_iter().find(|row| row.node.eq_ignore_ascii_case(node))?;
-    (!row.pulls(&working_copy.checkouts[0].subcluster)).then_some(row.subcluster)
+    (!row.pulls(&working_copy.own_checkout().subcluster)).then_some(row.subcluster)
 }
 
 /// The nodes of a subcluster, or `None` if no server responds quickly.

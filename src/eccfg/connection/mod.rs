@@ -83,7 +83,7 @@ impl Session {
                     ],
                 ))
             }
-            None => Ok(self.working_copy_for_names()?.checkouts[0].subcluster.clone()),
+            None => Ok(self.working_copy_for_names()?.own_checkout().subcluster.clone()),
         }
     }
 
@@ -270,7 +270,7 @@ fn is_transient(error: &Error) -> bool {
 
 /// The subcluster that commands act on without `--subcluster`, if there is a working copy.
 pub fn own_subcluster(session: &Session) -> Option<String> {
-    Some(session.working_copy_for_names().ok()?.checkouts[0].subcluster.clone())
+    Some(session.working_copy_for_names().ok()?.own_checkout().subcluster.clone())
 }
 
 /// Fails on a machine that has never been set up, where the default server would be a poor guess.

@@ -415,7 +415,7 @@ impl<'w> Comparison<'w> {
     }
 
     fn of_parts(working_copy: &'w WorkingCopy, parts: &[Part<'w>]) -> Self {
-        let comparison = Self::new(&working_copy.checkouts[0].subcluster, parts);
+        let comparison = Self::new(&working_copy.own_checkout().subcluster, parts);
         Self { working_copy: Some(working_copy), ..comparison }
     }
 }

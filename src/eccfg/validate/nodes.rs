@@ -14,7 +14,7 @@ pub const NO_REPORTS: &str =
 
 /// The nodes of the working copy's subcluster, or `None` if no server responds quickly.
 pub fn reported(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<NodeProfile>> {
-    try_nodes(session, working_copy, &working_copy.checkouts[0].subcluster).map(profiles)
+    try_nodes(session, working_copy, &working_copy.own_checkout().subcluster).map(profiles)
 }
 
 /// The nodes that a name on the command line can refer to. Warns if no server responds quickly.
@@ -37,7 +37,7 @@ pub fn reported_and_own(
 
 /// The subcluster's nodes that have a mail server. Empty if no server responds quickly.
 pub fn mail_servers(session: &Session, working_copy: &WorkingCopy) -> Vec<NodeProfile> {
-    let subcluster = &working_copy.checkouts[0].subcluster;
+    let subcluster = &working_copy.own_checkout().subcluster;
     let mut rows = try_nodes(session, working_copy, subcluster).unwrap_or_default();
     rows.retain(|row| row.has_mail_server);
     profiles(rows)

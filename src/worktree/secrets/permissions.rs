@@ -41,7 +41,7 @@ impl TreeSecrets<'_> {
 
     /// Fails if the current user cannot read the history. libgit2 would report its objects as missing.
     pub fn ensure_history_access(&self) -> Result<(), Error> {
-        match eaccess(&objects(&self.working_copy.checkouts[0]), AccessFlags::X_OK) {
+        match eaccess(&objects(self.working_copy.own_checkout()), AccessFlags::X_OK) {
             Err(nix::Error::EACCES) => {
                 Err(Error::PrivateHistory(self.working_copy.paths.tree.clone()))
             }

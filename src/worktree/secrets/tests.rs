@@ -47,7 +47,7 @@ impl Tree {
 
     /// Creates a commit, and caches the plaintexts of its secrets.
     fn commit(&self, files: &[(&str, &str)]) -> Oid {
-        let repository = &self.working_copy.checkouts[0].repository;
+        let repository = &self.working_copy.own_checkout().repository;
         let store = |&(path, content): &(&str, &str)| {
             let id = repository.blob(content.as_bytes()).unwrap();
             if let Some(name) = content.strip_prefix('<').and_then(|rest| rest.strip_suffix('>')) {
@@ -101,7 +101,7 @@ impl Tree {
 
     fn has_object(&self, content: &str) -> bool {
         let id = Oid::hash_object(ObjectType::Blob, content.as_bytes()).unwrap();
-        self.working_copy.checkouts[0].repository.find_blob(id).is_ok()
+        self.working_copy.own_checkout().repository.find_blob(id).is_ok()
     }
 }
 
@@ -122,7 +122,7 @@ fn plaintext_follows_its_secret() {
     assert_eq!((tree.file("d/a"), &*tree.changes()), (private("plaintext two"), ""));
 
     let inode = tree.path("d/a").metadata().unwrap().ino();
-    let reencrypted = tree.working_copy.checkouts[0].repository.blob(b"again").unwrap();
+    let reencrypted = tree.working_copy.own_checkout().repository.blob(b"again").unwrap();
     tree.working_copy.secrets().cache().insert(reencrypted, b"plaintext two").unwrap();
     assert_eq!(tree.update(&[("d/a.age", "again"), ("x", "")]), "U d/a.age");
     assert_eq!(tree.path("d/a").metadata().unwrap().ino(), inode);
@@ -222,7 +222,7 @@ fn secret_cannot_replace_metadata_or_a_directory() {
 fn private_keys_and_the_history_are_restricted_in_new_and_existing_working_copies() {
     let mut tree = Tree::with(&[("a", KEY), ("b", "placeholder")]);
     tree.update(&[("a", KEY), ("b", KEY)]);
-    let objects = tree.working_copy.checkouts[0].repository.path().join("objects");
+    let objects = tree.working_copy.own_checkout().repository.path().join("objects");
     let assert_restricted = |modes: [u32; 2]| {
         assert_eq!(
             ["a", "b"].map(|name| tree.path(name).metadata().unwrap().mode() & 0o777),

@@ -82,7 +82,7 @@ impl Updater<'_> {
             intent.write(&self.working_copy.paths)?;
         }
         if std::mem::take(&mut self.working_copy.is_moving) {
-            self.working_copy.checkouts[0].record_subcluster()?;
+            self.working_copy.own_checkout().record_subcluster()?;
         }
 
         // The replaced tree may have the only copy of an edit, so it and the record stay until that is carried over.

@@ -92,7 +92,7 @@ impl StagedUpdate {
 }
 
 fn commit(working_copy: &WorkingCopy, revision: &Revision) -> Oid {
-    let repository = &working_copy.checkouts[0].repository;
+    let repository = &working_copy.own_checkout().repository;
     let mut files = TreeFiles::new();
     for (path, content) in revision {
         let mode = if content.starts_with("->") { LINK } else { FILE };
