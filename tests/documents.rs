@@ -73,6 +73,8 @@ fn logging_page_lists_exactly_the_logged_fields() {
         }
     }
     assert!(logged.contains("subcluster") && logged.contains("message_id"), "{logged:?}");
+    // This is tracing's name for the text of every event.
+    logged.remove("message");
     assert_eq!(listed, logged);
 }
 
@@ -522,8 +524,10 @@ fn exit_codes(name: &str) -> BTreeSet<u8> {
     codes.filter(|&code| code != 0).collect()
 }
 
+/// Parses exit codes, and omits that for success as [`exit_codes`] does.
 fn numbers<'a>(codes: impl Iterator<Item = &'a str>) -> BTreeSet<u8> {
-    codes.map(|code| code.trim_end_matches([';', ',']).parse().unwrap()).collect()
+    let codes = codes.map(|code| code.trim_end_matches([';', ',']).parse().unwrap());
+    codes.filter(|&code| code != 0).collect()
 }
 
 /// The actions in a script's usage line.
