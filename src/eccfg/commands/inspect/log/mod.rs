@@ -203,10 +203,11 @@ impl CommandReport for LogReport<'_> {
         }
         if checkout.repository.is_shallow() && selected.iter().any(|revision| revision.number == 1)
         {
-            output.note("this node has only part of the history, and its revision numbers count from the start of that \
-             part\n\
-             the server has older revisions",
-        );
+            output.note(
+                "this node has only part of the history, and its revision numbers count from the \
+                 start of that part\n\
+                 the server has older revisions",
+            );
         }
         Ok(())
     }
