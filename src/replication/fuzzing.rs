@@ -1,4 +1,4 @@
-//! This crate's fuzz target: see [`crate::fuzzing`].
+//! This crate's fuzz target: see `src/fuzzing.rs`.
 
 use ecconfigd_state::Authority;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};

@@ -1,4 +1,4 @@
-//! This crate's fuzz targets: see [`crate::fuzzing`].
+//! This crate's fuzz targets: see `src/fuzzing.rs`.
 
 use std::io::Write as _;
 
