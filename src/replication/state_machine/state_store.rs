@@ -114,7 +114,7 @@ impl StateStore {
 
         // Publish under the lock, so that `save` gets the rows and the index of the same entry.
         let mut unsaved = self.unsaved.lock();
-        unsaved.extend(rows.into_iter().map(|row| ((row.table.clone(), row.key.clone()), row)));
+        insert_rows(&mut unsaved, rows);
         self.publish(state, changes_accounts, changes_members);
         drop(unsaved);
 
@@ -208,9 +208,15 @@ impl StateStore {
         let _guard = self.saving.lock();
         let before = self.current();
         state.state.supersede(before.state.clone());
-        // The unsaved rows are superseded too.
-        self.unsaved.lock().clear();
-        self.database.put(&state.take_changed(&before)?);
+        let new_rows = state.take_changed(&before)?;
+
+        // The new rows are relative to the state in memory, which is ahead of the disk. Without the unsaved ones, a
+        // row that was deleted since the last checkpoint, such as a revoked token, would return at the next start.
+        let mut rows = std::mem::take(&mut *self.unsaved.lock());
+        insert_rows(&mut rows, new_rows);
+        let rows: Vec<Row> = rows.into_values().collect();
+        self.database.put(&rows);
+
         self.saved_index.store(state.applied_index(), Ordering::Relaxed);
         let changes_accounts = state.accounts != before.accounts;
         let changes_members =
@@ -283,6 +289,13 @@ impl StateStore {
 
     pub(super) fn set_stuck(&self, stuck: bool) {
         self.stuck.store(stuck, Ordering::Relaxed);
+    }
+}
+
+/// Adds rows by table and key. Each replaces any earlier version of itself.
+fn insert_rows(rows: &mut BTreeMap<(String, String), Row>, newer: Vec<Row>) {
+    for row in newer {
+        rows.insert((row.table.clone(), row.key.clone()), row);
     }
 }
 
@@ -430,6 +443,19 @@ mod tests {
             store.put(state.clone()).unwrap();
             assert_eq!(AppliedState::load(&database).unwrap(), *state);
             assert_eq!(*store.current(), *state);
+        }
+    }
+
+    #[test]
+    fn snapshot_keeps_the_changes_since_the_last_checkpoint() {
+        let dir = tempfile::tempdir().unwrap();
+        let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
+        let store = StateStore::open(database.clone(), 1, Vec::new()).unwrap();
+        for command in commands() {
+            advance(&store, &command);
+            let snapshot = (*store.current()).clone();
+            store.put(snapshot.clone()).unwrap();
+            assert_eq!(AppliedState::load(&database).unwrap(), snapshot, "{command:?}");
         }
     }
 
