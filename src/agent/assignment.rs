@@ -7,7 +7,7 @@ use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_fleet::agent::{AgentMemory, NodeFiles};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::SETTINGS_NAME;
-use ecconfigd_worktree::{Checkout, WorkingCopy, difference, revisions};
+use ecconfigd_worktree::{WorkingCopy, difference, revisions};
 use git2::Oid;
 
 use super::heads::head_release;

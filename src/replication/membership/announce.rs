@@ -187,7 +187,8 @@ pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result
 async fn announce_to_all(local: &Arc<Member>) -> Vec<Vec<MemberInfo>> {
     let known = local.machine.state.members();
     let mut requests = Vec::new();
-    for member in local.machine.peers.others(&known).cloned() {
+    for member in local.machine.peers.others(&known) {
+        let member = member.clone();
         let local = local.clone();
         requests.push(tokio::spawn(async move { announce_to(&local, &member).await }));
     }
