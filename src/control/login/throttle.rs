@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::backoff::Backoff;
 use ecconfigd_http::limits::QUEUE_TIMEOUT;
 use ecconfigd_http::network;
 use parking_lot::Mutex;
@@ -193,8 +194,7 @@ impl Record {
 
     fn delay(&mut self) -> Option<Duration> {
         let doublings = self.counted().checked_sub(1)?;
-        // The inner limit only keeps the shift from overflowing.
-        Some((FIRST_DELAY * (1 << doublings.min(16))).min(MAX_DELAY))
+        Some(Backoff::new(FIRST_DELAY, MAX_DELAY).delay(doublings))
     }
 
     fn trust(&mut self, account: &str) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ecconfigd_api::Event;
+use ecconfigd_base::backoff::Backoff;
 use ecconfigd_changes::{summarize_proposal, summarize_revisions};
 use ecconfigd_replication::{Notification, OutboxChange};
 use ecconfigd_repository::browse;
@@ -14,9 +15,8 @@ use tokio::task::{self, JoinSet};
 use crate::app::App;
 use crate::approval;
 
-/// The backoff after the first attempt. Each further one doubles it.
-const FIRST_BACKOFF: Duration = Duration::from_secs(2);
-const MAX_BACKOFF: Duration = Duration::from_secs(600);
+/// The delays between the attempts to send one notification.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(600));
 /// A failing notification is abandoned this many seconds after its event.
 const GIVE_UP_AFTER: i64 = 24 * 60 * 60;
 
@@ -26,8 +26,8 @@ pub(super) struct NotificationSender {
     running: JoinSet<()>,
     /// The receiver that each running task is sending to.
     busy: HashMap<task::Id, String>,
-    /// The time of the last attempt and the current backoff, by notification key.
-    tried: HashMap<String, (Instant, Duration)>,
+    /// The time of the last attempt and the number of attempts before it, by notification key.
+    tried: HashMap<String, (Instant, u32)>,
 }
 
 impl NotificationSender {
@@ -42,16 +42,16 @@ impl NotificationSender {
         for (key, notification) in waiting {
             let name = &notification.receiver;
             let last = self.tried.get(key);
-            if last.is_some_and(|(when, backoff)| when.elapsed() < *backoff)
+            if last.is_some_and(|(when, retries)| when.elapsed() < BACKOFF.delay(*retries))
                 || self.busy.values().any(|busy| busy == name)
             {
                 continue;
             }
-            let backoff = match last {
-                Some((_, backoff)) => MAX_BACKOFF.min(*backoff * 2),
-                None => FIRST_BACKOFF,
+            let retries = match last {
+                Some((_, retries)) => retries.saturating_add(1),
+                None => 0,
             };
-            self.tried.insert(key.clone(), (Instant::now(), backoff));
+            self.tried.insert(key.clone(), (Instant::now(), retries));
             let receiver = receivers.iter().find(|receiver| receiver.name == *name).cloned();
             let task = self.running.spawn(attempt(
                 app.clone(),
