@@ -123,7 +123,9 @@ impl Cut {
     }
 
     /// Returns the state of the last checkpoint, with the later entries applied in memory. A killed server leaves such
-    /// entries. Stops at one whose git objects are not in the repositories.
+    /// entries. Stops at one whose git objects are not in the repositories. Also adds the audit records of the applied
+    /// entries to `self.files`, and a warning if it stops for lack of objects. Sets `self.adopts_repositories`, which
+    /// holds only for a standalone server with no request after the checkpoint.
     fn replay(&mut self, layout: &Layout) -> io::Result<State> {
         let mut entries = BTreeMap::new();
         let rows = read_checkpoint(&layout.cluster_log(), |entry| {
@@ -133,7 +135,8 @@ impl Cut {
         })?;
         let (mut state, mut last) = parse_checkpoint(&rows)?;
 
-        self.adopts_repositories = !is_clustered(layout);
+        let is_standalone = !is_clustered(layout);
+        let mut has_later_request = false;
         // Follow the consecutive indexes. Stop at an entry of an earlier term: it has been replaced, and only the WAL
         // still has it.
         while let Some(entry) = entries.get(&last.map_or(0, |id| id.index + 1))
@@ -141,8 +144,7 @@ impl Cut {
         {
             last = Some(entry.log_id);
             let EntryPayload::Normal(proposal) = &entry.payload else { continue };
-            // The repositories may have only a part of this entry.
-            self.adopts_repositories = false;
+            has_later_request = true;
             let (next, _, effects) =
                 apply(&state, entry.log_id.index, proposal.time, &proposal.request);
             if !effects.iter().all(|effect| has_objects(layout, effect)) {
@@ -159,6 +161,9 @@ impl Cut {
             }
             state = next;
         }
+
+        // The repositories may have only a part of a later request, even of one that was skipped.
+        self.adopts_repositories = is_standalone && !has_later_request;
         Ok(state)
     }
 
