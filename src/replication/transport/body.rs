@@ -16,7 +16,7 @@ use super::wire::MemberBody;
 const CHUNK_SIZE: usize = 128 << 10;
 /// Maximum number of chunks buffered for a slow member.
 const MAX_WAITING_CHUNKS: usize = 2;
-/// The maximum size of a spooled body in bytes, which equals the size limit for a push.
+/// The maximum size of a spooled body in bytes, which is twice the size limit for a push.
 const MAX_SPOOLED: u64 = 4 << 30;
 
 pub fn empty() -> MemberBody {
