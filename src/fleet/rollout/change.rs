@@ -236,6 +236,7 @@ impl Requests {
                 remove_included(&mut changes, &change, subcluster);
             }
         }
+        // There is no plan if every change was only to the settings.
         if requests.plans.is_empty() { by_settings } else { requests }
     }
 }
@@ -245,6 +246,7 @@ fn remove_included(earlier: &mut Vec<CommittedChange>, change: &CommittedChange,
     let Some(included) = change.options.includes else { return };
     let Some(newest) = earlier.iter().rfind(|other| other.is_among(&[included])) else { return };
     let last_confirmed = newest.number;
+    // A joint change lists its subcluster first, so this is `global` only for a change to `global` alone.
     let committed_to = &change.parts[0].subcluster;
     let was_shown = |other: &CommittedChange| {
         if committed_to == GLOBAL {

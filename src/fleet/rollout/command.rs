@@ -140,6 +140,7 @@ fn unhold(draft: &mut Draft<'_>, node: &str) -> Result<(), CommandError> {
     if was_held { Ok(()) } else { Err(CommandError::NotHeld(node.to_owned())) }
 }
 
+/// Ends the holds whose time is up, with an event for each, and starts a generation in their subclusters.
 pub(super) fn end_expired_holds(draft: &mut Draft<'_>) {
     let now = draft.input.now.seconds();
     for (name, state) in &mut draft.states {
@@ -271,16 +272,19 @@ fn releases_only_global(draft: &Draft<'_>, name: &str, action: RolloutAction) ->
                 && Some(promoted.global.content) == named
         }
         RolloutAction::Resume => {
+            // A joint change belongs to the named revision of `global`. Any other is the subcluster's own.
             let own =
                 draft.input.log.changes(name, track.stable.own.commit, track.newest.own.commit);
             own.iter().all(|change| change.has_part_in(GLOBAL))
         }
+        // A subcluster without a stop of its own is held back only by that of `global`.
         RolloutAction::Retry => track.stops.is_empty(),
         _ => true,
     }
 }
 
-/// Pauses a subcluster's rollout in the name of the account `by`, or resumes it if that is `None`.
+/// Pauses a subcluster's rollout in the name of the account `by`, or resumes it if that is `None`. Either starts a
+/// generation.
 fn pause_or_resume(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {
     let generation = draft.state(name).start_generation();
     let Some(track) = draft.track_mut(name) else { return };
@@ -293,7 +297,8 @@ fn pause_or_resume(draft: &mut Draft<'_>, name: &str, by: Option<&str>) {
     }
 }
 
-/// Assigns the candidate to all nodes at once, which skips its remaining waves and ends a pause.
+/// Assigns the candidate to all nodes at once, which skips its remaining waves and ends a pause. If there is no
+/// candidate, the waiting release becomes one first.
 fn promote(draft: &mut Draft<'_>, name: &str, by: &str) {
     ensure_rollout(draft, name);
     draft.state(name).start_generation();

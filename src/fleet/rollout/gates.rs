@@ -120,11 +120,11 @@ fn analyze(
 ) -> Option<WaveVerdict> {
     let mut mail_servers = wave_mail_servers(rollout, nodes).peekable();
     mail_servers.peek()?;
-    let updated = mail_servers.filter(|node| node.has_confirmed());
+    let confirmed = mail_servers.filter(|node| node.has_confirmed());
     let mut sample = NodeSample::default();
-    updated.clone().for_each(|node| sample.add(&node.node.node));
+    confirmed.clone().for_each(|node| sample.add(&node.node.node));
 
-    let updated: Vec<_> = updated.filter_map(|node| series(node, now)).take(MAX_NODES).collect();
+    let updated: Vec<_> = confirmed.filter_map(|node| series(node, now)).take(MAX_NODES).collect();
     let others = control_group(gates, rollout, nodes, now);
     let results = canary::analyze(&updated, &others, &gates.thresholds(), rollout.plan.bake);
     Some(WaveVerdict {

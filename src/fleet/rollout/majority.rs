@@ -154,6 +154,7 @@ fn answer(
     since: Timestamp,
 ) -> Option<Answer> {
     let agent = &node.agent;
+    // An earlier leader's clock may have been ahead, so the start is taken to be no later than now.
     let was_offline = rollout.started.min(input.now).after(node.seen) > OFFLINE_AFTER;
     if agent.updates == UpdateMethod::Manual || was_offline {
         return None;
@@ -301,7 +302,8 @@ fn is_step_toward(candidate: &ReleaseHeads, stable: &ReleaseHeads, release: &Rel
     !is_global_undone && !release.has_same_files(candidate)
 }
 
-/// Makes a superseded candidate stable while the rollout of its successor continues.
+/// Makes a superseded candidate stable while the rollout of its successor continues. Forgets it and the earlier
+/// candidates, emits an event, and tells the nodes unless they simply get each commit.
 fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     let log = draft.input.log;
     let state = draft.state(name);

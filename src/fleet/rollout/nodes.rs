@@ -116,16 +116,19 @@ pub struct NodeTable {
     /// The buckets of the nodes that were removed last. A new leader does not wait for their reports.
     removed: VecDeque<u64>,
     /// How many series have arrived since [`Self::limit_series`] ran.
-    new_series: usize,
+    series_since_limiting: usize,
 }
 
 impl NodeTable {
-    /// Stores an observation unless the table has a later one. Returns whether the node's status has changed.
+    /// Stores an observation unless the table has a later one. Returns whether the node's status has changed. To bound
+    /// the table's memory, it may also reduce the series of any node to a single total.
     pub fn record(&mut self, observation: NodeObservation) -> bool {
-        if self.new_series == SERIES_QUOTA {
+        // Limiting sorts all series, so it runs only once per `SERIES_QUOTA` new ones, for which `MAX_TABLE_SERIES`
+        // leaves room. It resets the count, which grows by at most one per call and so cannot skip the quota.
+        if self.series_since_limiting == SERIES_QUOTA {
             self.limit_series();
         }
-        self.new_series += usize::from(observation.series().is_some());
+        self.series_since_limiting += usize::from(observation.series().is_some());
         let bucket = bucket_of(&observation.node);
         if let Some(before) = self.nodes.values_mut().find_map(|nodes| nodes.get_mut(&bucket)) {
             if before.seen > observation.seen {
@@ -142,7 +145,8 @@ impl NodeTable {
         true
     }
 
-    /// Removes a node, whose name must be lowercase.
+    /// Removes a node, whose name must be lowercase. Remembers the removal, so that a rollout does not count the node
+    /// as missing.
     pub fn remove(&mut self, node: &str) {
         let bucket = bucket_of(node);
         self.remove_bucket(bucket);
@@ -193,7 +197,7 @@ impl NodeTable {
     /// need: one quota for the nodes that reloaded last, which are the current wave, and one for a sample of the rest.
     /// Reports without a key come last, so that forged ones displace nothing.
     fn limit_series(&mut self) {
-        self.new_series = 0;
+        self.series_since_limiting = 0;
         let with_series = self.nodes.values_mut().map(|nodes| {
             nodes.iter_mut().filter(|(_, node)| node.series().is_some()).collect::<Vec<_>>()
         });

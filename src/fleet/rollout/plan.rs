@@ -200,7 +200,8 @@ impl Plan {
 
 /// Inserts each of the `others` before the first larger wave of `own`, but not among the first `started` ones.
 ///
-/// For example, `20% 100%` and `5% 50% 100%` become `5% 20% 50% 100%`.
+/// For example, `20% 100%` and `5% 50% 100%` become `5% 20% 50% 100%`. Both lists end with 100%, so the result needs
+/// none of the `others` that are left at the end.
 fn merge_waves(
     own: &[Wave],
     others: &[Wave],
@@ -308,9 +309,10 @@ fn stanza<'a>(
 
 /// Whether a rollout in this subcluster can have gates.
 pub fn has_gates(settings: &Settings, subcluster: &str) -> bool {
-    let has_gates =
+    let stanza_has_gates =
         |changes_global| stanza(settings, subcluster, changes_global).gates != GateMode::Off;
-    has_gates(false) || has_gates(true)
+    // The stanza depends on whether a release changes `global`, so both cases are tried.
+    stanza_has_gates(false) || stanza_has_gates(true)
 }
 
 /// Whether a freeze holds back a release. A freeze of `global` applies to every release that changes it.

@@ -197,6 +197,7 @@ impl Draft<'_> {
         self.input.heads.keys().cloned().collect()
     }
 
+    /// The state of a subcluster. Inserts an empty one if it has none.
     pub(super) fn state(&mut self, subcluster: &str) -> &mut RolloutState {
         self.states.entry(subcluster.to_owned()).or_default()
     }
@@ -209,7 +210,8 @@ impl Draft<'_> {
         self.states.get_mut(subcluster)?.track.as_mut()
     }
 
-    /// Keeps only the states that have changed, so that an idle step writes nothing to the log.
+    /// Keeps only the states that have changed, so that an idle step writes nothing to the log. Gives each of them its
+    /// next serial number and the current epoch.
     fn finish(mut self) -> PlannerStep {
         let empty = RolloutState::default();
         self.states.retain(|name, state| state != self.input.states.get(name).unwrap_or(&empty));

@@ -119,6 +119,7 @@ fn progress(
         candidate_ids.contains(&failed.release) && failed.attempt >= state.attempt
             || failed.generation >= rollout.generation && rollout.has_superseded(failed.release)
     });
+    // The failure's numbers are valid only if the node has handled an assignment of this epoch.
     if has_failed && handled.is_some() {
         return Progress::Failed;
     }
@@ -128,11 +129,12 @@ fn progress(
         return Progress::Skipped;
     }
 
-    // A response to an earlier assignment proves nothing about this rollout.
-    let handled = handled.filter(|handled| {
+    // A response to an earlier assignment proves nothing about this rollout. The comparison is strict because a wave
+    // adds one to the generation of the nodes that it reaches.
+    let response = handled.filter(|handled| {
         handled.generation > rollout.generation && handled.release == rollout.candidate.id()
     });
-    let Some(handled) = handled.filter(|_| wave_started.is_some()) else {
+    let Some(response) = response.filter(|_| wave_started.is_some()) else {
         return match (agent.health, wave_started) {
             // The rollout has not changed this node yet, so it is not to blame.
             (NodeHealth::Unhealthy, _) => Progress::Skipped,
@@ -141,7 +143,7 @@ fn progress(
         };
     };
     let has_candidate = candidate_ids.contains(&agent.current);
-    progress_after_response(node, handled, has_candidate, &rollout.stage)
+    progress_after_response(node, response, has_candidate, &rollout.stage)
 }
 
 /// The progress of a node that has `handled` the assignment of the candidate. `has_candidate` is whether it has

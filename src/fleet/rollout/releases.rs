@@ -29,7 +29,8 @@ use super::state::{
 use super::{stops, windows};
 
 /// Applies the commits since the last planning step: notes each subcluster's newest release, ends the stops that they
-/// undo or retry, and starts the rollouts that nothing holds back.
+/// undo or retry, and starts the rollouts that nothing holds back. Before that, it adds missing tracks, pauses what a
+/// restore has left pending, and marks an undo of `global` as proven.
 pub(super) fn follow_commits(draft: &mut Draft<'_>) {
     let log = draft.input.log;
     // Until its first commit, a site without waves has nothing to plan or to store.
@@ -110,7 +111,8 @@ pub(super) fn add_tracks(draft: &mut Draft<'_>) {
 }
 
 /// Moves a subcluster's track to its newest release, and applies what takes effect without a rollout: undos and
-/// stricter settings. Returns the changes that have arrived, or `None` if there is no new release.
+/// stricter settings. Returns the changes that have arrived, or `None` if there is no new release. Nodes get a new
+/// assignment if the track follows the newest release, and revert if a repository was moved back.
 fn update_newest(draft: &mut Draft<'_>, name: &str) -> Option<Vec<CommittedChange>> {
     let input = draft.input;
     let newest = input.newest(name)?;
@@ -233,6 +235,7 @@ fn apply_stricter_settings(draft: &mut Draft<'_>, name: &str) {
     let Some(rollout) = rollout else { return };
     let changes = change::between(input.log, name, track.stable.id(), rollout.candidate.id());
     let changes_global = rollout.candidate.global.content != track.stable.global.content;
+    // No change is passed as just arrived, because `--now` counts only when a rollout starts.
     let requests = Requests::of(input.log, name, changes, &[]);
     let current = plan_for(input, name, changes_global, &requests);
     let plan = rollout.plan.clone().strictest(current, rollout.waves.len(), input.nodes, name);
@@ -251,9 +254,11 @@ fn plan_for(
     changes_global: bool,
     requests: &Requests,
 ) -> Plan {
-    let plan = |request| Plan::new(input.settings, name, changes_global, request);
-    let plans = requests.plans.iter().map(plan);
-    let strictest = plans.reduce(|merged, plan| merged.strictest(plan, 0, input.nodes, name));
+    let requested_plan = |request| Plan::new(input.settings, name, changes_global, request);
+    let plans = requests.plans.iter().map(requested_plan);
+    let started_waves = 0;
+    let strictest =
+        plans.reduce(|merged, plan| merged.strictest(plan, started_waves, input.nodes, name));
     // A new leader may not have the reports yet, but knows how many nodes have keys.
     let nodes = input.nodes.of(name).len().max(input.keys.get(name).copied().unwrap_or(0));
     strictest.expect("there is always a request").scaled_to(nodes)
@@ -267,7 +272,8 @@ pub(super) fn start_waiting(draft: &mut Draft<'_>) {
 }
 
 /// Starts the rollout of a waiting release, unless a stop, a freeze or a closed window holds it back. `--now` on the
-/// changes that have just `arrived` can override the last two.
+/// changes that have just `arrived` can override the last two. A rollout that does not go to all nodes at once also
+/// waits while the majority has yet to decide on the current candidate (see [`must_settle_first`]).
 fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     let input = draft.input;
     let Some(track) = draft.track(name).filter(|track| track.has_waiting_release()) else { return };
@@ -277,18 +283,20 @@ fn start_if_free(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange])
 
     // A pause carries over even to a commit with `--now`, which would otherwise release the paused change.
     let arrived = if track.paused_by.is_some() { &[] } else { arrived };
-    let may_start = !is_frozen(input.settings, name, track.changes_global())
+    let is_open_and_unfrozen = !is_frozen(input.settings, name, track.changes_global())
         && windows::is_open(input, name, track.changes_global());
-    if !may_start && !arrived.iter().any(|change| change.options.now) {
+    // This is only a shortcut for the test of `is_urgent` below, which has to read the change log first.
+    if !is_open_and_unfrozen && !arrived.iter().any(|change| change.options.now) {
         return;
     }
 
-    // The release is urgent only if `--now` covers all of its changes.
+    // One change with `--now` is not enough: the release is urgent only if `--now` covers all of its changes.
     let (plan, is_urgent) = plan_newest(input, name, track, arrived);
-    let goes_to_all = is_urgent || (plan.waves.is_empty() && track.paused_by.is_none());
-    if !may_start && !is_urgent {
+    if !is_open_and_unfrozen && !is_urgent {
         return;
     }
+
+    let goes_to_all = is_urgent || (plan.waves.is_empty() && track.paused_by.is_none());
     if goes_to_all {
         start(draft, name, plan, Stage::Released { promoted_by: None, is_confirmed: false });
     } else if !must_settle_first(input, name, track) {
@@ -317,7 +325,8 @@ fn plan_newest(
     (plan_for(input, name, track.changes_global(), &requests), requests.is_urgent)
 }
 
-/// Makes a waiting release the candidate, so that a command can act on it.
+/// Makes a waiting release the candidate, so that a command can act on it. Does nothing if there is a candidate
+/// already. Ignores stops, freezes and windows.
 pub(super) fn ensure_rollout(draft: &mut Draft<'_>, name: &str) {
     if let Some(track) = draft.track(name).filter(|track| track.rollout.is_none()) {
         let (plan, _) = plan_newest(draft.input, name, track, &[]);
@@ -325,7 +334,8 @@ pub(super) fn ensure_rollout(draft: &mut Draft<'_>, name: &str) {
     }
 }
 
-/// Makes the newest release the candidate, in a new rollout that supersedes the one in progress.
+/// Makes the newest release the candidate, in a new rollout that supersedes the one in progress. Starts a generation,
+/// and adds the superseded rollout to the history unless the track follows the newest release.
 fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, stage: Stage) {
     let input = draft.input;
     let proven = draft.track(GLOBAL).map(|track| track.proven.head.content);
@@ -369,7 +379,8 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, stage: Stage) {
     }
 }
 
-/// Makes finished candidates stable.
+/// Makes finished candidates stable. Also updates which revision of `global` is proven, and which tracks follow the
+/// newest release.
 pub(super) fn complete(draft: &mut Draft<'_>) {
     // First, because a shared rollout waits for its revision of `global` to be proven.
     prove_global(draft);
@@ -398,12 +409,14 @@ fn update_follows_newest(draft: &mut Draft<'_>) {
     }
 }
 
-/// Makes the candidate stable once it is finished, unless it is paused or has to wait for other subclusters.
+/// Makes the candidate stable once it is finished, unless it is paused or has to wait for other subclusters. Emits an
+/// event for it and, unless rollouts are hidden, tells the nodes and adds it to the history. Any track that is left
+/// without a rollout also catches up with the commits that need none.
 fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     let input = draft.input;
     let state = draft.state(name);
     let Some(track) = &mut state.track else { return };
-    let before = track.stable;
+    let stable_before = track.stable;
     let is_paused = track.paused_by.is_some();
     let finished = track.rollout.take_if(|rollout| {
         // Without waves, a subcluster keeps what its nodes have confirmed, whatever happens in the others. The
@@ -420,7 +433,7 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         settle_idle_track(track);
     }
     let shows_rollouts = !track.follows_newest;
-    if shows_rollouts && track.stable != before {
+    if shows_rollouts && track.stable != stable_before {
         state.start_generation();
     }
 
@@ -439,7 +452,8 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
     draft.events.push((name.to_owned(), event));
 }
 
-/// Brings a track without a rollout up to date with the commits that leave nothing to roll out.
+/// Brings a track without a rollout up to date with the commits that leave nothing to roll out. Ends its pause if no
+/// release is waiting.
 fn settle_idle_track(track: &mut Track) {
     // A revision with the same files needs no rollout. That includes changes to the settings.
     if track.stable.own.content == track.newest.own.content {

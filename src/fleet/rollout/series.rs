@@ -67,11 +67,12 @@ impl TrafficRecorder {
     ) -> Vec<TrafficSeries> {
         // Only the recordings of rollouts that are still in progress are put back.
         let mut known = std::mem::take(&mut self.recordings);
+        // With only some of the reports, the sums would be too low. Recording resumes later from the stored series.
         if !input.has_asked_all_members {
             return Vec::new();
         }
 
-        let mut due = Vec::new();
+        let mut to_store = Vec::new();
         let now = input.now.seconds();
         let rollout_and_wave = |rollout: &Rollout| (rollout.started, rollout.waves.len());
         for (name, state) in input.states {
@@ -100,12 +101,17 @@ impl TrafficRecorder {
                 let points = recording.next_version(now, &Vec::from_iter(nodes()));
                 if !points.is_empty() {
                     let release = rollout.candidate.release();
-                    due.push(TrafficSeries { subcluster: name.clone(), release, started, points });
+                    to_store.push(TrafficSeries {
+                        subcluster: name.clone(),
+                        release,
+                        started,
+                        points,
+                    });
                 }
             }
             self.recordings.insert(name.clone(), recording);
         }
-        due
+        to_store
     }
 }
 
@@ -147,8 +153,8 @@ impl Recording {
         for point in points {
             let period = point.time.saturating_sub(point.seconds.into())..point.time;
             if period.start < incomplete_from {
-                settled.add(&period, &period, &point.updated, Cohort::Updated);
-                settled.add(&period, &period, &point.others, Cohort::Others);
+                settled.add_whole(&period, &point.updated, Cohort::Updated);
+                settled.add_whole(&period, &point.others, Cohort::Others);
                 settled_until = point.time;
             }
         }
@@ -184,6 +190,7 @@ impl Recording {
             self.exposures.get_mut(&bucket).filter(|exposure| exposure.period.end == ONGOING);
         if !has_candidate {
             if let Some(exposure) = ongoing {
+                // The exposure ended when the node loaded its current release, and at the latest with this report.
                 exposure.period.end = loaded.unwrap_or(seen);
             }
             return;
@@ -276,6 +283,12 @@ enum Cohort {
 impl Grid {
     fn new(origin: u64) -> Self {
         Self { origin, step: FIRST_STEP, end: origin, cells: Vec::new() }
+    }
+
+    /// Spreads counts evenly over their period, and adds them without limiting them to a window.
+    fn add_whole(&mut self, period: &Range<u64>, counts: &TrafficCounts, cohort: Cohort) {
+        let window = period;
+        self.add(period, window, counts, cohort);
     }
 
     /// Spreads counts evenly over their period, and adds the part within `window`.

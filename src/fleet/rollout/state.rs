@@ -303,6 +303,7 @@ impl RolloutState {
             release,
             kind,
             stable,
+            // This is a generation too, so it is doubled like the one above.
             reverted_at: 2 * self.reverted_at,
             is_stopped: false,
             attempt: self.attempt,
@@ -459,7 +460,7 @@ impl RolloutState {
         2 * self.generation
     }
 
-    /// Tells all nodes to leave unproven releases.
+    /// Tells all nodes to leave unproven releases. This starts a generation, and carries out a deferred revert too.
     pub(crate) fn revert_nodes(&mut self) {
         self.start_generation();
         self.reverted_at = self.generation;
@@ -663,7 +664,7 @@ impl Rollout {
     }
 
     /// Stores the verdict on the current wave in place of an earlier one, unless that was a failure, which is final.
-    /// Returns whether it was stored.
+    /// Returns whether it was stored. Verdicts before the last [`MAX_DETAILED`] keep only their failed gates.
     pub(crate) fn record_verdict(&mut self, verdict: &WaveVerdict) -> bool {
         let is_same_wave = |last: &WaveVerdict| last.wave == verdict.wave;
         self.verdicts.pop_if(|last| is_same_wave(last) && last.verdict != GateVerdict::Failed);
@@ -695,7 +696,7 @@ impl Rollout {
         matches!(self.stage, Stage::Released { is_confirmed: false, .. })
     }
 
-    /// Assigns the candidate to all nodes at once.
+    /// Assigns the candidate to all nodes at once. If it was going in waves, the superseded candidates are forgotten.
     pub(crate) fn release_to_all(&mut self, promoted_by: Option<String>) {
         // The majority can make a superseded candidate stable, which must not happen to one that had waves to pass.
         if !self.is_released_to_all() {
@@ -705,6 +706,7 @@ impl Rollout {
         self.stage = Stage::Released { promoted_by, is_confirmed: self.is_finished() };
     }
 
+    /// Remembers an earlier candidate, and forgets the oldest beyond [`MAX_SUPERSEDED`].
     pub(crate) fn add_superseded(&mut self, release: ReleaseHeads) {
         self.superseded.push(release);
         keep_last(&mut self.superseded, MAX_SUPERSEDED);

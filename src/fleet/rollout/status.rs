@@ -176,6 +176,7 @@ pub(super) fn combined(
         revision: own.revision,
         commit: own.commit,
         queued: own.queued,
+        // In a release of `global` itself, both halves are the same revision.
         stable: stable.map(|global| Release { own: global, global }),
         completed: stable.map(|global| global.revision),
         plan: own.plan,
@@ -209,6 +210,7 @@ pub(super) fn status_of(
         subcluster: name.to_owned(),
         release: newest,
         stable: newest,
+        // With `changes_global` false, this is the subcluster's own freeze, whatever is waiting.
         freeze: is_frozen(settings, name, false),
         ..RolloutStatus::default()
     };
@@ -226,7 +228,8 @@ pub(super) fn status_of(
     status
 }
 
-/// Adds the phase, and what it waits for, if the planner has seen the subcluster.
+/// Adds the phase, and what it waits for, if the planner has seen the subcluster. Also fills in the stable and queued
+/// releases, and the details of a rollout or stop.
 fn add_phase(
     status: &mut RolloutStatus,
     states: &RolloutStates,
@@ -393,7 +396,8 @@ fn add_latest_verdict(status: &mut RolloutStatus, verdict: &WaveVerdict, stage: 
     }
 }
 
-/// Adds what the current wave waits for, and when the rollout is expected to end.
+/// Adds what the current wave waits for, and when the rollout is expected to end. Shows the rollout as blocked if no
+/// mail server is left that could confirm the candidate.
 fn add_wave_wait(
     status: &mut RolloutStatus,
     input: &PlannerInput<'_>,

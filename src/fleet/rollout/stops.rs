@@ -31,6 +31,8 @@ pub(super) enum StopCause {
 }
 
 /// Stops a subcluster's rollout. If it has an unproven `global` revision, the other rollouts that have one stop too.
+/// Stores the stop with its holders, ends the subcluster's pause and emits an event. The nodes revert if their plan
+/// says so.
 pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     let input = draft.input;
     let Some(track) = draft.track_mut(name) else { return };
@@ -65,21 +67,23 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
         }
     }
 
-    let is_shared = rollout.is_shared;
+    let was_rollout_shared = rollout.is_shared;
     let planned_waves = rollout.plan.waves.len();
     // The stop now holds the changes back. A pause that outlived it would also hold back the retry.
     track.paused_by = None;
     let is_affected =
-        |other: &str, rollout: &Rollout| other == name || is_shared && rollout.is_shared;
+        |other: &str, rollout: &Rollout| other == name || was_rollout_shared && rollout.is_shared;
     let ended = end_rollouts(draft, &details, is_affected);
-    details.change = store_stop(draft, &details, is_shared, planned_waves, &changes, &ended);
+    details.change =
+        store_stop(draft, &details, was_rollout_shared, planned_waves, &changes, &ended);
     draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
 }
 
 /// Gives a copy of a stop to each repository whose later revisions must wait. `changes` are the stopped changes of the
 /// origin, and `ended` has the candidate of each rollout that the stop has ended.
 ///
-/// Users name a stop by the ID of a change, which can differ between the copies. Returns that of the origin's copy.
+/// Users name a stop by the ID of a change, which can differ between the copies. Returns that of the origin's copy. A
+/// copy whose changes are already undone ends at once.
 fn store_stop(
     draft: &mut Draft<'_>,
     details: &RolloutStop,
@@ -147,10 +151,10 @@ fn newest_own_change(
 fn holders(
     draft: &Draft<'_>,
     origin: &str,
-    is_shared: bool,
+    was_rollout_shared: bool,
     changes: &[CommittedChange],
 ) -> BTreeSet<String> {
-    if !is_shared || !draft.track(GLOBAL).is_some_and(Track::has_unproven_global) {
+    if !was_rollout_shared || !draft.track(GLOBAL).is_some_and(Track::has_unproven_global) {
         return BTreeSet::from([origin.to_owned()]);
     }
     let parts = changes.iter().flat_map(|change| &change.parts);
@@ -169,7 +173,8 @@ pub(super) fn spread_global_stop(draft: &mut Draft<'_>) {
     }
 }
 
-/// Ends each rollout that `is_affected` by a stop, and records that. Returns their candidates, by subcluster.
+/// Ends each rollout that `is_affected` by a stop, and records that. Returns their candidates, by subcluster. Their
+/// nodes get a new assignment, which reverts them if the plan says so.
 fn end_rollouts(
     draft: &mut Draft<'_>,
     stop: &RolloutStop,
@@ -190,14 +195,14 @@ fn end_rollouts(
         draft.events.retain(|(subcluster, event)| {
             subcluster != name || !matches!(event, RolloutEvent::Wave { .. })
         });
-        record_stop(state, name, &rollout, stop, draft.input);
+        announce_and_record_stop(state, name, &rollout, stop, draft.input);
         ended.insert(name.clone(), rollout.candidate);
     }
     ended
 }
 
 /// Tells the nodes that a rollout has stopped, and adds it to the history.
-fn record_stop(
+fn announce_and_record_stop(
     state: &mut RolloutState,
     name: &str,
     rollout: &Rollout,
@@ -397,7 +402,7 @@ fn named_stop<'a>(states: &'a RolloutStates, named: &StopId) -> Option<&'a Stop>
 pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
     let Some(retried) = named_stop(&draft.states, named).cloned() else { return };
     let holders = retried_subclusters(&draft.states, named);
-    let is_shared = holders.iter().any(|name| name == GLOBAL);
+    let ends_global_stop = holders.iter().any(|name| name == GLOBAL);
     for (name, state) in &mut draft.states {
         let is_holder = holders.contains(name);
         if is_holder && let Some(track) = &mut state.track {
@@ -405,7 +410,7 @@ pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
         }
         // A new attempt cancels the nodes' earlier failures, which a change to `global` may have caused in any
         // subcluster. But a rollout in progress is not what was retried, so its failures still count.
-        if is_holder || is_shared && !state.is_rolling_out() {
+        if is_holder || ends_global_stop && !state.is_rolling_out() {
             state.attempt += 1;
             state.start_generation();
         }

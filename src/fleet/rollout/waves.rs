@@ -78,6 +78,7 @@ impl WaveTimers {
         let silent_since = node.seen.max(self.since);
         let since = match node.progress {
             Progress::Updating => node.awaited_since?,
+            // It was healthy until the bake ended, and asking for a fresh report must not extend that deadline.
             Progress::Unverified => node.awaited_since?.min(silent_since),
             // A node that dies after it has confirmed the candidate must still fail the wave.
             Progress::Healthy => silent_since,
@@ -159,7 +160,8 @@ impl WaveTimers {
     }
 
     /// Returns the progress of each node of the subcluster `name`. Starts a timer for each node that now has to
-    /// respond, and drops the timers of the others. All timers start over with a new rollout.
+    /// respond, and drops the timers of the others. All timers start over with a new rollout. Also suspends the bake
+    /// timer during a pause, and counts the nodes of the previous leader's census that are still missing.
     ///
     /// `earlier` only saves work. It is empty, or the previous result within this planning step.
     fn observe<'a>(
@@ -180,10 +182,11 @@ impl WaveTimers {
 
         let mut nodes = progress::of_nodes(input, name, state, rollout, earlier);
         // A node that was awaited before keeps its time, or it would never reach its deadline.
-        let mut since = self.awaited_since_lookup();
+        let mut awaited_since = self.awaited_since_lookup();
         let awaited = nodes.iter().filter(|node| node.is_awaited()).map(|node| node.bucket);
-        self.awaited =
-            awaited.map(move |bucket| (bucket, since(bucket).unwrap_or(input.now))).collect();
+        self.awaited = awaited
+            .map(move |bucket| (bucket, awaited_since(bucket).unwrap_or(input.now)))
+            .collect();
         self.apply_deadlines(&mut nodes, rollout, input.now);
         if !self.knows_all_nodes {
             self.missing = count_missing(input, state, &rollout.census, &nodes);
@@ -482,6 +485,7 @@ pub(super) fn next_mail_server<'a>(
 
 /// The last bucket of a wave that starts now. A percentage is rounded up to whole nodes.
 pub(super) fn last_bucket(wave: &Wave, nodes: &[NodeProgress<'_>]) -> u64 {
+    // A group selects its nodes by name, so like 100% it spans all buckets.
     let Wave::Percent(percent @ ..100) = wave else { return u64::MAX };
     let mut counted = nodes.iter().filter(|node| node.is_counted());
     let count = (counted.clone().count() * usize::from(*percent)).div_ceil(100);
@@ -489,7 +493,7 @@ pub(super) fn last_bucket(wave: &Wave, nodes: &[NodeProgress<'_>]) -> u64 {
 }
 
 /// Advances the rollout of the subcluster `name` step by step, until it has to wait. Returns the cause if its gates
-/// stop it.
+/// stop it. Inconclusive gates can also pause it. Stores the gates' verdicts, and adds the events to log to the draft.
 pub(super) fn advance(
     draft: &mut Draft<'_>,
     name: &str,
@@ -582,7 +586,8 @@ fn consult_gates<'a>(
 }
 
 /// Updates what `rollout` records about its nodes, and takes at most one step, such as reaching more nodes or starting
-/// the next wave. Returns what the caller has to do next. The gates are left to the caller.
+/// the next wave. Returns what the caller has to do next. The gates are left to the caller. Also updates `timers`: the
+/// bake timer, the nodes that read no changed file, and whether missing nodes are still waited for.
 fn take_step(
     input: &PlannerInput<'_>,
     name: &str,
