@@ -103,8 +103,9 @@ pub(super) fn compare<'c>(
     let targets = Targets::new(sides, family, suspect, selectors(family, options).into_iter());
     let layers = Layers::new(sides, subject, &targets, options, &suspect.nodes);
     let normalized = if default.is_empty() { String::new() } else { normalize(name, default) };
-    let default = Hit { value: sides.intern(normalized), counter: None, setting: None };
-    let comparison = OptionComparison { sides, targets: &targets, layers: &layers, default };
+    let default_hit = Hit { value: sides.intern(normalized), counter: None, setting: None };
+    let comparison =
+        OptionComparison { sides, targets: &targets, layers: &layers, default: default_hit };
     let (rows, is_order_uncertain) = comparison.rows(subject, &suspect.nodes);
     // A partial row would misstate where the change applies.
     if sides.is_exhausted() {
@@ -113,9 +114,9 @@ pub(super) fn compare<'c>(
     visit(subject, &targets, rows);
 
     let mut doubts = Vec::new();
-    if family == Family::Peers
-        && targets.arguments_by_target.iter().any(|networks| networks.len() > 1)
-    {
+    let has_nested_networks = family == Family::Peers
+        && targets.arguments_by_target.iter().any(|networks| networks.len() > 1);
+    if has_nested_networks {
         doubts.push("a Peer stanza may inherit it from one with a shorter prefix");
     }
     if is_order_uncertain {
@@ -175,8 +176,10 @@ impl<'c> OptionComparison<'_, 'c> {
         let mut inherited_rows = HashMap::new();
         let mut is_uncertain = false;
         let row_cost = ROW_COST + cost_of_sets(subject.units.len() + self.targets.count());
-        for UnitClass { places, nodes, units } in self.group_units(subject, suspect_nodes) {
-            for (chains, nodes) in self.group_nodes(&places, &nodes) {
+        for UnitClass { places, nodes: class_nodes, units } in
+            self.group_units(subject, suspect_nodes)
+        {
+            for (chains, nodes) in self.group_nodes(&places, &class_nodes) {
                 if self.have_same_values(&chains) || !self.sides.spend(ITEM_COST) {
                     continue;
                 }
@@ -189,6 +192,7 @@ impl<'c> OptionComparison<'_, 'c> {
                     let combinations = row.targets.len() * units.len() * nodes.len();
                     let row =
                         Row { units: units.clone(), nodes: nodes.clone(), combinations, ..row };
+                    // An inherited row has no targets left if the unit's own selectors match all of them.
                     if combinations == 0 {
                         continue;
                     }
@@ -251,25 +255,25 @@ impl<'c> OptionComparison<'_, 'c> {
         places: &BySide<Fallbacks<Place>>,
         nodes: &CommonNodes,
     ) -> Vec<(BySide<LayerChain>, CommonNodes)> {
-        let layers =
+        let layers_by_side =
             BySide::from_fn(|side| places[side].filter_map(|place| self.layers.at(side, place)));
-        let chains_on = |node| layers.map(|layers| self.layers.chain_on(node, layers));
-        let is_uniform = layers
+        let chains_on = |node| layers_by_side.map(|of_side| self.layers.chain_on(node, of_side));
+        let is_same_on_all_nodes = layers_by_side
             .iter()
             .flat_map(Fallbacks::iter)
-            .all(|layers| matches!(layers, PlaceLayers::Shared(_)));
-        if is_uniform {
+            .all(|of_place| matches!(of_place, PlaceLayers::Shared(_)));
+        if is_same_on_all_nodes {
             let Some(node) = nodes.first() else { return Vec::new() };
             return vec![(chains_on(node), nodes.clone())];
         }
 
-        let mut groups = BTreeMap::<_, CommonNodes>::new();
+        let mut nodes_by_chains = BTreeMap::<_, CommonNodes>::new();
         for node in nodes.iter().take_while(|_| self.sides.spend(ITEM_COST)) {
-            groups.entry(chains_on(node)).or_default().insert(node);
+            nodes_by_chains.entry(chains_on(node)).or_default().insert(node);
         }
         // The layers are numbered in no fixed order, which must not show in the output.
-        let mut groups = Vec::from_iter(groups);
-        groups.sort_by_key(|(_, nodes)| nodes.first());
+        let mut groups = Vec::from_iter(nodes_by_chains);
+        groups.sort_by_key(|(_, members)| members.first());
         groups
     }
 
@@ -325,8 +329,10 @@ impl<'c> OptionComparison<'_, 'c> {
         let mut rows = Rows::new();
         for target in targets {
             let arguments = &self.targets.arguments_by_target[target.index()];
-            let cost = ITEM_COST + ARGUMENT_COST * arguments.len() + target.index() / BITS_PER_STEP;
-            if !self.sides.spend(cost) {
+            let lookup_cost = ITEM_COST + ARGUMENT_COST * arguments.len();
+            // `row.targets` below is a bit set, so inserting this target fills in a bit for every lower index too.
+            let bit_set_cost = target.index() / BITS_PER_STEP;
+            if !self.sides.spend(lookup_cost + bit_set_cost) {
                 break;
             }
             let Some(mut row) = self.compare_target(chains, arguments) else { continue };
@@ -342,6 +348,7 @@ impl<'c> OptionComparison<'_, 'c> {
             row.targets.insert(target);
             let is_new = rows.insert_or_merge((row.transition, row.cause), row);
             if is_new {
+                // The row is kept, and its set can grow to all targets.
                 self.sides.spend(ROW_COST + cost_of_sets(self.targets.count()));
             }
         }

@@ -42,6 +42,7 @@ impl Subject<'_> {
         targets: &Targets,
         row: &Row<'_>,
     ) -> ValueChange {
+        // Finding the exceptions for "all except ..." visits every unit and target.
         sides.spend(self.units.len() + targets.count());
         let before = self.compared_value(sides, row, Side::Before);
         let mut after = self.compared_value(sides, row, Side::After);
@@ -129,6 +130,7 @@ impl Subject<'_> {
             [first, second] if row.transition.is_overlap => {
                 format!("{} and {}", targets.arguments[*first], targets.arguments[*second])
             }
+            // Any other target has the index of the argument that it stands for.
             _ => targets.arguments[target].clone(),
         };
         let names: Vec<_> = row.targets.iter().map(name).collect();

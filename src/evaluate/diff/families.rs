@@ -35,12 +35,17 @@ pub(super) fn compare_option<'c>(
         (Family::Pathways, &reach.pathways),
     ];
     let mut doubts = Vec::new();
-    for (family, units) in families {
-        let options = select(options, |option| reach.is_used_by(family, option));
+    for (family, family_units) in families {
+        let used = select(options, |option| reach.is_used_by(family, option));
         let has_targets = family.selector().is_some_and(|scope| is_valid_in(name, &[scope]));
-        let subject =
-            Subject { name, family, units, default: default_in(name, family), has_targets };
-        doubts.extend(compare(sides, &subject, suspect, &options, visit));
+        let subject = Subject {
+            name,
+            family,
+            units: family_units,
+            default: default_in(name, family),
+            has_targets,
+        };
+        doubts.extend(compare(sides, &subject, suspect, &used, visit));
     }
     if units.has_peer_pathways && !reach.endpoints.is_empty() && is_valid_in(name, &[Pathway]) {
         doubts.push("pathways that Peer stanzas select are compared separately");
@@ -55,11 +60,11 @@ pub(super) fn compare_option<'c>(
     defaults.sort_unstable();
     defaults.dedup();
     for default in defaults {
-        let options = select(&remaining, |option| own_default(option) == default);
-        let stanzas = stanzas_as_units(sides, units, &options);
+        let with_default = select(&remaining, |option| own_default(option) == default);
+        let stanzas = stanzas_as_units(sides, units, &with_default);
         let subject =
             Subject { name, family: Family::Other, units: &stanzas, default, has_targets: false };
-        doubts.extend(compare(sides, &subject, suspect, &options, visit));
+        doubts.extend(compare(sides, &subject, suspect, &with_default, visit));
     }
     doubts.iter().map(|doubt| notes::uncertain(name, doubt)).collect()
 }
@@ -70,6 +75,7 @@ struct Reach<'n> {
     /// Whether it is valid for bindings or domains.
     is_outbound: bool,
     endpoints: Vec<Unit>,
+    /// The pathways and the [`top_level_unit`]. Empty if the option is valid for neither pathways nor their groups.
     pathways: Vec<Unit>,
 }
 
@@ -85,11 +91,9 @@ impl<'n> Reach<'n> {
         let mut pathways = Vec::new();
         if is_valid_in(name, &[Pathway, PathwayGroup]) {
             pathways.clone_from(&units.pathways);
-            // On nodes without such an endpoint, the top level is a unit, so that a changed global value is reported.
-            let nodes =
-                endpoints.iter().fold(sides.all(), |rest, endpoint| &rest - &endpoint.nodes);
-            let ancestry = BySide::same(Ancestry::default());
-            pathways.push(Unit { name: TOP_LEVEL.to_owned(), listener: None, ancestry, nodes });
+            // A changed global value must be reported even if no endpoint or pathway inherits it. So the top level is compared too,
+            // as if it were a pathway that sets nothing itself.
+            pathways.push(top_level_unit(sides, &endpoints));
         }
         let is_outbound = is_valid_in(name, &[Binding, BindingGroup, Domain]);
         Self { name, is_outbound, endpoints, pathways }
@@ -106,6 +110,7 @@ impl<'n> Reach<'n> {
         match (family, scope) {
             (Family::Domains, Binding | BindingGroup | Domain | Global) => self.is_outbound,
             (Family::Hosts, Host) => true,
+            // An endpoint falls back to the pathway that it selects, and then to the top level.
             (Family::Peers, Global | Pathway | PathwayGroup) => !self.endpoints.is_empty(),
             (Family::Peers, _) => enclosing
                 .any(|outer| LISTENERS.contains(&outer) && is_valid_for_listener(self.name, outer)),
@@ -116,6 +121,17 @@ impl<'n> Reach<'n> {
             _ => false,
         }
     }
+}
+
+/// A unit without stanzas, which therefore has the global value. It leaves out the nodes that have one of `endpoints`,
+/// where changes are reported for the endpoints instead.
+fn top_level_unit(sides: &Sides<'_>, endpoints: &[Unit]) -> Unit {
+    let mut nodes = sides.all();
+    for endpoint in endpoints {
+        nodes -= &endpoint.nodes;
+    }
+    let ancestry = BySide::same(Ancestry::default());
+    Unit { name: TOP_LEVEL.to_owned(), listener: None, ancestry, nodes }
 }
 
 /// Whether a stanza is documented in its place, and has an argument if it needs one.

@@ -102,7 +102,9 @@ impl Candidate<'_> {
         let position = if stanza.pattern().is_some() { stanza.position(node) } else { None };
         let network = if stanza.is("peer") { stanza.argument().and_then(network) } else { None };
         let prefix = network.map(|network| Reverse(network.prefix_len()));
-        (position, prefix, self.argument, self.hit.is_none())
+        let lacks_value = self.hit.is_none();
+        // `None` sorts before `Some`, and `false` before `true`.
+        (position, prefix, self.argument, lacks_value)
     }
 
     fn content(&self) -> Content {
@@ -166,6 +168,7 @@ impl<'c> Layers<'c> {
         }
 
         for &(side, place) in layers.places.keys() {
+            // An unchanged place is on both sides, so it is enough to visit those of one.
             if side == Side::Before && layers.is_unchanged(place) {
                 layers.unchanged.insert(place);
             }
@@ -234,10 +237,10 @@ impl<'c> Layers<'c> {
     ) -> PlaceLayers {
         let stanzas = candidates.iter().map(|candidate| candidate.stanza);
         let patterns = stanzas.filter(|stanza| stanza.pattern().is_some());
-        let has_one_order = has_one_order(patterns.clone());
+        let is_order_shared = has_one_order(patterns.clone());
         // If all nodes read the same settings in the same order, one layer serves them all.
         if let Some(node) = nodes.first()
-            && has_one_order
+            && is_order_shared
             && candidates.iter().all(|candidate| candidate.nodes == *nodes)
         {
             return PlaceLayers::Shared(self.add_layer(sides, side, candidates, node));
@@ -257,7 +260,7 @@ impl<'c> Layers<'c> {
         }
 
         // The first matching regular expression wins, so nodes that read them in different orders need separate layers.
-        let reordered_patterns = if has_one_order { Vec::new() } else { patterns.collect() };
+        let reordered_patterns = if is_order_shared { Vec::new() } else { patterns.collect() };
         self.add_by_node(sides, side, candidates, &reordered_patterns, nodes)
     }
 
@@ -274,6 +277,7 @@ impl<'c> Layers<'c> {
         let sets: HashSet<_> = candidates.iter().map(|candidate| &candidate.nodes).collect();
         let sets = Vec::from_iter(sets);
         let readers = sets.iter().fold(CommonNodes::default(), |readers, set| &readers | set);
+        // Each node is tested against every set, and sorts the patterns.
         let node_cost = 1 + sets.len() / TESTS_PER_STEP + 2 * patterns.len();
 
         let mut layer_by_group = BTreeMap::new();
@@ -313,7 +317,9 @@ impl<'c> Layers<'c> {
         let mut ranked: Vec<_> =
             candidates.iter().filter(|candidate| candidate.nodes.contains(node)).collect();
         ranked.sort_by_cached_key(|candidate| candidate.precedence(node_id));
-        // A `Peer` stanza that sets the option also has a candidate without a value, which sorts second and is dropped.
+        // Only a `Peer` stanza that sets the option has two candidates with one argument: its setting, and one without
+        // a value. They are adjacent, because their precedence differs only in its last part, which puts the setting
+        // first. So this keeps the setting.
         ranked.dedup_by_key(|candidate| candidate.argument);
 
         let content = self.intern_content(&ranked);
@@ -348,8 +354,8 @@ fn add_peers_without_values<'c>(
     let Some(parent) = sides.configurations[side].stanza(parent) else { return };
     for stanza in parent.children_in(Peer).take_while(|_| sides.spend(PEER_COST)) {
         let Some(argument) = targets.argument_of(stanza) else { continue };
-        let nodes = &sides.common(side, stanza.nodes()) & nodes;
-        candidates.push(Candidate { argument, stanza, hit: None, nodes });
+        let peer_nodes = &sides.common(side, stanza.nodes()) & nodes;
+        candidates.push(Candidate { argument, stanza, hit: None, nodes: peer_nodes });
     }
 }
 
@@ -380,9 +386,10 @@ fn candidates_by_place<'c>(
             let is_limit = is_throttle && setting.normalized() != "0";
             let counter = is_limit.then(|| sides.intern(counter_name(stanza)));
             let hit = Hit { value: sides.value(setting), counter, setting: Some(setting) };
-            let nodes = &sides.common(side, &winning) & nodes;
-            if !nodes.is_empty() {
-                let candidate = Candidate { argument, stanza, hit: Some(hit), nodes };
+            let winning_nodes = &sides.common(side, &winning) & nodes;
+            if !winning_nodes.is_empty() {
+                let candidate =
+                    Candidate { argument, stanza, hit: Some(hit), nodes: winning_nodes };
                 places.entry(place).or_default().push(candidate);
             }
         }
@@ -394,9 +401,9 @@ fn candidates_by_place<'c>(
 /// up to a binding or pathway, which keeps its counters when it moves to another group.
 fn counter_name(stanza: MergedStanza<'_>) -> String {
     let mut name = String::new();
-    for stanza in stanza.ancestors() {
-        name += &format!("{:?} {:?} ", stanza.scope(), stanza.normalized_argument());
-        if is_member(stanza) {
+    for outer in stanza.ancestors() {
+        name += &format!("{:?} {:?} ", outer.scope(), outer.normalized_argument());
+        if is_member(outer) {
             break;
         }
     }

@@ -80,11 +80,12 @@ fn add_gaps(sides: &Sides<'_>, notes: &mut Vec<DiffNote>) {
         }
     }
     for ((gap, _, cause), BySide { before, after }) in &gaps {
-        let code = if *cause == GapCause::Limit { LIMIT } else { DiffNote::UNCHANGED };
+        let code_on_both_sides =
+            if *cause == GapCause::Limit { LIMIT } else { DiffNote::UNCHANGED };
         let cases = [
             (UNREADABLE, after - before, "after the change, ", "its settings count as not set"),
             (UNREADABLE, before - after, "before the change, ", "its settings count as not set"),
-            (code, before & after, "", "its settings were not compared"),
+            (code_on_both_sides, before & after, "", "its settings were not compared"),
         ];
         for (code, nodes, when, consequence) in cases {
             if nodes.is_empty() {
@@ -108,11 +109,11 @@ pub(super) fn add_reordered_scripts(sides: &Sides<'_>, notes: &mut Vec<DiffNote>
             !positions.is_sorted_by_key(|position| position.after)
         };
         let all = sides.all();
-        let nodes = all.iter().take_while(|_| sides.spend(1 + 2 * scripts.len()));
-        let nodes: CommonNodes = nodes.filter(is_reordered).collect();
-        if !nodes.is_empty() {
+        let within_budget = all.iter().take_while(|_| sides.spend(1 + 2 * scripts.len()));
+        let reordered: CommonNodes = within_budget.filter(is_reordered).collect();
+        if !reordered.is_empty() {
             let name = shown(&scriptlet.to_string());
-            let nodes = describe::nodes(sides, &nodes).text;
+            let nodes = describe::nodes(sides, &reordered).text;
             let text = format!("the order of the scripts in {name} changes on {nodes}");
             notes.push(note(UNCERTAIN, text));
         }
@@ -170,8 +171,8 @@ pub(super) fn finish(notes: &mut Vec<DiffNote>) {
     let mut seen = HashSet::new();
     notes.retain(|note| seen.insert(note.text.clone()));
     notes.sort_by_key(|note| ORDER.iter().position(|code| *code == note.code));
-    if let Some(first) = notes.get(MAX_NOTES) {
-        let last = note(&first.code, format!("further notes: {}", notes.len() - MAX_NOTES));
+    if let Some(first_omitted) = notes.get(MAX_NOTES) {
+        let last = note(&first_omitted.code, format!("further notes: {}", notes.len() - MAX_NOTES));
         notes.truncate(MAX_NOTES);
         notes.push(last);
     }

@@ -54,6 +54,7 @@ fn conflict(left: &[Option<char>], right: &[Option<char>]) -> bool {
 /// Splits a pattern into pieces: `^a.(b|c)` is the start, `a`, any character, and a variable piece for the whole group.
 /// Returns `None` if it has `|` outside of groups, or less common syntax.
 fn pieces(pattern: &str) -> Option<Vec<Piece>> {
+    // Other uses of `(?`, such as the flag `(?x)`, can change what the characters mean.
     if !pattern.is_ascii() || pattern.replace("(?:", "(").replace("(?i)", "").contains("(?") {
         return None;
     }
@@ -69,6 +70,7 @@ fn pieces(pattern: &str) -> Option<Vec<Piece>> {
             },
             '[' => {
                 let (class, after) = rest.as_str().split_once(']')?;
+                // In these cases the first `]` may not end the class, as in `[]a]`, `[[:digit:]]` and `[\]]`.
                 if matches!(class, "" | "^") || class.contains('[') || class.ends_with('\\') {
                     return None;
                 }

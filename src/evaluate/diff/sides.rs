@@ -53,23 +53,23 @@ pub(super) struct Sides<'c> {
 impl<'c> Sides<'c> {
     /// Pairs the nodes of the two configurations by name. `only` restricts the comparison to the node with that name.
     pub(super) fn new(configurations: BySide<&'c Configuration>, only: Option<&str>) -> Self {
-        let nodes = configurations.map(Configuration::nodes);
-        let mut profiles = BTreeSet::new();
-        for &nodes in nodes.iter() {
+        let nodes_by_side = configurations.map(Configuration::nodes);
+        let mut names_and_labels = BTreeSet::new();
+        for &nodes in nodes_by_side.iter() {
             let selected = match only {
                 Some(name) => nodes.find(name).into_iter().collect(),
                 None => nodes.all().clone(),
             };
-            profiles.extend(
+            names_and_labels.extend(
                 selected.iter().map(|node| (nodes[node].name.as_str(), nodes[node].label())),
             );
         }
         let mut pairs = Vec::new();
         let mut unpaired = Vec::new();
-        for (name, label) in profiles {
+        for (name, label) in names_and_labels {
             // A side does not know a node whose directory has nothing to read. It behaves like one without a directory.
-            let found =
-                nodes.map(|nodes| nodes.find(name).or_else(|| nodes.find(NODE_WITHOUT_DIRECTORY)));
+            let found = nodes_by_side
+                .map(|nodes| nodes.find(name).or_else(|| nodes.find(NODE_WITHOUT_DIRECTORY)));
             match (found.before, found.after) {
                 (Some(before), Some(after)) => {
                     pairs.push(NodePair { label, ids: BySide { before, after } })
@@ -86,8 +86,8 @@ impl<'c> Sides<'c> {
         configurations: BySide<&'c Configuration>,
         pairs: Vec<NodePair<'c>>,
     ) -> Self {
-        let nodes = configurations.map(Configuration::nodes);
-        let is_aligned = nodes.iter().all(|nodes| nodes.all().len() == pairs.len())
+        let nodes_by_side = configurations.map(Configuration::nodes);
+        let is_aligned = nodes_by_side.iter().all(|nodes| nodes.all().len() == pairs.len())
             && pairs
                 .iter()
                 .enumerate()

@@ -113,6 +113,7 @@ fn statements(sides: &Sides<'_>, stanza: MergedStanza<'_>, nodes: &CommonNodes) 
     let is_read = |readers: &NodeSet| sides.common(Side::After, readers).intersects(nodes);
     while let Some((prefix, stanza)) = pending.pop() {
         let winners = stanza.options().flat_map(|option| option.winners());
+        // One more than the maximum is enough to notice below that the list must be cut short.
         for (setting, _) in winners.filter(|(_, readers)| is_read(readers)).take(MAX_OPTIONS + 1) {
             let name = shown(setting.name());
             let value = describe::value(sides, setting);

@@ -63,12 +63,13 @@ fn add_inherited<'c>(sides: &Sides<'c>, suspects: &mut Suspects<'c>) {
             if matches!(scope, Some(Pathway | PathwayGroup)) {
                 nodes |= &nodes_with_other_pathway;
             }
+            // The top level is skipped, because a member inherits from it in whichever group it is.
             if stanza.parent().is_some() {
                 // A peer hides the options of those with shorter prefixes.
                 let is_relevant =
                     |child: &MergedStanza<'_>| is_member(*child) || child.scope() == Some(Peer);
-                for member in stanza.children().filter(is_relevant) {
-                    nodes |= &sides.only_on(side, member);
+                for child in stanza.children().filter(is_relevant) {
+                    nodes |= &sides.only_on(side, child);
                 }
             }
             if !nodes.is_empty() {
@@ -101,19 +102,23 @@ fn is_plainly_same(sides: &Sides<'_>, old: MergedOption<'_>, new: MergedOption<'
         return false;
     }
     let mut seen = NodeSet::default();
-    for (old, new) in old.settings().zip(new.settings()) {
-        let before = old.value();
-        let after = new.value();
+    for (old_setting, new_setting) in old.settings().zip(new.settings()) {
+        let before = old_setting.value();
+        let after = new_setting.value();
+        // Both sides can share a parsed file. That also identifies equal lists, which have no single text.
         let is_same_place = std::ptr::eq(before.source, after.source) && before.item == after.item;
         let is_same_text =
             is_same_place || (before.text().is_some() && before.text() == after.text());
-        let overrides = seen.intersects(new.readers());
-        if overrides || !is_same_text || !sides.is_same(old.readers(), new.readers()) {
+        let overrides = seen.intersects(new_setting.readers());
+        if overrides
+            || !is_same_text
+            || !sides.is_same(old_setting.readers(), new_setting.readers())
+        {
             return false;
         }
         // A single setting overrides nothing, so the usual case needs no copy of the set.
         if count > 1 {
-            seen |= new.readers();
+            seen |= new_setting.readers();
         }
     }
     true

@@ -120,6 +120,7 @@ impl Targets {
                 return;
             }
             for (argument, outer) in networks.iter().enumerate() {
+                // The target of a network has the index of its argument, which is recorded already.
                 if argument != target && outer.is_some_and(|outer| outer.contains(inner)) {
                     self.arguments_by_target[target].push(argument);
                 }
@@ -140,7 +141,7 @@ impl Targets {
             }
         }
 
-        let bytes: usize = names.iter().map(|(_, name)| name.len() + 1).sum();
+        let name_bytes: usize = names.iter().map(|(_, name)| name.len() + 1).sum();
         for PatternArgument { index, text, .. } in &patterns {
             if names.is_empty() || !sides.spend(COMPILE_COST) {
                 break;
@@ -149,7 +150,8 @@ impl Targets {
                 self.has_unusable_pattern = true;
                 continue;
             };
-            if !sides.spend(pattern.states() * (STATE_COST + bytes / MATCHED_PER_STEP)) {
+            // At worst, matching visits every state for every byte of every name.
+            if !sides.spend(pattern.states() * (STATE_COST + name_bytes / MATCHED_PER_STEP)) {
                 return;
             }
             let mut is_match = pattern.matcher();
@@ -171,7 +173,7 @@ fn overlaps(
     let suspects = patterns.iter().filter(|pattern| suspect.patterns.contains(pattern.text));
     for first in suspects.take_while(|_| sides.spend(patterns.len())) {
         for second in patterns {
-            // Two suspects meet twice in these loops.
+            // Two suspects meet twice in these loops, so only the meeting in ascending order counts.
             let is_new = second.index > first.index || !suspect.patterns.contains(second.text);
             if is_new && !first.ends.excludes(&second.ends) && sides.spend(OVERLAP_COST) {
                 pairs.push(vec![first.index.min(second.index), first.index.max(second.index)]);

@@ -209,6 +209,7 @@ impl Ancestry {
     }
 
     fn of_member(member: MergedStanza<'_>) -> Self {
+        // The parent is a group unless it is the top level.
         let group = member.parent().filter(|parent| parent.parent().is_some());
         Self::of(Some(member.key()), group.map(MergedStanza::key))
     }
@@ -243,6 +244,7 @@ impl Units {
                     & &sides.nodes_of(Side::After, owner.key());
             }
         };
+        // The units are sorted by name, and a name has several if its group differs between nodes.
         let later = &units[units.partition_point(|unit| *unit.name < *name)..];
         let same = later.iter().take_while(|unit| unit.name == name);
         same.fold(CommonNodes::default(), |nodes, unit| &nodes | &unit.nodes)
@@ -284,17 +286,17 @@ fn member_definitions(
     sides: &Sides<'_>,
     side: Side,
     scope: OptionScope,
-    group: OptionScope,
+    group_scope: OptionScope,
 ) -> Definitions {
     let root = sides.configurations[side].root();
-    let grouped = root.children_in(group).flat_map(|group| group.children_in(scope));
+    let grouped = root.children_in(group_scope).flat_map(|stanza| stanza.children_in(scope));
     let mut definitions = Definitions::new();
-    let mut seen = HashMap::<_, CommonNodes>::new();
+    let mut nodes_by_name = HashMap::<_, CommonNodes>::new();
     for member in root.children_in(scope).chain(grouped) {
         let Some(name) = member.normalized_argument() else { continue };
-        let seen = seen.entry(name.clone()).or_default();
-        let nodes = &sides.common(side, member.nodes()) - seen;
-        *seen |= &nodes;
+        let already_defined = nodes_by_name.entry(name.clone()).or_default();
+        let nodes = &sides.common(side, member.nodes()) - already_defined;
+        *already_defined |= &nodes;
         if !nodes.is_empty() {
             let definition = definitions.entry(name.into()).or_default();
             definition.variants.push((Ancestry::of_member(member), nodes));
@@ -307,8 +309,11 @@ fn bindings(sides: &Sides<'_>, side: Side) -> Definitions {
     let mut definitions = member_definitions(sides, side, Binding, BindingGroup);
     // The default binding also exists on the nodes that have no stanza for it.
     let default = &mut definitions.entry(DEFAULT.to_owned()).or_default().variants;
-    let rest = default.iter().fold(sides.all(), |rest, (_, nodes)| &rest - nodes);
-    default.push((Ancestry::default(), rest));
+    let mut without_stanza = sides.all();
+    for (_, nodes) in default.iter() {
+        without_stanza -= nodes;
+    }
+    default.push((Ancestry::default(), without_stanza));
     definitions
 }
 
@@ -374,6 +379,7 @@ fn split_by_pathway(
         let selecting = &sides.common(side, &winning) & &remaining;
         remaining -= &selecting;
 
+        // The names of pathways ignore case, and are stored in lower case.
         let name = setting.value().text().unwrap_or_default().to_ascii_lowercase();
         let mut undefined = selecting.clone();
         if let Some(definition) = pathways.get(&name) {
