@@ -88,26 +88,26 @@ impl OptionQuery {
         nodes: &NodeSet,
     ) -> Result<Evaluation, QueryError> {
         let resolver = Resolver::new(configuration);
-        let Located { query, nodes: found } = locate(&resolver, self, nodes)?;
+        let Located { query, nodes: nodes_with_scope } = locate(&resolver, self, nodes)?;
         let scope = &query.scope;
         let root = configuration.root();
         let option = query.option.as_deref().map(str::to_ascii_lowercase);
         let mut evaluator = Evaluator {
             resolver: &resolver,
             scope,
-            nodes: &found,
+            nodes: &nodes_with_scope,
             is_single_option: option.is_some(),
             steps: 0,
             bytes: 0,
         };
 
         let mut notes = Notes::default();
-        if found != *nodes {
+        if nodes_with_scope != *nodes {
             let text = format!("{scope} is not defined");
-            notes.add(EvaluationNoteKind::Scope, text, &(nodes - &found));
+            notes.add(EvaluationNoteKind::Scope, text, &(nodes - &nodes_with_scope));
         }
         notes.add_fatal_gaps(root, nodes);
-        notes.add_for_scripts(root, scope, &found);
+        notes.add_for_scripts(root, scope, &nodes_with_scope);
 
         let classes = evaluator.classes(&mut notes)?;
         let mut options = BTreeSet::from_iter(option.clone());
@@ -127,16 +127,16 @@ impl OptionQuery {
         }
 
         let mut values = Vec::new();
-        for option in &options {
-            values.extend(evaluator.values(&classes, OptionRule::of(option))?);
+        for name in &options {
+            values.extend(evaluator.values(&classes, OptionRule::of(name))?);
         }
-        let names = configuration.nodes();
+        let all_nodes = configuration.nodes();
         Ok(Evaluation {
             scope: scope.to_string(),
             option,
-            nodes: names.names(&found).into_iter().map(str::to_owned).collect(),
+            nodes: all_nodes.names(&nodes_with_scope).into_iter().map(str::to_owned).collect(),
             values,
-            notes: notes.finish(names, &found),
+            notes: notes.finish(all_nodes, &nodes_with_scope),
         })
     }
 }
@@ -155,6 +155,7 @@ impl<'c> Evaluator<'_, 'c> {
     /// Groups the nodes by their chains, and adds the notes that apply to all options.
     fn classes(&mut self, notes: &mut Notes) -> Result<Vec<Class<'c>>, QueryError> {
         let mut classes: Vec<Class<'c>> = Vec::new();
+        // The nodes of a group read the same files, so the first stands for all.
         for group in self.resolver.root.configuration().groups() {
             let group = group & self.nodes;
             let Some(node) = group.first() else { continue };
@@ -162,6 +163,7 @@ impl<'c> Evaluator<'_, 'c> {
             notes.add_for_scope(self.resolver, self.scope, &chain, &group);
             // A query for one option reports only the gaps that could change it, with its value.
             let gaps = if self.is_single_option { Vec::new() } else { gaps_of(&chain) };
+            // The chain is compared with each class so far, and each gap becomes a note.
             self.spend(chain.steps.len() + classes.len() + gaps.len() * VALUE_STEPS)?;
             for (_, gap) in gaps {
                 notes.add_gap(gap, "these values", &group);
@@ -194,12 +196,13 @@ impl<'c> Evaluator<'_, 'c> {
                 && !class.chain.is_host()
                 && class.is_uniform(rule.name)
                 && class.is_uniform("adaptive_enabled");
-            let settings: usize =
+            let settings_cost: usize =
                 class.occurrences(rule.name).flat_map(MergedOption::settings).map(cost).sum();
             let parts = if is_uniform { std::slice::from_ref(&class.nodes) } else { &class.groups };
             let mut chain = class.chain.clone();
             for nodes in parts {
-                self.spend(VALUE_STEPS + settings + chain.steps.len() + drafts.len())?;
+                // `add_to_drafts` searches the chain, and then the drafts so far for an equal value.
+                self.spend(VALUE_STEPS + settings_cost + chain.steps.len() + drafts.len())?;
                 chain.node = nodes.first().unwrap_or(chain.node);
                 self.add_to_drafts(&mut drafts, &chain, rule, nodes)?;
             }
@@ -218,12 +221,12 @@ impl<'c> Evaluator<'_, 'c> {
         let resolver = self.resolver;
         let scope = self.scope;
         let mut sharing = Sharing { resolver, scope, rule, users: HashMap::new() };
-        let names = resolver.root.configuration().nodes();
+        let all_nodes = resolver.root.configuration().nodes();
         let mut values = Vec::new();
         for draft in drafts {
             let value = EffectiveValue {
                 option: rule.name.to_owned(),
-                nodes: names_unless_all(names, &draft.nodes, self.nodes),
+                nodes: names_unless_all(all_nodes, &draft.nodes, self.nodes),
                 value: draft.value.masked(),
                 origin: draft.value.setting().map(origin),
                 overrides: draft.overrides.into_iter().map(origin).collect(),
@@ -231,7 +234,7 @@ impl<'c> Evaluator<'_, 'c> {
                 chain: draft.searched.into_iter().map(label).collect(),
                 sharing: sharing.describe(draft.value, draft.step, &draft.nodes),
                 needs_restart: draft.needs_restart,
-                notes: draft.notes.finish(names, &draft.nodes),
+                notes: draft.notes.finish(all_nodes, &draft.nodes),
             };
             let origins = value.origin.iter().chain(&value.overrides).chain(&value.hides);
             self.bytes +=
@@ -324,6 +327,7 @@ fn needs_restart(chain: &Chain<'_>, rule: OptionRule<'_>, value: Resolved<'_>) -
             spec.needs_restart && outer.is_some_and(|scope| spec.scopes.contains(&scope))
         })
     };
+    // A default is in no stanza, so the most specific one of the chain counts.
     let stanza = value.setting().map(Setting::stanza).or_else(|| chain.stanzas().next());
     chain.spec(rule).is_some_and(|spec| spec.needs_restart)
         || stanza.is_some_and(|stanza| stanza.ancestors().any(is_read_only_at_start))

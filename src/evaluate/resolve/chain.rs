@@ -45,6 +45,7 @@ impl Level {
         }
         match self {
             Self::Global => true,
+            // `Host` is a stanza at the top level, although it ranks above the group.
             Self::Group => inner < Self::Group && inner != Self::Host,
             Self::Binding => matches!(inner, Self::BindingHost | Self::BindingDomain),
             Self::Listener => inner < Self::Listener,
@@ -119,6 +120,7 @@ impl<'c> Resolved<'c> {
             Self::Set(setting) => setting.value().as_bool(),
             Self::Default("0") => Some(false),
             Self::Default("1") => Some(true),
+            // Without the name of an option, `normalize` converts words such as `on`, but not 0 and 1.
             Self::Default(text) => normalize("", text).parse().ok(),
             Self::Unset => None,
         }
@@ -167,7 +169,8 @@ impl<'o> OptionRule<'o> {
         self.specs.iter().find(|spec| scope.is_some_and(|scope| spec.scopes.contains(&scope)))
     }
 
-    /// Whether the option may be valid in the scope. Only the core scopes are documented completely.
+    /// Whether the option may be valid in the scope. It is invalid only if the manuals rule it out. They cannot do so
+    /// for an undocumented option, outside the core scopes, or for a core option known only from an example.
     pub(super) fn is_valid(self, scope: Option<OptionScope>) -> bool {
         self.specs.is_empty()
             || !scope.is_some_and(OptionScope::is_core)
@@ -202,12 +205,12 @@ impl<'c> Chain<'c> {
     pub fn alternatives(&self, option: &str) -> Vec<(Setting<'c>, Doubt)> {
         let mut found = self.settings_by_step(OptionRule::of(option));
         let mut others = Vec::new();
-        let mut winner = None;
+        let mut winning_level = None;
         // Doubtful stanzas that rank above the winner. Only the first of each reading could take effect, but each
         // unknown pattern may or may not match.
         for (step, setting) in found.by_ref() {
             let Some(doubt) = step.doubt else {
-                winner = Some(step.level);
+                winning_level = Some(step.level);
                 break;
             };
             if doubt == Doubt::UnknownPattern || others.iter().all(|&(_, seen)| seen != doubt) {
@@ -217,7 +220,7 @@ impl<'c> Chain<'c> {
 
         // Stanzas below the winner that another reading ranks above it.
         for (step, setting) in found.filter(|(step, _)| step.doubt.is_none()) {
-            let doubt = match (winner, step.level) {
+            let doubt = match (winning_level, step.level) {
                 (Some(Level::GroupDomain), Level::Binding) => Doubt::BindingBeforeGroupDomain,
                 (Some(Level::ListenerPeer), Level::Listen) => Doubt::ListenBeforePeer,
                 (Some(level), Level::Pathway | Level::PathwayGroup) if level < Level::Pathway => {
@@ -254,6 +257,7 @@ impl<'c> Chain<'c> {
                 let is_inherited = |&(level, scope): &(Level, _)| {
                     level != Level::Global && rule.spec(scope).is_some()
                 };
+                // Every chain has the global level.
                 let is_global_scope = self.levels.len() == 1;
                 let is_of_scope = step.level != Level::Global
                     || is_global_scope
@@ -298,6 +302,7 @@ impl<'c> Chain<'c> {
             return !is_core || rule.spec(own).is_some_and(|spec| rule.spec(scope) == Some(spec));
         }
         let is_skipped = if rule.is(CLUSTER_CONNECTIONS) {
+            // This option alone falls back from a host to the binding and domain, but it skips these levels.
             matches!(level, Level::GroupHost | Level::GroupDomain)
         } else {
             // A host falls back only to other `Host` stanzas.

@@ -75,6 +75,7 @@ impl Located {
         let root = resolver.root;
         let kind = scope.label().to_ascii_lowercase();
         let group_kind = format!("{kind}_group");
+        // The binding `default` and its group exist even without a stanza.
         let is_implicit = |name: &str| scope == OptionScope::Binding && name == DEFAULT;
         if let Some(group) = group.as_deref().filter(|group| !is_implicit(group)) {
             self.narrow_to_child(root, &group_kind, Some(group))?;
@@ -134,6 +135,7 @@ impl Located {
             // Two are enough to tell whether there is none, one or several.
             let same_name: Vec<_> =
                 stanza.children().filter(|child| child.is(name)).take(2).collect();
+            // The last word is the option, unless only a stanza has that name.
             if tail.is_empty() && (same_name.is_empty() || stanza.option(name).is_some()) {
                 self.query.option = Some((*name).to_owned());
                 break;
@@ -203,14 +205,15 @@ impl Located {
         name: Option<&str>,
         others: Vec<MergedStanza<'_>>,
     ) -> QueryError {
-        let nodes = parent.configuration().nodes();
+        let all_nodes = parent.configuration().nodes();
         let subject = match name {
             Some(name) => format!("{kind} \"{name}\""),
             None => format!("stanza \"{kind}\""),
         };
         if let Some(elsewhere) = others.iter().find(|other| other.argument() == name) {
-            let summary = format!("{subject} is not defined on {}", nodes.describe(&self.nodes));
-            let note = format!("it is defined on {}", nodes.describe(elsewhere.nodes()));
+            let summary =
+                format!("{subject} is not defined on {}", all_nodes.describe(&self.nodes));
+            let note = format!("it is defined on {}", all_nodes.describe(elsewhere.nodes()));
             return QueryError::not_found(summary).note(note);
         }
 
@@ -257,6 +260,7 @@ pub(super) fn check_option<'a, 'c: 'a>(
     let name = rule.name;
     let is_option = |spec: &&OptionSpec| spec.value_type != ValueType::Stanza;
     let is_known = |chain: &Chain<'_>| {
+        // `pathway` is both a stanza and the option that selects one, but the option table lists it only as a stanza.
         let is_documented =
             chain.spec(rule).is_some_and(|spec| is_option(&spec) || rule.is("pathway"));
         // An option that is set where it is not valid gets an answer with a note instead of an error.

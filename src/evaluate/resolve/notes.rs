@@ -173,12 +173,14 @@ impl Notes {
         }
 
         for stanza in chain.stanzas().filter(|stanza| !rule.is_valid(stanza.scope())) {
-            if let (Some(setting), Some(scope)) = (stanza.get(name, chain.node), stanza.scope()) {
+            if let (Some(setting), Some(invalid_scope)) =
+                (stanza.get(name, chain.node), stanza.scope())
+            {
                 let text = format!(
                     "the setting at {} is not used here, because the option is not valid in {}; \
                      the mail server probably rejects the configuration",
                     setting.location(),
-                    scope.label()
+                    invalid_scope.label()
                 );
                 self.add(Kind::Validity, text, nodes);
             }
@@ -199,16 +201,18 @@ impl Notes {
             self.add(Kind::RunTime, text, nodes);
         }
 
-        // The value of a host does not replace that of the binding and domain.
+        // If the option does not fall back from a host to the top level, the host has a separate limit. It applies in
+        // addition to that of the binding and domain.
         if chain.is_host() && !chain.admits(rule, Level::Global, Some(OptionScope::Global)) {
-            let other = resolver.chain(&QueryScope { host: None, ..scope.clone() }, chain.node);
-            let value = other.resolve(name);
-            if let Some(text) = value.masked() {
+            let without_host =
+                resolver.chain(&QueryScope { host: None, ..scope.clone() }, chain.node);
+            let value = without_host.resolve(name);
+            if let Some(limit) = value.masked() {
                 let place = value
                     .setting()
                     .map_or("default".into(), |setting| setting.location().to_string());
                 let text =
-                    format!("the limit of the binding and domain also applies: {text} ({place})");
+                    format!("the limit of the binding and domain also applies: {limit} ({place})");
                 self.add(Kind::Scope, text, nodes);
             }
         }

@@ -101,6 +101,7 @@ impl DomainPattern {
             {
                 return found.is_some();
             }
+            // The faster automaton could not be built or gave up.
             self.is_match(name)
         }
     }
@@ -212,6 +213,7 @@ impl<'t> Translator<'t> {
         if self.rest.strip_prefix('*').is_some_and(is_verb) {
             return Err(Unsupported("control verb"));
         }
+        // The cases are `(` or `(?:`, a lookaround or atomic group, a named group, and flags such as `(?i)` or `(?i:`.
         if !self.skip("?") || self.skip(":") {
             self.output += "(?:";
         } else if ["=", "!", "<=", "<!", ">"].iter().any(|start| self.skip(start)) {
@@ -313,8 +315,9 @@ impl<'t> Translator<'t> {
             is_first = false;
             let Some(low) = self.member()? else { continue };
             self.write_literal(low);
+            // A `-` makes a range, unless it is the last character of the class.
             if !self.rest.starts_with("-]") && self.skip("-") {
-                let end = self.output.len();
+                let after_low = self.output.len();
                 match self.member()? {
                     Some(high) if high < low && low.is_ascii() => {
                         return Err(RANGE_ORDER);
@@ -324,7 +327,7 @@ impl<'t> Translator<'t> {
                         self.write_literal(high);
                     }
                     // Before a set such as `\d`, the `-` is literal.
-                    None => self.output.insert_str(end, r"\x2d"),
+                    None => self.output.insert_str(after_low, r"\x2d"),
                 }
             }
         }

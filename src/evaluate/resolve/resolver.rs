@@ -163,6 +163,7 @@ impl<'c> Resolver<'c> {
             (Some(Pathway | PathwayGroup), _) => {
                 builder.add_pathway(find(PathwayGroup), argument(Pathway));
             }
+            // The listener itself, or a `Listen` or `Peer` stanza inside it.
             (Some(scope), Some(kind)) if scope == kind || matches!(scope, Listen | Peer) => {
                 builder.add_listener(kind, listener, argument(Listen), argument(Peer));
                 builder.add_selected_pathway();
@@ -197,6 +198,7 @@ impl<'c> Resolver<'c> {
     /// Whether a `Domain` or `Host` stanza applies to the name, or `None` if its pattern cannot be evaluated.
     pub fn matches(&self, stanza: MergedStanza<'c>, name: &str) -> Option<bool> {
         match stanza.pattern() {
+            // The name `/PATTERN/` stands for a name that only this pattern matches.
             Some(_) if name.starts_with('/') => Some(stanza.argument() == Some(name)),
             Some(pattern) => self.match_pattern(pattern, name).ok(),
             None => Some(stanza.argument().is_some_and(|own| own.eq_ignore_ascii_case(name))),
@@ -208,11 +210,12 @@ impl<'c> Resolver<'c> {
     pub(super) fn match_pattern(&self, pattern: &'c str, name: &str) -> Result<bool, PatternError> {
         self.steps.update(|steps| steps + 1 + pattern.len() / BYTES_PER_STEP);
         let mut patterns = self.patterns.borrow_mut();
-        let compiled = patterns.entry(pattern).or_insert_with(|| self.compile(pattern));
-        let Compiled { pattern: compiled, results } = compiled.as_mut().map_err(|error| *error)?;
+        let cached = patterns.entry(pattern).or_insert_with(|| self.compile(pattern));
+        let Compiled { pattern: compiled, results } = cached.as_mut().map_err(|error| *error)?;
         if let Some(&is_match) = results.get(name) {
             return Ok(is_match);
         }
+        // At worst, matching visits every state at every position in the name.
         let steps = (compiled.states() * (name.len() + 1)).max(MIN_COST);
         self.match_steps.set(self.match_steps.get().saturating_add(steps));
         if self.match_steps.get() > MAX_MATCH_STEPS {
@@ -319,9 +322,9 @@ impl<'c> ChainBuilder<'_, 'c> {
     }
 
     /// Adds the binding and its group, and the matching `Host` and `Domain` stanzas in these and at the top level.
-    pub(super) fn add_outbound(&mut self, scope: Outbound<'_, 'c>) {
+    pub(super) fn add_outbound(&mut self, outbound: Outbound<'_, 'c>) {
         use OptionScope::{Binding, BindingGroup, Domain, Host};
-        let Outbound { owner, has_binding, domain, host } = scope;
+        let Outbound { owner, has_binding, domain, host } = outbound;
         let root = self.resolver.root;
         let find = |scope| owner?.ancestors().find(|outer| outer.scope() == Some(scope));
         let binding = find(Binding);
@@ -412,6 +415,7 @@ impl<'c> ChainBuilder<'_, 'c> {
     /// Adds the `Peer` stanzas that contain the address, longest prefix first.
     fn add_peers(&mut self, level: Level, parent: Option<MergedStanza<'c>>, peer: &str) {
         let Some(address) = network(peer) else {
+            // A peer that is no address, such as the path of a socket, must match exactly.
             let socket = parent.and_then(|parent| parent.child("peer", Some(peer)));
             return self.add(level, Some(OptionScope::Peer), socket, None);
         };
@@ -459,6 +463,7 @@ impl<'c> ChainBuilder<'_, 'c> {
         self.add(Level::Own, stanza.map_or(scope, MergedStanza::scope), stanza, None);
         let Some(stanza) = stanza else { return };
         for outer in stanza.ancestors().skip(1) {
+            // `finish` adds the top level.
             if outer.parent().is_some() {
                 self.add(Level::Enclosing, outer.scope(), Some(outer), None);
             }

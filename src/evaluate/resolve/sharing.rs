@@ -83,21 +83,24 @@ impl<'c> Sharing<'_, 'c> {
     ) -> Option<LimitSharing> {
         let node = nodes.first()?;
         let Self { resolver, scope, rule, users } = self;
-        let users = users.entry(step.stanza.key());
-        let users = users.or_insert_with(|| bindings_using(resolver, scope, *rule, step, node));
-        let users = users.iter().filter(|(_, on)| on.intersects(nodes));
-        let mut names: Vec<_> = users.map(|&(name, _)| name).collect();
+        let cached = users.entry(step.stanza.key());
+        let on_any_node =
+            cached.or_insert_with(|| bindings_using(resolver, scope, *rule, step, node));
+        let on_these_nodes = on_any_node.iter().filter(|(_, on)| on.intersects(nodes));
+        let mut names: Vec<_> = on_these_nodes.map(|&(name, _)| name).collect();
+        // A binding whose group differs between nodes is repeated. The names are sorted, so repetitions are adjacent.
         names.dedup();
 
         let kind = step.stanza.name().to_ascii_lowercase();
-        let is_named = matches!(step.stanza.scope(), Some(OptionScope::Domain | OptionScope::Host));
-        let is_single = is_named && step.stanza.pattern().is_none();
-        let targets = match step.stanza.argument().filter(|_| is_named) {
-            Some(name) if is_single => format!("{kind} {name}"),
+        let is_domain_or_host =
+            matches!(step.stanza.scope(), Some(OptionScope::Domain | OptionScope::Host));
+        let has_one_target = is_domain_or_host && step.stanza.pattern().is_none();
+        let targets = match step.stanza.argument().filter(|_| is_domain_or_host) {
+            Some(name) if has_one_target => format!("{kind} {name}"),
             Some(pattern) => format!("all {kind}s that match {pattern} together"),
             None => "all domains without their own throttle together".to_owned(),
         };
-        let is_shared = names.len() > 1 || !is_single;
+        let is_shared = names.len() > 1 || !has_one_target;
         let who = match names[..] {
             [] => format!("the bindings of {place} without their own throttle"),
             [only] => format!("binding {only}"),
