@@ -7,6 +7,8 @@
 //!   statements to the tree.
 //! - A *segment* is a run of statements between the includes of an instance. Each walk gives the segments rising
 //!   *ranks* as it reads them, and the setting with the highest rank takes effect.
+//! - A *shared reading* records what one walk read below an include, so that later walks can *replay* it without
+//!   visiting the files. The include is *shareable* if that gives every walk the right result.
 //! - A *gap* records included text that is unknown, such as a missing file.
 //!
 //! Except for a rank, a `u32` named after one of these, or after a file, stanza or include, indexes their list.
@@ -92,6 +94,7 @@ pub(super) fn build(
         builder.tree.node_walks.push(index);
     }
 
+    // Finding the settings that take effect visits the items once for each walk, so more walks allow fewer items.
     builder.max_items = MAX_ITEMS.min(MAX_ITEM_WALKS / profiles.len().max(1));
     for (path, main_file) in profiles {
         builder.walk(path, main_file);
@@ -192,6 +195,7 @@ impl SharedReading {
     /// Gives the walker the ranks and reads that it would get from visiting the files.
     fn replay(&mut self, walker: &mut Walker<'_>, all_segments: &[StatementRun]) {
         for segment in self.segments.clone() {
+            // `order - order_before` is the position of the segment within this reading, starting at 1.
             let rank = walker.rank + all_segments[segment].order - self.order_before;
             walker.set_rank(segment, rank, all_segments.len());
         }
@@ -257,6 +261,7 @@ impl<'l, 'i> Builder<'l, 'i> {
                 reads: Vec::new(),
             },
             main_file,
+            // Each group gets one walk, in order, so the number of finished walks is the index of this group.
             nodes: self.tree.groups[self.tree.walks.len()].clone(),
             open_files: Vec::new(),
             rank: 0,
@@ -366,7 +371,8 @@ impl<'l, 'i> Builder<'l, 'i> {
         if steps.is_none() {
             self.expand(id)?;
         } else {
-            // Its segments exist already, so they may be outside the range of a shared reading.
+            // `read_include` saves the segments that an include appends to the tree, so that later walks can replay
+            // them. This instance appended its segments earlier, so a replay would miss this reading of them.
             walker.is_shareable = false;
         }
         self.record_read(walker, id, include);
@@ -386,7 +392,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         for &step in &steps {
             match step {
                 InstanceStep::Segment(segment) => self.assign_next_rank(walker, segment as usize),
-                InstanceStep::Include(include) => self.read_include(walker, include),
+                InstanceStep::Include(nested) => self.read_include(walker, nested),
             }
         }
         walker.open_files.pop();
@@ -528,7 +534,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         let mut index = 0;
         while index < source.len() {
             while open.pop_if(|(_, end)| *end <= index).is_some() {}
-            let parent = open.last().map_or(stanza, |&(stanza, _)| stanza);
+            let parent = open.last().map_or(stanza, |&(innermost, _)| innermost);
             let item = source.item(index);
             match item.kind {
                 ItemKind::Include => {
@@ -547,9 +553,9 @@ impl<'l, 'i> Builder<'l, 'i> {
             }
             index = source.next_statement(index);
         }
-        let instance = &mut self.tree.instances[instance as usize];
-        instance.steps = Some(steps.into());
-        instance.size = source.len();
+        let expanded = &mut self.tree.instances[instance as usize];
+        expanded.steps = Some(steps.into());
+        expanded.size = source.len();
         Ok(())
     }
 
@@ -601,14 +607,15 @@ impl<'l, 'i> Builder<'l, 'i> {
     /// Adds the block at `entry` to its stanza, and returns that stanza. Blocks with the same name, argument and parent
     /// merge, so only the first creates it.
     fn open_stanza(&mut self, parent: u32, source: &'i Source, entry: Entry) -> u32 {
-        let StanzaData { key, scope, .. } = self.tree.stanzas[parent as usize];
-        let key = tree_key(key, source.item(entry.item).key);
+        let StanzaData { key: parent_key, scope: parent_scope, .. } =
+            self.tree.stanzas[parent as usize];
+        let key = tree_key(parent_key, source.item(entry.item).key);
         let stanza = self.tree.stanza_keys.get(&key).copied().unwrap_or_else(|| {
             let documented = self.documented(source.text(entry.item));
             self.add_stanza(
                 key,
                 Some(parent),
-                scope.of_stanza(documented.scope, documented.specs),
+                parent_scope.of_stanza(documented.scope, documented.specs),
                 documented.specs,
             )
         });

@@ -306,6 +306,7 @@ impl Configuration {
     pub fn listed_files(&self) -> impl Iterator<Item = &str> {
         self.links.targets.iter().flat_map(|target| {
             let paths = target.files.iter().map(|&file| self.inventory.path(file));
+            // A target that is a single file has the path of that file.
             paths.filter(move |&path| path != target.path)
         })
     }
@@ -319,6 +320,7 @@ impl Configuration {
             let targets = self.links.get(link).targets(&tree.walks[walk].path);
             let mut paths = targets.map(|target| self.links.targets[target as usize].path.as_str());
             let Some(by) = paths.next() else { return };
+            // A file can be found twice, such as next to the including file and on the search path.
             for path in paths.filter(|&path| path != by) {
                 let file = hidden.entry((path, by)).or_insert_with(|| {
                     let include = include.map(|include| self.include(include));

@@ -23,7 +23,9 @@ impl StatementScope {
         }
     }
 
-    /// The scope inside a stanza. Modules define their own stanzas, which can share a name with a core stanza.
+    /// The scope inside a stanza that is written in this scope. `scope` and `known` are what the option table has for
+    /// its name. A core stanza keeps its meaning in any core scope, even where it is misplaced. Any other stanza must
+    /// be documented for this place, because modules define their own, which can share a name with a core stanza.
     pub fn of_stanza(self, scope: Option<OptionScope>, known: &[OptionSpec]) -> Self {
         let Some(scope) = scope else { return Self::Unknown };
         let parent = match self {

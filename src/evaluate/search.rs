@@ -335,6 +335,7 @@ impl<'i> Linker<'i> {
         // Without the directories that lead to no file, more nodes have equal search paths and share a walk.
         directories.retain(|directory| match in_working_copy(directory) {
             Some(directory) => inventory.has_directory(directory),
+            // From a directory above the working copy, such as `etc`, a relative path can lead into it.
             None => WORKING_COPY.starts_with(directory),
         });
 
@@ -348,6 +349,7 @@ impl<'i> Linker<'i> {
             let (prefix_len, files) = inventory.below(relative);
             for path in &inventory.paths[files] {
                 let holders = entries.entry(first_part(&path[prefix_len..])).or_default();
+                // A subdirectory is met once for each of its files, but is recorded only once.
                 if holders.last() != Some(&index) {
                     holders.push(index);
                 }
@@ -420,8 +422,8 @@ impl<'i> Linker<'i> {
             return link;
         }
 
-        let file = from.map_or("", |file| self.inventory.path(file));
-        let directory = file.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let including_path = from.map_or("", |file| self.inventory.path(file));
+        let directory = including_path.rsplit_once('/').map_or("", |(directory, _)| directory);
         let near =
             absolute(WORKING_COPY, directory).and_then(|directory| absolute(&directory, written));
         if let Some(path) = near.as_deref().and_then(in_working_copy) {
@@ -480,6 +482,7 @@ impl<'i> Linker<'i> {
     fn possible_directories(&self, written: &str) -> Vec<u32> {
         let normalized = joined("", written).unwrap_or_default();
         let first = first_part(&normalized);
+        // A path such as `.`, `../a` or `*.conf` starts with no name that could be looked up.
         if first.is_empty() || first.contains('*') {
             return (0..narrow(self.directories.len())).collect();
         }
@@ -512,6 +515,7 @@ impl<'i> Linker<'i> {
             _ => (path, None),
         };
         let (prefix_len, below) = self.inventory.below(directory);
+        // Each file is tested, which takes longer with a longer pattern.
         self.work += PATH_COST + below.len() * pattern.map_or(1, str::len);
         if below.is_empty() || self.work > MAX_WORK {
             return None;
@@ -523,6 +527,7 @@ impl<'i> Linker<'i> {
                 && pattern.is_none_or(|pattern| matches_stars(pattern, name))
         };
         let files: Vec<_> = below.filter(is_read).map(narrow).collect();
+        // A directory exists even if none of its files is read, but a pattern needs a match.
         (pattern.is_none() || !files.is_empty()).then_some(files)
     }
 }

@@ -139,6 +139,7 @@ impl Source {
             match item.kind {
                 ItemKind::Include => digest = keyed_hash((digest, key, name)),
                 ItemKind::Option if is_wanted || name.eq_ignore_ascii_case(LOCAL_CHANGES_FILE) => {
+                    // The value is the next item. The file matters only for locations, which are not hashed.
                     let value = SettingValue { file: "", source: self, item: index + 1 };
                     digest = keyed_hash((digest, key, value.normalized(name)));
                 }
@@ -231,6 +232,7 @@ pub fn normalized_argument<'a>(name: &str, argument: &'a str) -> Cow<'a, str> {
     if is("binding") || is("binding_group") || argument.starts_with('/') {
         argument.into()
     } else if is("listen") && argument.starts_with("*:") {
+        // `*:25` is the same endpoint as `:25`.
         lowercase(&argument[1..])
     } else {
         lowercase(argument)
@@ -309,6 +311,7 @@ impl Writer<'_> {
         self.texts.push_str(word.text);
         let index = self.items.len();
         let span = ByteRange::new(word.span.start, word.span.end);
+        // `end` is known only once the parts are added.
         self.items.push(Item { kind, key, line: self.line, end: 0, text, span });
         parts(self);
         self.items[index].end = narrow(self.items.len());

@@ -260,6 +260,7 @@ impl<'c> MergedOption<'c> {
         let mut read: Vec<_> =
             self.settings().filter(|setting| setting.rank(node).is_some()).collect();
         read.sort_by_key(|setting| Reverse(setting.rank(node)));
+        // The latest setting is the one that takes effect.
         read.into_iter().skip(1).collect()
     }
 
@@ -272,6 +273,7 @@ impl<'c> MergedOption<'c> {
         }
         let mut winners = BTreeMap::<_, NodeSet>::new();
         let readers = self.nodes();
+        // The nodes of a group read the same files in the same order, which their walk records.
         for (walk, nodes) in tree.walks.iter().zip(&tree.groups) {
             if nodes.intersects(&readers)
                 && let Some(index) = walk.winner(settings)

@@ -97,10 +97,10 @@ pub fn match_case(written: &str, known: &str) -> String {
     if !written.starts_with(|c: char| c.is_ascii_uppercase()) {
         return known.to_owned();
     }
-    let mut written = written.split('_');
+    let mut written_words = written.split('_');
     let spell = |word: &str| {
-        let is_upper = written.next().is_some_and(is_upper);
-        let end = if is_upper { word.len() } else { word.len().min(1) };
+        let is_all_capitals = written_words.next().is_some_and(is_upper);
+        let end = if is_all_capitals { word.len() } else { word.len().min(1) };
         word[..end].to_ascii_uppercase() + &word[end..]
     };
     known.split('_').map(spell).collect::<Vec<_>>().join("_")
