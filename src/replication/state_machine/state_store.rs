@@ -156,7 +156,15 @@ impl StateStore {
             let applied = self.current.load().applied_index();
             (std::mem::take(&mut *unsaved), applied)
         };
-        sync().inspect_err(|_| self.has_sync_failed.store(true, Ordering::Relaxed))?;
+        if let Err(error) = sync() {
+            self.has_sync_failed.store(true, Ordering::Relaxed);
+            // `put` still needs these rows to know what the disk lacks. Those of later entries take precedence.
+            let mut unsaved = self.unsaved.lock();
+            for (key, row) in rows {
+                unsaved.entry(key).or_insert(row);
+            }
+            return Err(error);
+        }
 
         // The rows go last, because an entry that they record as applied is never replayed.
         let rows: Vec<Row> = rows.into_values().collect();
@@ -203,7 +211,8 @@ impl StateStore {
         self.database.has_space()
     }
 
-    /// Replaces the state with an unrelated one, such as a snapshot's, and writes all of it. Blocks.
+    /// Replaces the state with an unrelated one, such as a snapshot's, and writes all of it. No entry may be applied
+    /// meanwhile, or the rows of both states would be mixed. Blocks.
     pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
         let _guard = self.saving.lock();
         let before = self.current();
@@ -457,6 +466,24 @@ mod tests {
             store.put(snapshot.clone()).unwrap();
             assert_eq!(AppliedState::load(&database).unwrap(), snapshot, "{command:?}");
         }
+    }
+
+    #[test]
+    fn snapshot_keeps_the_changes_of_a_failed_checkpoint() {
+        let dir = tempfile::tempdir().unwrap();
+        let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
+        let store = StateStore::open(database.clone(), 1, Vec::new()).unwrap();
+        for command in commands() {
+            advance(&store, &command);
+        }
+        advance(&store, &change_default(Operation::Move(moves("refs/heads/other", 0, 3))));
+        store.save(|| Ok(())).unwrap();
+        advance(&store, &change_default(Operation::Move(moves("refs/heads/other", 3, 0))));
+        store.save(|| Err(io::Error::other("fsync failed"))).unwrap_err();
+
+        let snapshot = (*store.current()).clone();
+        store.put(snapshot.clone()).unwrap();
+        assert_eq!(AppliedState::load(&database).unwrap(), snapshot);
     }
 
     #[test]
