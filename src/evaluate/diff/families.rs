@@ -91,8 +91,8 @@ impl<'n> Reach<'n> {
         let mut pathways = Vec::new();
         if is_valid_in(name, &[Pathway, PathwayGroup]) {
             pathways.clone_from(&units.pathways);
-            // A changed global value must be reported even if no endpoint or pathway inherits it. So the top level is compared too,
-            // as if it were a pathway that sets nothing itself.
+            // A changed global value must be reported even if no endpoint or pathway inherits it. So the top level is
+            // compared too, as if it were a pathway that sets nothing itself.
             pathways.push(top_level_unit(sides, &endpoints));
         }
         let is_outbound = is_valid_in(name, &[Binding, BindingGroup, Domain]);

@@ -277,7 +277,7 @@ fn releases_only_global(draft: &Draft<'_>, name: &str, action: RolloutAction) ->
                 draft.input.log.changes(name, track.stable.own.commit, track.newest.own.commit);
             own.iter().all(|change| change.has_part_in(GLOBAL))
         }
-        // A subcluster without a stop of its own is held back only by that of `global`.
+        // Without a stop of its own, a subcluster has no stopped changes other than those of `global`.
         RolloutAction::Retry => track.stops.is_empty(),
         _ => true,
     }
