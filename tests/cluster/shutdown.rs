@@ -1,10 +1,11 @@
 //! Graceful shutdown of members.
 
 use std::thread;
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{fails, succeeds};
+use crate::fixture::{Options, fails, shortened, succeeds};
 use crate::machines::Machines;
 
 #[test]
@@ -37,7 +38,11 @@ fn rolling_restart_loses_no_commit() {
 
 #[test]
 fn shutdown_does_not_wait_long_for_unresponsive_members() {
-    let mut machines = Machines::cluster(3);
+    // The push must arrive while the leader still holds its lease, or it never enters the log.
+    let mut machines = Machines::cluster_with(3, || Options {
+        environment: shortened("LEADER_LEASE", Duration::from_secs(4)),
+        ..Options::default()
+    });
     let leader = machines.leader();
     let clone = machines.git(leader).clone_of("default");
     clone.write("some.conf", "x\n");
