@@ -262,15 +262,16 @@ pub(super) fn record_working_edits(run: &mut Execution<'_>) {
     let loaded_at = run.commands.mail_server.as_ref().and_then(|server| server.loaded_at());
     if is_working && let Some(time) = loaded_at {
         match run.working_copy.snapshot_edits(time) {
-            Ok(edits) => run.state.loaded_edits = edits.map(|edits| (run.current, edits)),
+            Ok(Some(edits)) => run.state.loaded_edits = Some((run.current, edits)),
+            // A file has changed since the load, so the mail server may have read other edits.
+            Ok(None) => run.state.loaded_edits = None,
             Err(error) => tracing::debug!("cannot record the local edits: {error}"),
         }
     }
     let files = CheckedOutFiles::new(run.working_copy, run.current);
-    let stable = run.state.loaded_edits.take_if(|(loaded, _)| {
-        memory.last_stable.is_some_and(|stable| files.has_same_files(stable, *loaded))
-    });
-    if let Some((_, edits)) = stable {
+    let is_stable =
+        |release| memory.last_stable.is_some_and(|stable| files.has_same_files(stable, release));
+    if let Some((_, edits)) = run.state.loaded_edits.take_if(|(release, _)| is_stable(*release)) {
         run.state.stable_edits = edits;
     }
 }

@@ -17,8 +17,11 @@ pub fn similar<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
             return None;
         }
         let letters = letters(known);
-        let is_numbered_variant = is_numbered(&written, &letters);
-        (!is_numbered_variant).then(|| (osa_distance(&written, &letters), known))
+        // `server2` is not a misspelling of `server1`.
+        if differ_only_in_number(&written, &letters) {
+            return None;
+        }
+        Some((osa_distance(&written, &letters), known))
     };
     let (edits, closest) = known.into_iter().filter_map(distance).min()?;
     (edits <= max_distance).then_some(closest)
@@ -41,7 +44,7 @@ pub fn similar_option(
         // A substitution removes at most one letter from the set and adds at most one.
         (known.set ^ set).count_ones() as usize <= 2 * max_distance
             && is_possible(known.spec)
-            && !is_numbered(&written, &known.letters)
+            && !differ_only_in_number(&written, &known.letters)
     };
     let distance = |known: &Known| (osa_distance(&written, &known.letters), known.spec.name);
     let (edits, closest) = candidates.filter(is_candidate).map(distance).min()?;
@@ -86,7 +89,7 @@ fn letters(name: &str) -> String {
 }
 
 /// Whether the names differ only in a trailing number, such as `server1` and `server2`.
-fn is_numbered(left: &str, right: &str) -> bool {
+fn differ_only_in_number(left: &str, right: &str) -> bool {
     let stem = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()).len();
     left != right && left[..stem(left)] == right[..stem(right)]
 }

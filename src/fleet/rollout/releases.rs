@@ -53,7 +53,8 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
         }
     }
 
-    // Undos come before retries, which leave a stopped release on the nodes that have kept it.
+    // Undos are finished first. A retry cancels the deferred revert of every stop that has ended, which would leave an
+    // undone release on its nodes.
     for name in arrivals.keys() {
         stops::end_if_undone(draft, name);
     }
@@ -512,7 +513,7 @@ struct GlobalProgress<'a> {
     running: Vec<String>,
     /// The subclusters with waves that are paused, or have not started to roll it out.
     held_up_with_waves: Vec<(&'a String, &'a Track)>,
-    /// The same for subclusters without waves.
+    /// The same for subclusters without waves, if their newest release has the revision.
     held_up_without_waves: Vec<(&'a String, &'a Track)>,
     /// Whether it has passed its waves somewhere, or a person has chosen to skip them.
     is_tested: bool,
@@ -538,6 +539,7 @@ impl<'a> GlobalProgress<'a> {
             } else if has_revision(&track.stable) {
                 progress.is_accepted = true;
             } else if has_waves(name) {
+                // Even if its newest release lacks the revision. The caller drops those with nothing to roll out.
                 progress.held_up_with_waves.push((name, track));
             } else if has_revision(&track.newest) {
                 progress.held_up_without_waves.push((name, track));

@@ -138,7 +138,8 @@ fn warn_if_wal_is_damaged(path: &Path, wal: &WalContent) {
     }
 }
 
-/// Replays the WAL into the database. If writes are missing from both, records the ID of the last lost entry.
+/// Replays the WAL into the database. If writes are missing from both, records the ID of the last lost entry, and
+/// restores the member's identity and vote.
 fn replay_wal(path: &Path, database: &redb::Database, wal: &WalContent) -> io::Result<()> {
     let is_new = last_write_number(database).map_err(io::Error::other)? == 0;
     if is_new && !wal.is_own {

@@ -32,7 +32,7 @@ pub(crate) fn paths(log: &Path) -> [PathBuf; 2] {
 #[derive(Clone, Copy, Default)]
 struct Position {
     /// The index into [`paths`].
-    file: usize,
+    file_index: usize,
     offset: u64,
 }
 
@@ -74,9 +74,8 @@ impl WalContent {
         Ok(found)
     }
 
-    /// Adds the intact records of one file, and notes whether it is damaged or a copy. `file` is its index in
-    /// [`paths`].
-    fn scan_file(&mut self, file: usize, identity: &FileIdentity, content: &[u8]) {
+    /// Adds the intact records of one file, and notes whether it is damaged or a copy.
+    fn scan_file(&mut self, file_index: usize, identity: &FileIdentity, content: &[u8]) {
         let mut begins_with_record = false;
         let mut offset = 0;
         while offset < content.len() {
@@ -91,7 +90,7 @@ impl WalContent {
             self.is_own &= record.file == *identity;
             let is_newest = self.records.iter().all(|other| other.number < record.number);
             if is_newest {
-                self.end = Position { file, offset: offset as u64 };
+                self.end = Position { file_index, offset: offset as u64 };
             }
             self.records.push(record);
         }
@@ -209,10 +208,10 @@ impl WalFiles {
     fn write(&mut self, mut record: Record) {
         // A record is never split, so the last one in a file may extend it.
         if self.next.offset >= FILE_LENGTH {
-            let other_file = 1 - self.next.file;
-            self.next = Position { file: other_file, offset: 0 };
+            let other_file = 1 - self.next.file_index;
+            self.next = Position { file_index: other_file, offset: 0 };
         }
-        record.file = self.identities[self.next.file].clone();
+        record.file = self.identities[self.next.file_index].clone();
         let mut is_logged = false;
         while let Err(error) = self.try_write(&record) {
             if error.kind() == io::ErrorKind::StorageFull && self.reserve.release() {
@@ -222,7 +221,7 @@ impl WalFiles {
                 tracing::error!(
                     "cannot write to write-ahead log {}: {error}; this server cannot take part in \
                      the cluster until this is fixed; retrying; check whether the disk is full",
-                    self.paths[self.next.file].display(),
+                    self.paths[self.next.file_index].display(),
                 );
             }
             thread::sleep(RETRY_INTERVAL);
@@ -232,7 +231,7 @@ impl WalFiles {
     /// Writes a record at the next position, and syncs it.
     fn try_write(&mut self, record: &Record) -> io::Result<()> {
         let bytes = record.bytes()?;
-        let file = &self.files[self.next.file];
+        let file = &self.files[self.next.file_index];
         file.write_all_at(&bytes, self.next.offset)?;
         let started = std::time::Instant::now();
         file.sync_data()?;
