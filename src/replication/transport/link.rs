@@ -187,7 +187,7 @@ impl SharedLink {
             .await
             .map_err(io::Error::other)?;
         let name = self.member.name.clone();
-        // The server need not notice when this task ends, because the next request connects again.
+        // Not supervised: when this task ends, the next request connects again.
         tokio::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!("connection to {name} was closed: {error}");
