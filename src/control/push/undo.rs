@@ -138,7 +138,7 @@ fn pushed_half<'a>(
         return Ok(None);
     };
     match (half.commands, half.quarantine) {
-        // The undo may be right for an older revision, so the client is told to retry.
+        // The undo may be right for an older revision, so the client must retry.
         ([command], _) if command.name == BOOT && command.old != part.newest.commit => {
             Err(Problem::fetch_first().into())
         }
