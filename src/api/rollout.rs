@@ -362,6 +362,9 @@ pub struct RolloutRecord {
     /// Why it stopped or who promoted it, on one line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The other subcluster whose stop ended this rollout, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_in: Option<String>,
     /// The worst verdict of the gates on any of its waves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gates: Option<WaveVerdict>,
@@ -545,14 +548,6 @@ impl RolloutRequest {
             reason: None,
             expires_in: None,
         }
-    }
-}
-
-impl RolloutRecord {
-    /// The other subcluster whose stop ended this rollout, if any.
-    pub fn stopped_by(&self) -> Option<&str> {
-        // Compares text: the planner writes `in NAME: REASON`, and node names contain no spaces.
-        Some(self.reason.as_ref()?.strip_prefix("in ")?.split_once(": ")?.0)
     }
 }
 

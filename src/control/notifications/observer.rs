@@ -389,7 +389,7 @@ impl Observer {
 fn last_stop(history: &[RolloutRecord]) -> Option<(&RolloutRecord, String)> {
     let mut stops = history.iter().filter(|record| {
         matches!(record.outcome, RolloutOutcome::Stopped | RolloutOutcome::Aborted)
-            && record.stopped_by().is_none()
+            && record.stopped_in.is_none()
     });
     let last = stops.next()?;
     let earlier = stops.filter(|record| record.ended == last.ended).count();
@@ -412,9 +412,11 @@ mod tests {
     #[test]
     fn each_own_stop_is_observed_once_even_after_it_was_lifted() {
         let observed = |history: &[RolloutRecord]| last_stop(history).map(|(_, value)| value);
-        let mut history = vec![record("stopped", "in west: mta1: reload failed")];
+        let mut elsewhere = record("stopped", "mta1: reload failed");
+        elsewhere.stopped_in = Some("west".to_owned());
+        let mut history = vec![elsewhere];
         assert_eq!(observed(&history), None);
-        history.insert(0, record("stopped", "in: reload failed"));
+        history.insert(0, record("stopped", "in west: reload failed"));
         let first = observed(&history);
         history.insert(0, record("complete", ""));
         assert!(first.is_some() && observed(&history) == first);

@@ -190,7 +190,7 @@ fn apply_undo(draft: &mut Draft<'_>, name: &str, arrived: &[CommittedChange]) {
     if let Some(rollout) = rollout
         && shows_rollouts
     {
-        state.record(&rollout, input.now, RolloutOutcome::Superseded, None);
+        state.add_record(rollout.to_record(input.now, RolloutOutcome::Superseded));
     }
     if is_full_undo {
         if shows_rollouts {
@@ -376,7 +376,7 @@ fn start(draft: &mut Draft<'_>, name: &str, plan: Plan, stage: Stage) {
     if let Some(before) = before
         && !track.follows_newest
     {
-        state.record(&before, input.now, RolloutOutcome::Superseded, None);
+        state.add_record(before.to_record(input.now, RolloutOutcome::Superseded));
     }
 }
 
@@ -447,7 +447,9 @@ fn complete_rollout(draft: &mut Draft<'_>, name: &str) {
         _ => (RolloutOutcome::Complete, None),
     };
     if shows_rollouts {
-        state.record(&rollout, input.now, outcome, reason);
+        let mut record = rollout.to_record(input.now, outcome);
+        record.reason = reason;
+        state.add_record(record);
     }
     let event = RolloutEvent::Stable(rollout.candidate.release(), outcome);
     draft.events.push((name.to_owned(), event));
@@ -685,7 +687,7 @@ mod tests {
         step(&mut states, 2, &["east", "west"], None);
         let west = &states["west"];
         assert!(!west.is_rolling_out() && west.reverted_at > 0);
-        assert_eq!(west.history()[0].stopped_by(), Some("east"));
+        assert_eq!(west.history()[0].stopped_in.as_deref(), Some("east"));
     }
 
     #[test]

@@ -467,34 +467,6 @@ impl RolloutState {
         self.is_revert_deferred = false;
     }
 
-    /// Adds a rollout that has ended to the history.
-    pub(crate) fn record(
-        &mut self,
-        rollout: &Rollout,
-        now: Timestamp,
-        outcome: RolloutOutcome,
-        reason: Option<String>,
-    ) {
-        // The history keeps only the worst verdict. Among equal ones, `rev` selects the earliest wave, which was
-        // compared with the most other nodes.
-        let gates = rollout.verdicts.iter().rev().max_by_key(|wave| wave.verdict).cloned();
-        let waves =
-            rollout.plan.waves.iter().zip(&rollout.waves).map(|(planned, wave)| WaveRecord {
-                name: planned.name(),
-                started: wave.started.seconds(),
-                nodes: wave.nodes.clone(),
-            });
-        self.add_record(RolloutRecord {
-            release: rollout.candidate.release(),
-            started: rollout.started.seconds(),
-            ended: now.seconds(),
-            waves: waves.collect(),
-            outcome,
-            reason,
-            gates,
-        });
-    }
-
     /// Adds a release to the history that became stable without a rollout, because it restores stable files.
     pub(crate) fn record_undo(&mut self, release: Release, now: Timestamp) {
         self.add_record(RolloutRecord {
@@ -504,13 +476,14 @@ impl RolloutState {
             waves: Vec::new(),
             outcome: RolloutOutcome::Undo,
             reason: None,
+            stopped_in: None,
             gates: None,
         });
     }
 
     /// Puts a record at the front of the history. Older records lose their details, because every planning step that
     /// changes the state stores all of it.
-    fn add_record(&mut self, record: RolloutRecord) {
+    pub(crate) fn add_record(&mut self, record: RolloutRecord) {
         if let Some(verdict) = self.history.first_mut().and_then(|last| last.gates.as_mut()) {
             keep_failures(verdict);
         }
@@ -629,6 +602,28 @@ impl ProvenRevision {
 }
 
 impl Rollout {
+    /// The history record of a rollout that ends `now`, without a reason.
+    pub(crate) fn to_record(&self, now: Timestamp, outcome: RolloutOutcome) -> RolloutRecord {
+        // The history keeps only the worst verdict. Among equal ones, `rev` selects the earliest wave, which was
+        // compared with the most other nodes.
+        let gates = self.verdicts.iter().rev().max_by_key(|wave| wave.verdict).cloned();
+        let waves = self.plan.waves.iter().zip(&self.waves).map(|(planned, wave)| WaveRecord {
+            name: planned.name(),
+            started: wave.started.seconds(),
+            nodes: wave.nodes.clone(),
+        });
+        RolloutRecord {
+            release: self.candidate.release(),
+            started: self.started.seconds(),
+            ended: now.seconds(),
+            waves: waves.collect(),
+            outcome,
+            reason: None,
+            stopped_in: None,
+            gates,
+        }
+    }
+
     fn wave_starts(&self) -> Vec<u64> {
         self.waves.iter().map(|wave| wave.started.seconds()).collect()
     }

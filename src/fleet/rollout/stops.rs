@@ -219,11 +219,14 @@ fn announce_and_record_stop(
         Some(_) => RolloutOutcome::Aborted,
         None => RolloutOutcome::Stopped,
     };
-    let mut reason = stop.reason();
-    if name != stop.subcluster {
-        reason = format!("in {}: {reason}", stop.subcluster);
+    let mut record = rollout.to_record(input.now, outcome);
+    if name == stop.subcluster {
+        record.reason = Some(stop.reason());
+    } else {
+        record.reason = Some(format!("in {}: {}", stop.subcluster, stop.reason()));
+        record.stopped_in = Some(stop.subcluster.clone());
     }
-    state.record(rollout, input.now, outcome, Some(reason));
+    state.add_record(record);
 }
 
 /// Ends each stop that is stored with a repository if each of its changes has been reverted, or its files have their

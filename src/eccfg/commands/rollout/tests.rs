@@ -156,6 +156,7 @@ fn guide_shows_the_real_output() {
         waves: Vec::new(),
         outcome,
         reason: reason.map(str::to_owned),
+        stopped_in: None,
         gates: None,
     };
     let mut records = [
@@ -225,6 +226,7 @@ fn guide_shows_the_real_verdicts_of_gates() {
         waves: Vec::new(),
         outcome,
         reason,
+        stopped_in: None,
         gates: Some(gates),
     };
     let records = [

@@ -50,7 +50,7 @@ pub(crate) async fn history(call: Call<'_>) -> HandlerResult {
     let mut records = rollouts::history(app, &name);
     // A reason can quote the nodes of another subcluster.
     for record in records.iter_mut().filter(|record| record.outcome == RolloutOutcome::Stopped) {
-        if let Some(other) = record.stopped_by()
+        if let Some(other) = &record.stopped_in
             && !caller.may(app, Action::ReadFiles(other))
         {
             record.reason = Some(format!("in {other}: nodes failed"));
