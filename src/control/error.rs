@@ -6,7 +6,7 @@ use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::events;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable;
-use ecconfigd_changes::secrets;
+use ecconfigd_changes::{prepare, secrets};
 use ecconfigd_fleet::rollout::CommandError;
 use ecconfigd_git::protocol;
 use ecconfigd_policy::PolicyRejection;
@@ -150,6 +150,16 @@ impl From<replication::Error> for Error {
     }
 }
 
+impl From<prepare::Error> for Error {
+    fn from(error: prepare::Error) -> Self {
+        match error {
+            prepare::Error::InvalidOperation(reason) => Self::BadRequest(reason),
+            prepare::Error::Inapplicable(reason) => Self::Rejected(reason),
+            prepare::Error::Repository(error) => Self::Repository(error),
+        }
+    }
+}
+
 impl From<secrets::Error> for Error {
     fn from(error: secrets::Error) -> Self {
         match error {
@@ -238,11 +248,11 @@ impl Error {
 
     /// Whether the change does not fit the rules, the files or the refs.
     pub(crate) fn is_inapplicable(&self) -> bool {
-        use repository::Error::{Inapplicable, NoRevisions, RefNameConflict};
+        use repository::Error::{NoRevisions, RefNameConflict, TooManyFiles};
         matches!(
             self,
             Self::Rejected(_)
-                | Self::Repository(Inapplicable(_) | NoRevisions(_) | RefNameConflict(_))
+                | Self::Repository(TooManyFiles { .. } | NoRevisions(_) | RefNameConflict(_))
         )
     }
 
@@ -362,7 +372,7 @@ fn repository_code(error: &repository::Error) -> ErrorCode {
         Error::InConflict(_) => ErrorCode::SubclusterInConflict,
         Error::Corrupt(_) => ErrorCode::RepositoryDamaged,
         Error::Stale { .. } => ErrorCode::Stale,
-        Error::Inapplicable(_) | Error::NoRevisions(_) | Error::RefNameConflict(_) => {
+        Error::TooManyFiles { .. } | Error::NoRevisions(_) | Error::RefNameConflict(_) => {
             ErrorCode::Rejected
         }
         Error::Locked(_) => ErrorCode::Locked,

@@ -34,15 +34,15 @@ pub enum Error {
     BadPack(String),
     /// The client is no longer waiting for the result.
     Cancelled,
-    /// An edit, a merge or an undo cannot be applied to the repository's files. The reason is shown to clients.
-    Inapplicable(Message),
-
+    /// A subcluster and `global` together have more files than a reader may list.
+    TooManyFiles {
+        /// The maximum number of files.
+        limit: usize,
+    },
     /// The subcluster's repository is empty.
     NoRevisions(SubclusterName),
-
     /// The name of one ref would be a directory in the name of another.
     RefNameConflict(RefNameConflict),
-
     /// Another program holds a lock that the change needs.
     Locked(String),
     /// The subcluster is in CONFLICT.
@@ -54,7 +54,6 @@ pub enum Error {
         /// The full ref name.
         name: String,
     },
-
     /// The file system that holds the repositories is full.
     DiskFull,
     /// The file system that holds the repositories is mounted read-only.
@@ -84,7 +83,9 @@ impl ToMessage for Error {
             Self::Protocol(error) => Message::new(error.to_string()),
             Self::BadPack(reason) => Message::new(reason),
             Self::Cancelled => Message::new("the client disconnected"),
-            Self::Inapplicable(message) => message.clone(),
+            Self::TooManyFiles { limit } => Message::new(format!(
+                "the subcluster and global together have more than {limit} files"
+            )),
             Self::NoRevisions(name) => {
                 Message::new(format!("subcluster {name} has no revisions yet"))
             }

@@ -100,10 +100,7 @@ impl<'a> SiteFiles<'a> {
                 }
             };
             if files.len() == MAX_FILES {
-                return Err(Error::Inapplicable(
-                    format!("the subcluster and global together have more than {MAX_FILES} files")
-                        .into(),
-                ));
+                return Err(Error::TooManyFiles { limit: MAX_FILES });
             }
             files.push((path, File { repository, blob }));
         }

@@ -4,14 +4,12 @@ use std::path::Path;
 
 use ecconfigd_api::{FileOperation, SelectedPart};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_repository::{
-    Author, BOOT, Error, Quarantine, Subcluster, browse, new_objects, signature,
-};
+use ecconfigd_repository::{Author, BOOT, Quarantine, Subcluster, browse, new_objects, signature};
 use git2::{ObjectType, Oid, Repository};
 
 use super::overlay::{OverlaidFiles, overlaid_tree};
 use super::undo::undone_tree;
-use super::{MergedFile, file_operations};
+use super::{Error, MergedFile, file_operations};
 
 /// The files of a new revision.
 #[derive(Clone, Copy)]
@@ -30,7 +28,7 @@ pub enum NewFiles<'a> {
 /// would change nothing. Blocks.
 ///
 /// # Errors
-/// [`Error::BadPack`] or [`Error::Inapplicable`] if an operation is malformed or impossible, or another error if an object
+/// [`Error::InvalidOperation`] or [`Error::Inapplicable`] if an operation is malformed or impossible, or another error if an object
 /// cannot be read or written.
 pub fn commit(
     subcluster: &Subcluster,
@@ -75,12 +73,13 @@ pub fn change_id(
     quarantine: Option<&Quarantine>,
     commit: Id,
 ) -> Result<Id, Error> {
-    subcluster.read_with(quarantine, |repository| {
+    let id = subcluster.read_with(quarantine, |repository| {
         let commit = repository.find_commit(commit.into())?;
         let ids = commit.parent_ids().chain([commit.tree_id()]);
         let ids: String = ids.map(|id| id.to_string()).collect();
         let author = commit.author();
         let parts = [ids.as_bytes(), author.name_bytes(), commit.message_raw_bytes()];
-        Ok(Oid::hash_object(ObjectType::Blob, &parts.join(&b'\n'))?.into())
-    })
+        Ok(Oid::hash_object(ObjectType::Blob, &parts.join(&b'\n'))?)
+    })?;
+    Ok(id.into())
 }

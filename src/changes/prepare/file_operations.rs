@@ -6,11 +6,10 @@ use data_encoding::BASE64;
 use ecconfigd_api::{ContentEncoding, FileOperation};
 use ecconfigd_base::message::shorten;
 use ecconfigd_momentum::path_obstacle;
-use ecconfigd_repository::Error;
 use ecconfigd_repository::new_objects::blob_mode;
 use git2::{ErrorCode, FileMode, Oid, Repository, Tree};
 
-use super::MergedFile;
+use super::{Error, MergedFile};
 
 /// Maximum length of a path in an error, in characters.
 const MAX_SHOWN: usize = 120;
@@ -21,7 +20,7 @@ type Version = Option<(Oid, FileMode)>;
 /// Returns the new tree. Each directory is written once, however many of its files change.
 ///
 /// # Errors
-/// [`Error::BadPack`] if an operation is malformed, and [`Error::Inapplicable`] if it does not fit the existing files.
+/// [`Error::InvalidOperation`] if an operation is malformed, and [`Error::Inapplicable`] if it does not fit the existing files.
 pub(super) fn apply(
     repository: &Repository,
     base: &Tree<'_>,
@@ -92,7 +91,7 @@ impl<'a> TreeEdits<'a> {
 
     /// The file at `path` after the operations so far. Every path is validated here, before libgit2 sees it.
     fn get(&self, path: &str) -> Result<Version, Error> {
-        let invalid = |reason| Error::BadPack(about(path, reason));
+        let invalid = |reason| Error::InvalidOperation(about(path, reason).into());
         if let Some(reason) = path_obstacle(path.as_bytes()) {
             return Err(invalid(reason));
         }
@@ -173,7 +172,9 @@ fn write(
 /// Ignores line breaks, which `base64` prints by default.
 fn decode(path: &str, content: &str) -> Result<Vec<u8>, Error> {
     let decoded = BASE64.decode(content.replace(['\r', '\n'], "").as_bytes());
-    decoded.map_err(|_| Error::BadPack(about(path, "has content that is not valid base64")))
+    decoded.map_err(|_| {
+        Error::InvalidOperation(about(path, "has content that is not valid base64").into())
+    })
 }
 
 fn about(path: &str, predicate: &str) -> String {

@@ -4,10 +4,11 @@ use std::path::Path;
 
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_git::tree_files::write_tree;
-use ecconfigd_repository::{Author, BOOT, Error, Quarantine, new_objects, signature};
+use ecconfigd_repository::{Author, BOOT, Quarantine, new_objects, signature};
 use ecconfigd_state::WaitingChange;
 use git2::Oid;
 
+use super::Error;
 use crate::proposals::{MergedFiles, ProposalHalf};
 
 /// Prepares exactly one revision, which applies the reviewed patch to the head that the half has seen. A single commit

@@ -3,6 +3,7 @@
 
 mod copy;
 mod edit;
+mod error;
 mod file_operations;
 mod first_revision;
 mod imported_history;
@@ -17,6 +18,7 @@ mod undo;
 
 pub use self::copy::{copy, restore};
 pub use self::edit::{NewFiles, change_id, commit};
+pub use self::error::Error;
 pub(crate) use self::first_revision::template_tree;
 pub use self::first_revision::{from_templates, is_from_templates, without_files, without_history};
 pub use self::imported_history::{ImportedHistory, import};

@@ -5,9 +5,11 @@ use std::collections::HashMap;
 use ecconfigd_base::secret_path;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::MAX_DEPTH;
-use ecconfigd_repository::{Error, Subcluster, add_objects, new_objects};
+use ecconfigd_repository::{Subcluster, add_objects, new_objects};
 use git2::build::TreeUpdateBuilder;
 use git2::{ObjectType, Oid, Repository};
+
+use super::Error;
 
 /// The source's secrets, by their paths without the suffix.
 #[derive(Debug, Default)]

@@ -7,9 +7,10 @@ use ecconfigd_base::print::printable;
 use ecconfigd_git::merge::revision::{self, CherryPick, PickSide};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::TreeFiles;
-use ecconfigd_repository::{Error, Subcluster, add_objects, new_objects};
+use ecconfigd_repository::{Subcluster, add_objects, new_objects};
 use git2::Repository;
 
+use super::Error;
 use super::undo::conflicting_paths;
 
 /// Maximum size of all changed files, in bytes.
@@ -42,7 +43,7 @@ pub struct MergedFile {
 /// Gives a cherry-pick access to the secrets of its two subclusters.
 pub trait PickedSecrets {
     /// Why access failed.
-    type Error: From<Error>;
+    type Error: From<Error> + From<ecconfigd_repository::Error>;
 
     /// The names of the secrets that have the same plaintext in both revisions.
     ///

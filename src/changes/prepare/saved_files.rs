@@ -4,10 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{Author, Error, RUNNING, RefUpdate, Subcluster, new_objects, signature};
+use ecconfigd_repository::{Author, RUNNING, RefUpdate, Subcluster, new_objects, signature};
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
+use super::Error;
 use crate::PreparedChange;
 
 /// A file uploaded by a node.
@@ -34,7 +35,7 @@ pub struct PreparedSave {
 /// is spooled to `spool_dir`.
 ///
 /// # Errors
-/// [`Error::InConflict`] if the subcluster is in CONFLICT, [`Error::Inapplicable`] if a file would replace a directory, or
+/// [`InConflict`](ecconfigd_repository::Error::InConflict) if the subcluster is in CONFLICT, [`Error::Inapplicable`] if a file would replace a directory, or
 /// another error if an object cannot be read or written.
 pub fn saved_files(
     subcluster: &Subcluster,

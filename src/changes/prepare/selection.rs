@@ -7,9 +7,10 @@ use ecconfigd_base::message::Message;
 use ecconfigd_fleet::rollout::{ChangePart, CommittedChange, reverted};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{Error, Subcluster, browse};
+use ecconfigd_repository::{Subcluster, browse};
 use ecconfigd_settings::SETTINGS_NAME;
 
+use super::Error;
 use crate::{ConfigStore, is_settings_only};
 
 /// How many undone changes an undo records. A stop with more than these ends because its files are restored.
@@ -51,7 +52,7 @@ impl ChangeHistory<'_> {
     /// The change that has this revision. Blocks.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the revision does not exist, or another error if a repository cannot be read.
+    /// [`NotFound`](ecconfigd_repository::Error::NotFound) if the revision does not exist, or another error if a repository cannot be read.
     pub fn revision(&self, name: &str, revision: u64) -> Result<ChangeSelection, Error> {
         browse::commit_of(&*self.store.get(name)?, revision)?;
         let oldest = Vec::from_iter(self.changes_after(name, revision - 1)?.pop());
@@ -192,7 +193,7 @@ impl ChangeHistory<'_> {
     fn is_settings_only(&self, parts: &[SelectedPart]) -> Result<bool, Error> {
         let [SelectedPart { subcluster, spans, .. }] = parts else { return Ok(false) };
         let [span] = &spans[..] else { return Ok(false) };
-        is_settings_only(&*self.store.get(subcluster)?, span.first - 1, span.last)
+        Ok(is_settings_only(&*self.store.get(subcluster)?, span.first - 1, span.last)?)
     }
 
     /// `None` if the half is gone, because its subcluster was deleted or reset.

@@ -4,12 +4,14 @@ use ecconfigd_api::{NumberedCommit, Release, RolloutStop};
 use ecconfigd_fleet::rollout::{ChangeOptions, ChangePart, CommittedChange};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::{FILE, FileVersion, read_tree, write_tree};
-use ecconfigd_repository::{Author, BOOT, Error, new_objects};
+use ecconfigd_repository::{Author, BOOT, new_objects};
 use git2::Repository;
 use tempfile::TempDir;
 
 use super::undo::undone_tree;
-use super::{ChangeHistory, ChangeSelection, NewFiles, commit, is_exact_undo, undo_conflicts};
+use super::{
+    ChangeHistory, ChangeSelection, Error, NewFiles, commit, is_exact_undo, undo_conflicts,
+};
 use crate::ConfigStore;
 
 /// The repositories `east`, `west` and `global`, each with an empty first revision.
@@ -135,7 +137,7 @@ fn any_revision_of_a_change_selects_all_of_it() {
     }
     for missing in [0, 5] {
         let result = site.select(|history| history.revision("west", missing));
-        assert!(matches!(result, Err(Error::NotFound(_))));
+        assert!(matches!(result, Err(Error::Repository(ecconfigd_repository::Error::NotFound(_)))));
     }
 }
 

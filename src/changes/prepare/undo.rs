@@ -5,8 +5,10 @@ use ecconfigd_git::merge::MergeResult;
 use ecconfigd_git::merge::revision::{self, tree_of};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::write_tree;
-use ecconfigd_repository::{Error, Quarantine, Subcluster, new_objects};
+use ecconfigd_repository::{Quarantine, Subcluster, new_objects};
 use git2::{Oid, Repository};
+
+use super::Error;
 
 /// The paths in which later revisions keep the selected ones from being undone. Blocks.
 pub fn undo_conflicts(subcluster: &Subcluster, part: &SelectedPart) -> Result<Vec<String>, Error> {
