@@ -171,6 +171,15 @@ fn token_cannot_abort_a_shared_rollout_or_read_why_it_stopped_elsewhere() {
     eventually("the rollout stops", || status(&server)["state"] == "stopped");
     let printed = push(&west.clone_of("west"), "a.conf", "a\n", &[]);
     assert!(printed.contains("(mta1: failed in subcluster default)"), "{printed}");
+
+    let history = "/subclusters/west/rollout/history";
+    let for_admin = server.curl(history).send().json();
+    let reason = for_admin[0]["reason"].as_str().unwrap();
+    assert!(reason.starts_with("in default: mta1: "), "{reason}");
+    let request = server.curl_anonymous(history).header(&format!("Authorization: Bearer {token}"));
+    let for_token = request.send().json();
+    assert_eq!(for_token[0]["reason"], "in default: nodes failed");
+    assert_eq!(for_token[0]["stopped_in"], "default");
 }
 
 #[test]
