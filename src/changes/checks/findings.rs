@@ -1,7 +1,9 @@
 //! Formats validation results for the user.
 
+use std::fmt::Display;
+
 use ecconfigd_api::CommitDiagnostic;
-use ecconfigd_base::message::{Label, Message};
+use ecconfigd_base::message::Label;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_momentum::config::{Position, decode};
 use ecconfigd_repository::{Error, Subcluster};
@@ -23,6 +25,9 @@ pub struct Findings {
     pub text: String,
     /// The first diagnostics of `text`, for programs.
     pub diagnostics: Vec<CommitDiagnostic>,
+    /// The lines of `text` that are about the validation itself, such as a part that was skipped. Kept even if `text`
+    /// is truncated.
+    pub remarks: Vec<String>,
     /// The most severe diagnostic and the number of others, on one line. Empty if there are none.
     pub summary: String,
     /// Whether there is an error, which rejects the change.
@@ -49,13 +54,31 @@ impl Findings {
 
         let shown =
             Report { diagnostics: found.iter().take(MAX_SHOWN).copied().cloned().collect() };
-        let mut text = truncate(human(&shown, content));
+        let mut findings = Self {
+            text: truncate(human(&shown, content)),
+            diagnostics: shown.diagnostics.iter().map(|found| locate(found, content)).collect(),
+            summary,
+            has_errors: report.has_errors(),
+            ..Self::default()
+        };
         if found.len() > MAX_SHOWN {
-            let more = found.len() - MAX_SHOWN;
-            text.push_str(&format!("and {more} more\n"));
+            findings.add_remark(format!("and {} more", found.len() - MAX_SHOWN));
         }
-        let diagnostics = shown.diagnostics.iter().map(|found| locate(found, content)).collect();
-        Self { text, diagnostics, summary, has_errors: report.has_errors(), is_fatal: false }
+        findings
+    }
+
+    /// Findings with no diagnostics, and one warning about the validation itself.
+    pub(super) fn warning(text: impl Display) -> Self {
+        let mut findings = Self::default();
+        findings.add_remark(Label::Warning.line(text));
+        findings
+    }
+
+    /// Appends a line to both [`Self::text`] and [`Self::remarks`].
+    pub(crate) fn add_remark(&mut self, line: String) {
+        self.text.push_str(&line);
+        self.text.push('\n');
+        self.remarks.push(line);
     }
 
     /// The findings to report when validation could not run for a reason unrelated to the change.
@@ -66,9 +89,7 @@ impl Findings {
             "cannot validate a change to subcluster {name}, so it is accepted without validation: \
              {error}",
         );
-        let text = "warning: the files could not be validated; see the server's log for details\n"
-            .to_owned();
-        Self { text, ..Self::default() }
+        Self::warning("the files could not be validated; see the server's log for details")
     }
 
     /// Like [`Self::unchecked`], where `refuse_risks` forbids accepting the change.
@@ -76,9 +97,11 @@ impl Findings {
         let name = subcluster.name();
         tracing::error!(subcluster = %name, "cannot validate a change to subcluster {name}: {error}");
         let summary = "cannot enforce `refuse_risks` because the files could not be validated";
-        let error = Message::new(summary).note("the server's log has the details");
-        let text = error.render(Label::Error, false) + "\n";
-        Self { text, summary: summary.to_owned(), has_errors: true, ..Self::default() }
+        let mut findings =
+            Self { summary: summary.to_owned(), has_errors: true, ..Self::default() };
+        findings.add_remark(Label::Error.line(summary));
+        findings.add_remark(Label::Note.line("the server's log has the details"));
+        findings
     }
 
     /// Adds the problems that the change causes in another subcluster. They do not reject the change.
@@ -90,6 +113,7 @@ impl Findings {
         self.text = truncate(text);
         let mark = |found| CommitDiagnostic { subcluster: Some(subcluster.to_owned()), ..found };
         self.diagnostics.extend(other.diagnostics.into_iter().map(mark));
+        self.remarks.extend(other.remarks);
         if self.summary.is_empty() {
             self.summary = format!("in subcluster {subcluster}: {}", other.summary);
         }
@@ -109,6 +133,8 @@ impl Findings {
         let position = if other.has_errors { 0 } else { self.diagnostics.len() };
         self.diagnostics.splice(position..position, other.diagnostics);
         self.diagnostics.truncate(MAX_SHOWN);
+        let position = if other.has_errors { 0 } else { self.remarks.len() };
+        self.remarks.splice(position..position, other.remarks);
         self.has_errors |= other.has_errors;
         self.is_fatal |= other.is_fatal;
     }
@@ -160,4 +186,19 @@ fn summarize(
     let message: String =
         message.map(|character| if character.is_control() { ' ' } else { character }).collect();
     format!("{file}, line {line}: {message}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remarks_survive_the_truncation_of_the_text() {
+        let mut findings = Findings::warning("west was skipped");
+        assert_eq!(findings.text, "warning: west was skipped\n");
+        let text = "error: a quoted line\n".repeat(MAX_FINDINGS);
+        findings.add(Findings { text, has_errors: true, ..Findings::default() });
+        assert!(!findings.text.contains("west"));
+        assert_eq!(findings.remarks, ["warning: west was skipped"]);
+    }
 }

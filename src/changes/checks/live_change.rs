@@ -149,8 +149,8 @@ impl LiveChange<'_> {
 
         if findings.has_errors && self.is_exempt()? {
             findings.has_errors = false;
-            let note = "the errors are ignored because this change restores an earlier revision\n";
-            findings.text.push_str(&Label::Note.line(note));
+            let note = "the errors are ignored because this change restores an earlier revision";
+            findings.add_remark(Label::Note.line(note));
         }
         Ok(findings)
     }
@@ -327,10 +327,9 @@ impl LiveChange<'_> {
                 });
                 let mut effects = Findings { has_errors: rejects, ..Findings::default() };
                 if !self.actor.sees(name.as_str()) && redact(&mut report) {
-                    effects.text = format!(
-                        "warning: the change causes problems in subcluster {name}, \
-                         which you may not read\n"
-                    );
+                    effects.add_remark(Label::Warning.line(format!(
+                        "the change causes problems in subcluster {name}, which you may not read"
+                    )));
                 }
                 effects.add_from(name.as_str(), Findings::new(&report, &files));
                 findings.add(effects);
@@ -342,18 +341,17 @@ impl LiveChange<'_> {
                     subcluster = %name,
                     "cannot validate a change to global with subcluster {name}: {error}",
                 );
-                let text =
-                    format!("warning: the change was not validated with subcluster {name}\n");
-                findings.add(Findings { text, ..Findings::default() });
+                let text = format!("the change was not validated with subcluster {name}");
+                findings.add(Findings::warning(text));
             }
         }
 
         if skipped > 0 {
             let text = format!(
-                "warning: the change was not validated with {} because the time limit was reached\n",
+                "the change was not validated with {} because the time limit was reached",
                 counted(skipped, "subcluster")
             );
-            findings.add(Findings { text, ..Findings::default() });
+            findings.add(Findings::warning(text));
         }
     }
 

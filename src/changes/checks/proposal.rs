@@ -18,8 +18,7 @@ pub fn check_proposal(
 ) -> Result<Findings, Error> {
     let active = active_settings(store)?;
     let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
-        let text = "warning: the files were not validated because the server is busy\n".to_owned();
-        return Ok(Findings { text, ..Findings::default() });
+        return Ok(Findings::warning("the files were not validated because the server is busy"));
     };
 
     let repositories =

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use ecconfigd_api::{ErrorCode, Problem};
-use ecconfigd_base::message::{Message, ToMessage};
+use ecconfigd_base::message::{Label, Message, ToMessage};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Actor;
@@ -402,7 +402,7 @@ impl PushValidator<'_> {
         if let Some(problem) = &self.active.problem
             && subcluster.name().as_str() != GLOBAL
         {
-            findings.text.push_str(&format!("warning: {problem}\n"));
+            findings.add_remark(Label::Warning.line(problem));
         }
 
         if findings.has_errors {

@@ -4,7 +4,6 @@ use ecconfigd_api::{
     CommitDiagnostic, CommitOutcome, CommitResponse, ComparedValue, DiffNote, EffectiveDiff,
     PatchWarning, PreviewedSubcluster, StanzaChange, ValueChange,
 };
-use ecconfigd_base::message::Label;
 use ecconfigd_changes as changes;
 use ecconfigd_control::Error;
 use ecconfigd_momentum::GLOBAL;
@@ -40,7 +39,7 @@ pub(super) fn add_dry_run(page: &mut Page, subcluster: &str, response: &CommitRe
     if let Some((tone, text)) = verdict {
         page.add(Notice::new(tone, text));
     }
-    add_diagnostics(page, &response.diagnostics, &response.messages);
+    add_diagnostics(page, &response.diagnostics, &response.remarks);
     if let Some(preview) = &response.preview {
         add_effective(page, &preview.effective, None);
         page.add(DiffView::new(subcluster, &preview.diff));
@@ -59,8 +58,12 @@ pub(super) fn commit_label(response: &CommitResponse, label: &str) -> String {
     if response.needs_approval { "Propose for approval" } else { label }.to_owned()
 }
 
-/// Adds the risks and the other diagnostics, if there are any. `messages` is their text for terminals.
-pub(super) fn add_diagnostics(page: &mut Page, diagnostics: &[CommitDiagnostic], messages: &str) {
+/// Adds the risks, the other diagnostics and the remarks about the validation, if there are any.
+pub(super) fn add_diagnostics(
+    page: &mut Page,
+    diagnostics: &[CommitDiagnostic],
+    remarks: &[String],
+) {
     let is_risk = |diagnostic: &&CommitDiagnostic| {
         Code::RISKS.iter().any(|code| code.name() == diagnostic.code)
     };
@@ -74,16 +77,8 @@ pub(super) fn add_diagnostics(page: &mut Page, diagnostics: &[CommitDiagnostic],
             page.add(Card::new(counted(all.len(), noun)).toned(tone).with(table));
         }
     }
-    // Compares text: remarks about the validation itself exist only there. The rest quotes files, and is not shown.
-    let remarks = messages.lines().filter(|line| {
-        let labels = [Label::Error, Label::Warning, Label::Note];
-        let has_label = labels.iter().any(|label| label.strip(line).is_some());
-        (has_label || line.starts_with("and "))
-            && !diagnostics.iter().any(|diagnostic| line.contains(&diagnostic.message))
-    });
-    let remarks = Vec::from_iter(remarks).join("\n");
     if !remarks.is_empty() {
-        page.add(Notice::new(Tone::Warning, remarks));
+        page.add(Notice::new(Tone::Warning, remarks.join("\n")));
     }
 }
 

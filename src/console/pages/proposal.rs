@@ -62,7 +62,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     if let Some((_, body)) = mask(&status.message).split_once('\n') {
         page.section("Description", Preformatted { text: body.trim().into() });
     }
-    preview::add_diagnostics(&mut page, &findings.diagnostics, &findings.text);
+    preview::add_diagnostics(&mut page, &findings.diagnostics, &findings.remarks);
     preview::add_effective(&mut page, effective, None);
     page.add(DiffView::new(&status.subcluster, &details.diff));
     // The buttons come last, so that they cannot be reached without passing the diff and the warnings.

@@ -7,7 +7,7 @@ use ecconfigd_api::{
     ChangeSelector, CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem, SelectedPart,
     is_held_back,
 };
-use ecconfigd_base::message::Message;
+use ecconfigd_base::message::{Label, Message};
 
 use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
 use ecconfigd_git::merge::revision::with_origin;
@@ -18,6 +18,7 @@ use ecconfigd_repository as repository;
 use ecconfigd_repository::{Quarantine, Subcluster, browse};
 use sha2::{Digest, Sha256};
 
+use super::submit::warning_lines;
 use super::{
     BootMove, ChangeOrigin, NewChange, PartUpdates, Push, PushOptions, RolloutNotice, select,
 };
@@ -327,6 +328,7 @@ impl PendingCommit<'_> {
             subcluster: self.halves[0].subcluster.name().to_string(),
             needs_approval,
             diagnostics: findings.clone().flat_map(|found| found.diagnostics.clone()).collect(),
+            remarks: findings.clone().flat_map(|found| found.remarks.clone()).collect(),
             messages: findings.map(|found| found.text.as_str()).collect(),
             ..CommitResponse::default()
         };
@@ -365,7 +367,7 @@ impl PendingCommit<'_> {
         };
 
         let is_proposal = response.outcome != CommitOutcome::Committed;
-        response.messages += &accepted.warnings();
+        add_warnings(&mut response, &accepted.blocked);
         let applied = accepted.applied;
         let revision = |half: usize| {
             applied.get(half)?.head.filter(|_| !is_proposal).map(|head| head.revision)
@@ -476,7 +478,7 @@ impl PendingCommit<'_> {
                 response.outcome = CommitOutcome::Invalid;
             }
             Some(problem) => return Err(problem.clone().into()),
-            None => response.messages += &self.change(commands).dry_run(validations)?,
+            None => add_warnings(&mut response, &self.change(commands).dry_run(validations)?),
         }
         let is_visible = |name: &str| caller.may(app, Action::ReadFiles(name));
         let halves =
@@ -484,6 +486,11 @@ impl PendingCommit<'_> {
         response.preview = Some(preview_commit(&app.store, &Vec::from_iter(halves), &is_visible)?);
         Ok(response)
     }
+}
+
+fn add_warnings(response: &mut CommitResponse, warnings: &[Message]) {
+    response.messages += &warning_lines(warnings);
+    response.remarks.extend(warnings.iter().map(|warning| Label::Warning.line(warning.summary())));
 }
 
 fn needs_approval(validations: &[PushValidation]) -> bool {

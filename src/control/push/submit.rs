@@ -186,9 +186,9 @@ impl<'a> NewChange<'a> {
     }
 
     /// Like [`Self::submit`], but changes nothing. Returns the warnings. Blocks.
-    pub(super) fn dry_run(&self, validations: &[PushValidation]) -> Result<String, Error> {
+    pub(super) fn dry_run(&self, validations: &[PushValidation]) -> Result<Vec<Message>, Error> {
         self.entry(validations)?;
-        Ok(warning_lines(&waiting::newly_blocked(self, None)))
+        Ok(waiting::newly_blocked(self, None))
     }
 
     /// Makes the checks that follow the validation, and changes nothing. Secrets are checked here, so that no kind of
@@ -393,7 +393,7 @@ fn describe_options(options: &ChangeOptions, subcluster: &str) -> Vec<AuditEvent
     actions.into_iter().flatten().map(event).collect()
 }
 
-fn warning_lines(messages: &[Message]) -> String {
+pub(super) fn warning_lines(messages: &[Message]) -> String {
     messages.iter().map(|message| message.render(Label::Warning, false) + "\n").collect()
 }
 

@@ -175,9 +175,6 @@ impl<'a> EditSession<'a> {
         }
         // The editor shows the diagnostics at their lines, so the preview must not repeat them.
         let diagnostics = std::mem::take(&mut response.diagnostics);
-        let is_remark =
-            |line: &&str| !diagnostics.iter().any(|diagnostic| line.contains(&diagnostic.message));
-        response.messages = Vec::from_iter(response.messages.lines().filter(is_remark)).join("\n");
         self.add_diagnostics(&diagnostics, text);
         add_dry_run(&mut self.page, self.at.name, &response);
     }
